@@ -42,7 +42,7 @@ wheel: venv ## Build what the image needs into build/ami: zkboot's wheel and its
 	@packer/prepare
 
 .PHONY: release
-release: venv ## Build wheel, source archive and bill of materials into dist/, and list what is public in tests/released/
+release: venv ## Build wheel, source archive and bill of materials into dist/
 	@packer/release
 
 .PHONY: ami
