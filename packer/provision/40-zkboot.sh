@@ -17,9 +17,6 @@ step "installing zkboot's dependencies, and checking their hashes"
 step "installing zkboot $ZKBOOT_VERSION"
 "${pip[@]}" --no-deps --find-links "$IMAGE/ami" "zkboot==$ZKBOOT_VERSION"
 
-step "reducing the descriptions of AWS's services to what zkboot calls"
-"$home/bin/python" -m zkboot.aws.descriptions
-
 step "removing what only the installation needed"
 "$home/bin/python" -m pip --quiet uninstall --yes pip
 purge_what_came_since "$before"
