@@ -11,10 +11,11 @@ import pytest
 from botocore.config import Config
 
 from tests.lab.imds import Imds
+from zkboot.aws.backups import S3Backups, of_second_bucket
 from zkboot.aws.segments import Segments
 from zkboot.aws.session import Clients, asking
 from zkboot.errors import UnknownFact
-from zkboot.settings.keys import Aws, Settings
+from zkboot.settings.keys import Aws, Backup, Settings
 
 REGION = "eu-west-1"
 ONCE = Config(retries={"total_max_attempts": 1})
@@ -51,24 +52,34 @@ def proxy(monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[str, list[str]]]:
         thread.join()
 
 
-def test_every_client_asks_the_proxy_for_a_tunnel(proxy: tuple[str, list[str]]) -> None:
+@pytest.mark.parametrize("region", ["us-east-1", REGION])
+def test_every_client_asks_the_proxy_for_a_host_that_the_manual_lists(region: str, proxy: tuple[str, list[str]]) -> None:
     url, requests = proxy
-    aws = Aws("orders", region=REGION, proxy=url)
-    clients = Clients(aws, more=ONCE)
+    clients = Clients(Aws("orders", region=region, proxy=url), more=ONCE)
     for service, (call, arguments) in CALLS.items():
         with pytest.raises(UnknownFact, match=REFUSED), asking(call, service):
             getattr(clients.client(service), call)(**arguments)
-    with pytest.raises(UnknownFact, match=REFUSED):
-        Segments(Settings("orders", aws)).put("streams/orders/1", b"")
-    assert [request.rpartition(" ")[0].removeprefix("CONNECT ") for request in requests] == [
-        f"orders.s3.{REGION}.amazonaws.com:443",
-        f"ec2.{REGION}.amazonaws.com:443",
-        f"autoscaling.{REGION}.amazonaws.com:443",
-        f"ssm.{REGION}.amazonaws.com:443",
-        f"logs.{REGION}.amazonaws.com:443",
-        "route53.amazonaws.com:443",
-        f"orders.s3.{REGION}.amazonaws.com:443",
-    ]
+    regional = {f"{name}.{region}.amazonaws.com" for name in ("orders.s3", "ec2", "autoscaling", "ssm", "logs")}
+    assert hosts(requests) == {*regional, "route53.amazonaws.com"}
+
+
+@pytest.mark.parametrize("kind", [S3Backups, Segments])
+def test_each_bucket_is_called_by_the_name_of_its_own_region(
+    kind: type[S3Backups | Segments], proxy: tuple[str, list[str]], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    url, requests = proxy
+    monkeypatch.setattr("botocore.retries.standard.ExponentialBackoff.delay_amount", lambda *_: 0)
+    monkeypatch.setenv("AWS_S3_US_EAST_1_REGIONAL_ENDPOINT", "legacy")
+    settings = Settings("orders", Aws("orders", region=REGION, proxy=url))
+    copies = (settings._replace(backup=Backup(copy_bucket=name, copy_region="us-east-1")) for name in ("copies", "with.dot"))
+    for each in (settings, *map(of_second_bucket, copies)):
+        with pytest.raises(UnknownFact, match=REFUSED):
+            kind(each).put("key", b"")
+    assert hosts(requests) == {f"{name}.amazonaws.com" for name in (f"orders.s3.{REGION}", "copies.s3.us-east-1", "s3.us-east-1")}
+
+
+def hosts(requests: list[str]) -> set[str]:
+    return {request.removeprefix("CONNECT ").partition(":443 ")[0] for request in requests}
 
 
 def test_a_proxy_that_does_not_answer_gives_the_same_sentence_each_time(proxy: tuple[str, list[str]]) -> None:

@@ -153,8 +153,10 @@ def _config(aws: Aws) -> Config:
         user_agent_extra=f"zkboot/{__version__}",
         # botocore does not use this value for the instance's metadata.
         proxies={"http": aws.proxy, "https": aws.proxy} if aws.proxy else None,
-        # A custom endpoint rarely has a host name for each bucket.
-        s3={"addressing_style": "path" if aws.endpoint_url else "auto"},
+        s3={
+            "addressing_style": "path" if aws.endpoint_url else "auto",  # a custom endpoint rarely has a name for each bucket
+            "us_east_1_regional_endpoint": "regional",  # proxies and VPC endpoints know the regional name, not the global one
+        },
     )
 
 
