@@ -1,6 +1,6 @@
 """All errors that zkboot raises on purpose, and their exit codes.
 
-A message says what happened, to what, and what to do next. Only `--debug` shows a traceback.
+An error says what happened and to what, and has the operator's next step as a field. Only `--debug` shows a traceback.
 """
 
 from collections.abc import Iterator
@@ -15,9 +15,14 @@ HALTED = 4
 
 
 class ZkbootError(Exception):
-    """The base class of these errors."""
+    """The base class of these errors. As text, an error is "problem; next step"."""
 
     exit_code = FAILED
+
+    def __init__(self, problem: str = "", next_step: str = "") -> None:
+        super().__init__(f"{problem}; {next_step}" if next_step else problem)
+        self.problem = problem
+        self.next_step = next_step
 
 
 class SettingsError(ZkbootError):

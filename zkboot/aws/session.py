@@ -171,16 +171,16 @@ def asking(action: str, subject: str) -> Iterator[None]:
         yield
     except ClientError as error:
         kind = Denied if code_of(error) in DENIED else UnknownFact
-        raise kind(f"{action} on {subject}: {_refusal(error)}; {_after_refusal(error, action)}") from error
+        raise kind(f"{action} on {subject}: {_refusal(error)}", _after_refusal(error, action)) from error
     except ParamValidationError:
         raise  # a bug in zkboot: trying again would not help
     except BotoCoreError as error:
-        raise UnknownFact(f"{action} on {subject}: {_failure(error)}; {_after_failure(error)}") from error
+        raise UnknownFact(f"{action} on {subject}: {_failure(error)}", _after_failure(error)) from error
     except ResponseParserError as error:
         # The error's own message is not used, because it contains the whole answer.
-        raise UnknownFact(f"{action} on {subject}: the answer was cut off, or is not from AWS; zkboot asks again") from error
+        raise UnknownFact(f"{action} on {subject}: the answer was cut off, or is not from AWS", "zkboot asks again") from error
     except LookupError as error:
-        raise UnknownFact(f"{action} on {subject}: the answer lacks {error}; zkboot asks again") from error
+        raise UnknownFact(f"{action} on {subject}: the answer lacks {error}", "zkboot asks again") from error
 
 
 def code_of(error: ClientError) -> str:
@@ -204,7 +204,8 @@ def get_object(s3: Any, bucket: str, key: str) -> Any:
             return None
     raise UnknownFact(
         f"s3:GetObject on s3://{bucket}/{key}: S3 lists this object but cannot find it, which is possible for 15 minutes after "
-        "the bucket was created; zkboot asks again"
+        "the bucket was created",
+        "zkboot asks again",
     )
 
 
