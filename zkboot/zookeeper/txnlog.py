@@ -54,16 +54,21 @@ def read_log(path: str, largest: int, known: Record | None = None) -> Iterator[R
         yield part
 
 
+def is_mendable(path: str, largest: int) -> bool:
+    """Whether the log is torn, and has no other damage. Raises OSError."""
+    try:
+        return sum(isinstance(part, Tear) for part in _parts(path, largest)) > 0  # sum reads to the end, which may be damaged
+    except Damaged:
+        return False
+
+
 def mend(path: str, aside: str, largest: int) -> bool:
     """Rewrite a torn log with only its whole records. Returns whether the log was torn. The log's server must be stopped.
 
     The new log is first written to the path `aside`. A log with any other damage stays as it is. Raises OSError, also if the disk
     has no room for the new log.
     """
-    try:
-        if not sum(isinstance(part, Tear) for part in _parts(path, largest)):  # sum reads to the end, which may be damaged
-            return False
-    except Damaged:
+    if not is_mendable(path, largest):
         return False
     with files.replacing(path, aside) as new:
         new.write(formats.LOG_BEGIN + bytes(8))
