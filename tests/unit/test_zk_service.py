@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from zkboot.errors import UnknownFact
-from zkboot.settings.keys import Aws, Settings
+from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.zookeeper import service
 
 
@@ -76,3 +76,27 @@ def test_a_damaged_pid_file_names_no_server(server: service.Supervised, tmp_path
     (tmp_path / "run").mkdir()
     (tmp_path / "run/zookeeper.pid").write_text(content)
     assert server.age() is None
+
+
+def test_a_server_that_ignores_sigterm_is_killed_by_any_python(
+    server: service.Supervised, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delattr(os, "pidfd_open", raising=False)  # conda-forge builds Python without it
+    monkeypatch.setattr(service, "STOP_SECONDS", 0.05)
+    os.mkfifo(tmp_path / "deaf")
+    program(tmp_path / "bin/java", f"trap '' TERM; echo >{tmp_path}/deaf; exec sleep 600")
+    server.start()
+    (tmp_path / "deaf").read_text()
+    server.stop()
+    assert server.age() is None
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="SKIPPED, NOT PROVED: only root can give files to another user")
+def test_a_server_that_has_written_files_as_root_stays_root(tmp_path: Path) -> None:
+    node = Node(conf_dir=f"{tmp_path}/conf", data_dir=f"{tmp_path}/data")
+    for folder in ("conf", "data", "data/version-2"):
+        (tmp_path / folder).mkdir()
+        os.chown(tmp_path / folder, 1234, 1234)
+    assert service.user_of(node) == 1234
+    (tmp_path / "data/version-2/log.1").touch()
+    assert service.user_of(node) == 0

@@ -5,10 +5,11 @@ Both run `java @ARGUMENTS`, with the argument file that `jvm` writes.
 
 import fcntl
 import os
-import select
+import pwd
 import signal
 import subprocess
 import time
+from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from zkboot import old_names
@@ -16,7 +17,7 @@ from zkboot.errors import SettingsError, UnknownFact
 from zkboot.zookeeper import files, jvm
 
 if TYPE_CHECKING:
-    from zkboot.settings.loading import Settings
+    from zkboot.settings.keys import Node, Settings
 
 UNIT = "zookeeper.service"
 STOP_SECONDS = 5.0  # an orderly stop takes less; the SIGKILL after it loses no data, because every transaction was synced
@@ -95,7 +96,7 @@ class Supervised:
 
     def start(self) -> None:
         node = self._settings.node
-        command = [jvm.java(self._settings), f"@{jvm.write_arguments(self._settings)}"]
+        java, arguments = jvm.java(self._settings), jvm.write_arguments(self._settings)
         with files.unknown_on_error():
             files.make_folder(node.state_dir)
             files.write(self._wanted, "")
@@ -105,7 +106,14 @@ class Supervised:
             log = f"{node.state_dir}/zookeeper.log"
             if os.path.exists(log) and os.path.getsize(log) > LOG_BYTES:
                 os.replace(log, f"{log}.1")
-            launch = ["sh", "-euc", LAUNCH, "launch", self._pid_file, log, *command]
+            user = user_of(node)
+            if user != os.geteuid():
+                elections = f"{node.run_dir}/elections"
+                files.write(elections, "")
+                for path in (arguments, elections):
+                    os.chown(path, user, -1, follow_symlinks=False)
+                os.chmod(node.run_dir, 0o711)  # the folder keeps its owner: root sends signals to the process in the pid file
+            launch = ["sh", "-euc", LAUNCH, "launch", self._pid_file, log, *as_user(user), java, f"@{arguments}"]
             lock = os.open(self._data_dir, os.O_RDONLY | os.O_DIRECTORY)
             try:
                 fcntl.flock(lock, fcntl.LOCK_SH)  # waits only for another zkboot's `_locked`
@@ -139,21 +147,14 @@ class Supervised:
         jvm.expect_heap(self._settings)
 
     def _end(self, running: Running) -> None:
-        try:
-            handle = os.pidfd_open(running.pid)
-        except ProcessLookupError:
-            return
-        try:
-            for number, patience in ((signal.SIGTERM, STOP_SECONDS), (signal.SIGKILL, KILL_SECONDS)):
+        for number, patience in ((signal.SIGTERM, STOP_SECONDS), (signal.SIGKILL, KILL_SECONDS)):
+            with suppress(ProcessLookupError):
+                os.kill(running.pid, number)
+            deadline = time.monotonic() + patience
+            while time.monotonic() < deadline:
+                time.sleep(LOOK_AGAIN)
                 if self._running() != running:
                     return
-                signal.pidfd_send_signal(handle, number)
-                if select.select([handle], [], [], patience)[0]:
-                    return
-        except ProcessLookupError:
-            return
-        finally:
-            os.close(handle)
         raise UnknownFact(
             f"the server (process {running.pid}) still exists {KILL_SECONDS:g} s after SIGKILL; it may be waiting for a disk"
         )
@@ -191,6 +192,34 @@ class Supervised:
         finally:
             os.close(folder)
         return False
+
+
+def owners(node: "Node") -> dict[str, int]:
+    """The user id that owns each folder and file that a server writes. Raises OSError."""
+    below = f"{node.data_dir}/version-2", f"{node.log_dir}/version-2"
+    found = {}
+    for path in (node.data_dir, node.conf_dir, *below, *(f"{one}/{name}" for one in below for name in files.listing(one))):
+        with suppress(FileNotFoundError):
+            found[path] = os.stat(path).st_uid
+    return found
+
+
+def user_of(node: "Node") -> int:
+    """The user id for a supervised server: the owner of its files. If these have several owners, only root can use them all."""
+    found = set(owners(node).values())
+    return found.pop() if len(found) == 1 and os.geteuid() == 0 else os.geteuid()
+
+
+def as_user(user: int) -> list[str]:
+    """The words before a command that make it run with this user id, and with that user's groups."""
+    if user == os.geteuid():
+        return []
+    try:
+        account = pwd.getpwuid(user)
+        group, groups = account.pw_gid, os.getgrouplist(account.pw_name, account.pw_gid)
+    except KeyError:
+        group, groups = user, [user]
+    return ["setpriv", f"--reuid={user}", f"--regid={group}", f"--groups={','.join(map(str, groups))}", "--"]
 
 
 def _started(pid: int) -> int | None:
