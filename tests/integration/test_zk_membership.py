@@ -14,12 +14,15 @@ from pathlib import Path
 import pytest
 from kazoo.client import KazooClient
 from kazoo.exceptions import NoAuthError
+from kazoo.security import make_digest_acl
 
 from tests.integration.servers import DEADLINE, IDENTITY, PASSWORD, Machine, machines, wait_for
 from tests.lab import processes
 from zkboot.errors import Stale, UnknownFact, ZkbootError
 from zkboot.model import Change, Configuration, Identity, Mode, Role, Server
 from zkboot.world import View
+from zkboot.zookeeper import membership
+from zkboot.zookeeper.server import NodeServer
 
 PATIENCE = 3  # seconds; long enough for answers on a busy machine, but a call without an answer also takes so long
 
@@ -82,6 +85,22 @@ def test_a_server_with_all_the_connections_that_it_takes_from_this_machine_still
             connect()
         one.wait("it to be full", refused)
         assert one.mode() is Mode.LEADER
+
+
+def test_no_acl_hides_the_members(tmp_path: Path) -> None:
+    """Hardening guides limit the ACL of every znode."""
+    with machines(tmp_path, 1) as (one,):
+        one.create()
+        one.server.prove(one.address, PASSWORD, IDENTITY)
+        before = NodeServer(one.settings, password=lambda: pytest.fail("no ACL needs the password yet")).view(one.address)
+        with membership.session(one.address, 2181, DEADLINE, PASSWORD) as admin:
+            for path in ("/", "/zookeeper/config", "/zkboot"):
+                admin.client.set_acls(path, [make_digest_acl("admin", "example", all=True)])
+        with pytest.raises(ZkbootError, match="an ACL forbids reading /zookeeper/config"):
+            one.server.view(one.address)
+        server = NodeServer(one.settings, password=lambda: PASSWORD)
+        assert server.view(one.address) == before
+        server.confirm(one.address, IDENTITY)
 
 
 def test_an_ensemble_grows_changes_roles_and_shrinks(tmp_path: Path) -> None:

@@ -8,9 +8,9 @@ import json
 import logging
 import socket
 import time
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager, suppress
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from zkboot.errors import NewerSchema, Stale, UnknownFact, ZkbootError
 from zkboot.model import Change, Configuration, Identity
@@ -26,6 +26,13 @@ IDENTITY_SCHEMA = 1
 NOBODYS_NODE = f"{IDENTITY_NODE}/none"  # this znode never exists: only the super user could create it
 PLAIN_TEXT: Mapping[str, Any] = {}
 RECONNECT = {"max_tries": -1, "delay": 0.05, "backoff": 2, "max_delay": 0.5, "max_jitter": 0.1}  # seconds; within `timeout` only
+
+T = TypeVar("T")
+Password = Callable[[], str | None]  # fetches the super password; None if there is none
+
+
+class Forbidden(ZkbootError):
+    """An ACL forbids a request."""
 
 
 class Session:
@@ -143,7 +150,12 @@ class Session:
         ) as error:
             raise UnknownFact(f"{self._address} closed the connection before it answered") from error
         except exceptions.NoAuthError as error:
-            raise ZkbootError(
+            if not self.client.auth_data:
+                raise Forbidden(
+                    f"an ACL forbids reading {CONFIG_NODE} or {IDENTITY_NODE} at {self._address} without a login",
+                    "add world:anyone:r to that ACL (setAcl in zkCli.sh)",
+                ) from error
+            raise Forbidden(
                 f"{self._address} refuses the super password: its zoo.cfg has another superDigest than the stored secret;"
                 " start that server again through zkboot"
             ) from error
@@ -198,10 +210,23 @@ def session(
         client.close()
 
 
-def view(address: str, port: int, timeout: float, tls: Mapping[str, Any] = PLAIN_TEXT) -> View:
+def view(address: str, port: int, timeout: float, tls: Mapping[str, Any] = PLAIN_TEXT, password: Password = lambda: None) -> View:
     """See ServerApi.view."""
-    with session(address, port, timeout, tls=tls) as opened:
-        return opened.view()
+    return _past_acls(Session.view, lambda login: session(address, port, timeout, login, tls), password)
+
+
+def _past_acls(
+    ask: Callable[[Session], T], connect: Callable[[str | None], AbstractContextManager[Session]], password: Password
+) -> T:
+    """Ask without a login, and as the super user only if an ACL forbids that: the password needs SSM, and crosses the network."""
+    try:
+        with connect(None) as opened:
+            return ask(opened)
+    except Forbidden:
+        if (login := password()) is None:
+            raise
+    with connect(login) as opened:
+        return ask(opened)
 
 
 def reconfigure(
@@ -219,7 +244,7 @@ def reconfigure(
                 return now
     except UnknownFact as error:
         failure = failure or error
-        now = view(address, port, timeout, tls).configuration
+        now = view(address, port, timeout, tls, lambda: password).configuration
         if now.version != change.version and applied(change, now):
             return now
     if failure is None:
@@ -248,10 +273,16 @@ def prove(
         opened.prove(identity, former)
 
 
-def confirm(address: str, port: int, timeout: float, identity: Identity, tls: Mapping[str, Any] = PLAIN_TEXT) -> None:
+def confirm(
+    address: str,
+    port: int,
+    timeout: float,
+    identity: Identity,
+    tls: Mapping[str, Any] = PLAIN_TEXT,
+    password: Password = lambda: None,
+) -> None:
     """See ServerApi.confirm."""
-    with session(address, port, timeout, tls=tls) as opened:
-        opened.confirm(identity)
+    _past_acls(lambda opened: opened.confirm(identity), lambda login: session(address, port, timeout, login, tls), password)
 
 
 def parse_identity(body: bytes) -> Identity:

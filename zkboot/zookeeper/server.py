@@ -15,9 +15,10 @@ if TYPE_CHECKING:
 class NodeServer:
     """See zkboot.world.ServerApi."""
 
-    def __init__(self, settings: "Settings", tls: Tls = PLAIN) -> None:
+    def __init__(self, settings: "Settings", tls: Tls = PLAIN, password: membership.Password = lambda: None) -> None:
         self._settings = settings
         self._tls = tls
+        self._password = password
         self._service = service.of(settings)
         self._port = settings.zookeeper.client_port
         self._timeout = settings.timing.client_timeout
@@ -41,7 +42,7 @@ class NodeServer:
         return {address: peer for (address, _), peer in answers.items()}
 
     def view(self, address: str) -> View:
-        return membership.view(address, self._port, self._timeout, self._tls.to_connect())
+        return membership.view(address, self._port, self._timeout, self._tls.to_connect(), self._password)
 
     def compare(self, address: str, leader: str) -> Comparison:
         # A server that copies the leader's data during writes counts mismatches until it has these writes too. So only new ones
@@ -66,7 +67,7 @@ class NodeServer:
         membership.prove(address, self._port, self._timeout, password, identity, former, self._tls.to_connect())
 
     def confirm(self, address: str, identity: Identity) -> None:
-        membership.confirm(address, self._port, self._timeout, identity, self._tls.to_connect())
+        membership.confirm(address, self._port, self._timeout, identity, self._tls.to_connect(), self._password)
 
     def _monitored(self, address: str) -> Mapping[str, str]:
         """The server's answer to `mntr`; {} if it does not answer."""
