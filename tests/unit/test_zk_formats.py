@@ -172,13 +172,13 @@ def test_znodes_are_found_wherever_a_piece_of_the_file_ends(tmp_path: Path, data
         assert formats.read_snapshot(str(path)).nodes == len(WHOLE) + len(many) + 2
 
 
-def test_a_cut_compressed_snapshot_is_damaged_and_snappy_is_unknown(tmp_path: Path) -> None:
+def test_a_cut_compressed_snapshot_is_damaged(tmp_path: Path) -> None:
     path = write_snapshot(tmp_path, E1 + 5, data=os.urandom(5000))
     compressed = path.with_name(path.name + ".gz")
     compressed.write_bytes(gzip.compress(path.read_bytes())[:3000])
     with pytest.raises(Damaged, match="gzip"):
         formats.read_snapshot(str(compressed))
-    with pytest.raises(UnknownFact, match="Snappy"):
+    with pytest.raises(Damaged, match="Snappy"):
         formats.read_snapshot(str(path.rename(path.with_name(path.name + ".snappy"))))
 
 

@@ -6,10 +6,11 @@ Log `log.<zxid of its first record, hex>`: a 16-byte header (`ZKLG`, int 2, long
 length, payload, `B`. The payload begins with long session, int cxid, long zxid, long time (ms), int type. A length of 0 ends the
 records: the rest of the file is preallocated and contains only zeros.
 
-Snapshot `snapshot.<zxid, hex>[.gz]`: see `snapshot`.
+Snapshot `snapshot.<zxid, hex>[.gz|.snappy]`: see `snapshot`.
 """
 
 import errno
+import io
 import os
 import struct
 import zlib
@@ -17,8 +18,8 @@ from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from typing import BinaryIO, NamedTuple, cast
 
-from zkboot.errors import Damaged, UnknownFact
-from zkboot.zookeeper import sizing, snapshot
+from zkboot.errors import Damaged
+from zkboot.zookeeper import sizing, snappy, snapshot
 
 LOG = "log"
 SNAPSHOT = "snapshot"
@@ -221,7 +222,7 @@ def read_snapshot(path: str, largest: int = LONGEST) -> Snapshot:
     """Read a snapshot as a server loads it, from its first byte to its last seal.
 
     `largest` is the longest data of a znode that the server accepts, in bytes. Raises Damaged (with file and offset), TooLong,
-    UnknownFact if the snapshot is compressed with Snappy, OSError.
+    OSError.
     """
     with open(path, "rb") as plain:
         return verify_snapshot(plain, path, os.fstat(plain.fileno()).st_size, largest)
@@ -260,14 +261,9 @@ def checksum(plain: BinaryIO, path: str) -> int:
 
 @contextmanager
 def unpacked(plain: BinaryIO, path: str) -> Iterator[BinaryIO]:
-    """A snapshot's uncompressed content.
-
-    Raises Damaged if the compressed data is damaged, UnknownFact if the snapshot is compressed with Snappy.
-    """
-    if path.endswith(".snappy"):
-        raise UnknownFact(f"{path}: zkboot cannot verify Snappy; set snapshot.compression.method to gz or leave it out")
+    """A snapshot's uncompressed content. Raises Damaged if the compressed data is damaged."""
     if not path.endswith(".gz"):
-        yield plain
+        yield io.BufferedReader(snappy.Reader(plain, path)) if path.endswith(".snappy") else plain
         return
     import gzip
 
