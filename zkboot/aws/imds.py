@@ -1,19 +1,19 @@
 """Reads the instance metadata service, with version 2 only: a PUT returns a token, and each GET sends this token.
 
 Protocol: "Use the Instance Metadata Service" in the EC2 User Guide. The quick check of each minute asks the service, so this
-module uses a plain socket and imports nothing slow.
+module does not import botocore.
 """
 
 import json
-import socket
-import time
 from collections.abc import Callable, Mapping
+from contextlib import closing
+from http.client import HTTPConnection, HTTPException
 from typing import Any, NamedTuple
 
 from zkboot.errors import SettingsError, UnknownFact
 from zkboot.model import Me, Scope
 
-TIMEOUT = 2.0  # seconds for one request, from the connect to the last byte
+TIMEOUT = 2.0  # seconds to connect, and without a byte of the answer
 TOKEN_LIFE = 300  # seconds; if the service refuses a token earlier (401), it is replaced
 LONGEST = 1 << 20  # bytes: a longer answer is not from the metadata service
 
@@ -93,12 +93,12 @@ class Imds:
             document: Any = json.loads(text)
             return {name: _text(document[name]) for name in IDENTITY}
         except (KeyError, TypeError, ValueError) as error:
-            raise UnknownFact(f"{self._name(path)} is not an identity document: {error!r}; {self._advice()}") from error
+            raise self._unknown(path, f"is not an identity document: {error!r}") from error
 
     def _required(self, path: str) -> str:
         found = self._get(path)
         if not found:
-            raise UnknownFact(f"{self._name(path)} holds nothing; {self._advice()}")
+            raise self._unknown(path, "holds nothing")
         return found
 
     def _get(self, path: str) -> str | None:
@@ -110,29 +110,31 @@ class Imds:
         if answer.status == 404:
             return None
         if answer.status != 200:
-            raise UnknownFact(f"{self._name(path)} answered with status {answer.status}; {self._advice()}")
+            raise self._unknown(path, f"answered with status {answer.status}")
         return answer.body
 
     def _ask_with_token(self, path: str) -> Answer:
         if not self._token:
-            answer = self._ask("PUT", "api/token", f"X-aws-ec2-metadata-token-ttl-seconds: {TOKEN_LIFE}\r\nContent-Length: 0")
+            answer = self._ask("PUT", "api/token", {"X-aws-ec2-metadata-token-ttl-seconds": str(TOKEN_LIFE)})
             if answer.status != 200 or not answer.body:
-                raise UnknownFact(f"{self._name('api/token')} gave no token: status {answer.status}; {self._advice()}")
+                raise self._unknown("api/token", f"gave no token: status {answer.status}")
             self._token = answer.body
-        return self._ask("GET", path, f"X-aws-ec2-metadata-token: {self._token}")
+        return self._ask("GET", path, {"X-aws-ec2-metadata-token": self._token})
 
-    def _ask(self, method: str, path: str, header: str) -> Answer:
-        request = f"{method} /latest/{path} HTTP/1.1\r\nHost: {self._address[0]}\r\n{header}\r\nConnection: close\r\n\r\n"
+    def _ask(self, method: str, path: str, headers: dict[str, str]) -> Answer:
         try:
-            return _parse(_exchange(self._address, request.encode()))
-        except (OSError, ValueError) as error:
-            raise UnknownFact(f"{self._name(path)} gave no answer: {error}; {self._advice()}") from error
+            with closing(HTTPConnection(*self._address, timeout=TIMEOUT)) as connection:
+                connection.request(method, f"/latest/{path}", headers={**headers, "Connection": "close"})
+                with connection.getresponse() as answer:
+                    if answer.length is None or answer.length > LONGEST:  # without a length, a part would pass for the whole
+                        raise ValueError(f"its Content-Length is {answer.getheader('Content-Length', 'missing')}")
+                    return Answer(answer.status, answer.read().decode())
+        except (OSError, ValueError, HTTPException) as error:
+            raise self._unknown(path, f"gave no answer: {str(error).strip()}") from error
 
-    def _name(self, path: str) -> str:
-        return f"the instance metadata {self._endpoint}/latest/{path}"
-
-    def _advice(self) -> str:
-        return "the instance needs its metadata service enabled (version 2), and aws.metadata_endpoint must be its address"
+    def _unknown(self, path: str, problem: str) -> UnknownFact:
+        advice = "the instance needs its metadata service enabled (version 2), and aws.metadata_endpoint must be its address"
+        return UnknownFact(f"the instance metadata {self._endpoint}/latest/{path} {problem}", advice)
 
 
 def _address(endpoint: str) -> tuple[str, int]:
@@ -142,36 +144,6 @@ def _address(endpoint: str) -> tuple[str, int]:
     if not endpoint.startswith("http://") or not host or "/" in host or not port.isdecimal():
         raise SettingsError(f"aws.metadata_endpoint: {endpoint}: must be http://HOST or http://HOST:PORT")
     return host.strip("[]"), int(port)
-
-
-def _exchange(address: tuple[str, int], request: bytes) -> bytes:
-    """Send a request. Returns all bytes that the service sends until it closes the connection."""
-    deadline = time.monotonic() + TIMEOUT
-    received = bytearray()
-    with socket.create_connection(address, TIMEOUT) as connection:
-        connection.sendall(request)
-        while len(received) <= LONGEST:
-            connection.settimeout(max(deadline - time.monotonic(), 0.001))
-            piece = connection.recv(65536)
-            if not piece:
-                return bytes(received)
-            received += piece
-    raise ValueError(f"more than {LONGEST} bytes")
-
-
-def _parse(answer: bytes) -> Answer:
-    """Parse an HTTP answer. Raises ValueError if it is not whole, or if its length is not given."""
-    head, separator, body = answer.partition(b"\r\n\r\n")
-    if not separator:
-        raise ValueError(f"the answer ends after {len(answer)} bytes, within its head")
-    version, _, status = head.partition(b"\r\n")[0].partition(b" ")
-    if not version.startswith(b"HTTP/1.") or not status[:3].isdigit():
-        raise ValueError("not an HTTP answer")
-    headers = dict(line.lower().partition(b":")[::2] for line in head.split(b"\r\n")[1:])
-    length = int(headers.get(b"content-length", b"-1"))
-    if len(body) != length:
-        raise ValueError(f"the answer holds {len(body)} bytes of {length}")
-    return Answer(int(status[:3]), body.decode())
 
 
 def _text(value: Any) -> str:
