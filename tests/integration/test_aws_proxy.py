@@ -106,10 +106,11 @@ def test_the_metadata_service_is_never_asked_through_the_proxy_of_the_environmen
     role = {"AccessKeyId": "ASIAEXAMPLE", "SecretAccessKey": "example", "Token": "token", "Expiration": "2100-01-01T00:00:00Z"}
     metadata = Imds("127.0.0.1", 0, lambda: {"/latest/meta-data/iam/security-credentials/node": json.dumps(role)})
     try:
-        credentials, _ = Clients(Aws("orders", region=REGION, metadata_endpoint=metadata.url)).signing()
+        s3 = Clients(Aws("orders", region=REGION, metadata_endpoint=metadata.url)).client("s3")
+        signed = s3.generate_presigned_url("get_object", {"Bucket": "orders", "Key": "key"})
     finally:
         metadata.close()
-    assert (credentials.access_key, requests) == ("ASIAEXAMPLE", [])
+    assert "ASIAEXAMPLE" in signed and requests == []
 
 
 @pytest.mark.parametrize("own", ["", "/etc/ours.pem"])
@@ -118,4 +119,4 @@ def test_the_systems_authorities_are_trusted_unless_the_operator_names_others(
 ) -> None:
     monkeypatch.setattr("zkboot.aws.proxy.AUTHORITIES", str(tmp_path))
     monkeypatch.setenv("AWS_CA_BUNDLE", own)
-    assert Clients(Aws("orders", region=REGION)).authorities() == (own or str(tmp_path))
+    assert Clients(Aws("orders", region=REGION)).client("s3")._endpoint.http_session._verify == (own or str(tmp_path))

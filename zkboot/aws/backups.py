@@ -10,7 +10,6 @@ import hashlib
 import os
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from functools import cached_property
 from typing import Any
 
 from botocore.config import Config
@@ -33,24 +32,48 @@ OF_A_PART = ("ETag", "ChecksumCRC32")  # fields in S3's answer to each part, nee
 LIMITS = {"connect_timeout": 10.0, "read_timeout": 60.0, "retries": {"mode": "standard", "total_max_attempts": 5}}
 
 
-class S3Backups:
-    """The bucket that the settings name for backups."""
+class Bucket:
+    """The bucket that the settings name for backups and the stream. `limits` replace the usual limits of a call."""
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, settings: Settings, **limits: object) -> None:
         backup = settings.backup
-        self._bucket = backup.bucket or settings.aws.bucket
-        self._aws = settings.aws._replace(endpoint_url=backup.endpoint or settings.aws.endpoint_url)
-        self._profile = backup.profile
-        self._credentials = credentials_of(backup.profile, settings.node.state_dir)
+        self.bucket = backup.bucket or settings.aws.bucket
         # Servers of other makers rarely support S3's newer checksums, so they get Content-MD5. Amazon's S3 needs the upload's
         # kind of checksum with each part, and again at the end. A bucket with Object Lock refuses objects without any checksum.
         self._md5 = bool(backup.endpoint)
         asked = "when_required" if backup.endpoint else "when_supported"
         self._checksum = {} if backup.endpoint else {"ChecksumAlgorithm": "CRC32"}
-        self._limits = Config(request_checksum_calculation=asked, response_checksum_validation=asked, **LIMITS)
         self._encryption: dict[str, str] = {"ServerSideEncryption": backup.sse} if backup.sse else {}
         if backup.kms_key:
             self._encryption["SSEKMSKeyId"] = backup.kms_key
+        aws = settings.aws._replace(endpoint_url=backup.endpoint or settings.aws.endpoint_url)
+        config = Config(request_checksum_calculation=asked, response_checksum_validation=asked, **limits)
+        self._clients = Clients(aws, backup.profile, credentials_of(backup.profile, settings.node.state_dir), config)
+
+    def _pages(self, prefix: str, after: str) -> Iterator[Listing]:
+        with asking("s3:ListBucket", self._name(prefix)):
+            begin = {"StartAfter": after} if after else {}
+            for page in self._s3.get_paginator("list_objects_v2").paginate(Bucket=self.bucket, Prefix=prefix, **begin):
+                yield Listing({one["Key"]: one["LastModified"].timestamp() for one in page.get("Contents", ())}, date_of(page))
+
+    def _put(self, key: str, body: bytes, content_type: str) -> None:
+        with asking("s3:PutObject", self._name(key)):
+            more = {**self._encryption, **(md5_of(body) if self._md5 else {})}
+            self._s3.put_object(Bucket=self.bucket, Key=key, Body=body, ContentType=content_type, **more)
+
+    @property
+    def _s3(self) -> Any:
+        return self._clients.client("s3")
+
+    def _name(self, key: str) -> str:
+        return f"s3://{self.bucket}/{key}"
+
+
+class S3Backups(Bucket):
+    """The backups in that bucket."""
+
+    def __init__(self, settings: Settings) -> None:
+        super().__init__(settings, **LIMITS)
 
     @classmethod
     def of_copies(cls, settings: Settings) -> "S3Backups | None":
@@ -58,25 +81,20 @@ class S3Backups:
         return cls(of_second_bucket(settings)) if settings.backup.copy_bucket else None
 
     def list(self, prefix: str, after: str = "") -> Listing:
-        with asking("s3:ListBucket", self._name(prefix)):
-            begin = {"StartAfter": after} if after else {}
-            pages = list(self._s3.get_paginator("list_objects_v2").paginate(Bucket=self._bucket, Prefix=prefix, **begin))
-            objects = {entry["Key"]: entry["LastModified"].timestamp() for page in pages for entry in page.get("Contents", ())}
-            return Listing(objects, date_of(pages[-1]))
+        pages = list(self._pages(prefix, after))
+        return Listing({key: written for page in pages for key, written in page.objects.items()}, pages[-1].date)
 
     def get(self, key: str) -> bytes | None:
         with asking("s3:GetObject", self._name(key)):
-            answer = get_object(self._s3, self._bucket, key)
+            answer = get_object(self._s3, self.bucket, key)
             return None if answer is None else bytes(answer["Body"].read())
 
     def put(self, key: str, body: bytes) -> None:
-        with asking("s3:PutObject", self._name(key)):
-            more = {**self._encryption, **(md5_of(body) if self._md5 else {})}
-            self._s3.put_object(Bucket=self._bucket, Key=key, Body=body, ContentType="application/json", **more)
+        self._put(key, body, "application/json")
 
     def delete(self, key: str) -> None:
         with asking("s3:DeleteObject", self._name(key)):
-            self._s3.delete_object(Bucket=self._bucket, Key=key)
+            self._s3.delete_object(Bucket=self.bucket, Key=key)
 
     def delete_all(self, keys: Sequence[str]) -> None:
         if self._md5:  # other makers refuse this call without Content-MD5, which botocore no longer sends
@@ -87,12 +105,12 @@ class S3Backups:
             some = keys[begin : begin + MOST_DELETED]
             with asking("s3:DeleteObject", f"{self._name(some[0])} and {len(some) - 1} more"):
                 asked = {"Objects": [{"Key": key} for key in some], "Quiet": True}
-                for error in self._s3.delete_objects(Bucket=self._bucket, Delete=asked).get("Errors", ()):
+                for error in self._s3.delete_objects(Bucket=self.bucket, Delete=asked).get("Errors", ()):
                     raise ClientError({"Error": error}, "DeleteObjects")
 
     def read(self, key: str) -> Iterator[bytes]:
         with asking("s3:GetObject", self._name(key)):
-            answer = get_object(self._s3, self._bucket, key)
+            answer = get_object(self._s3, self.bucket, key)
             if answer is None:
                 raise Damaged(f"{self._name(key)} does not exist, although its manifest does")
             yield from answer["Body"].iter_chunks(MIB)
@@ -100,30 +118,19 @@ class S3Backups:
     def upload(self, key: str, size: int) -> "S3Upload":
         with asking("s3:PutObject", self._name(key)), step("begin upload"):
             answer = self._s3.create_multipart_upload(
-                Bucket=self._bucket, Key=key, ContentType="application/gzip", **self._encryption, **self._checksum
+                Bucket=self.bucket, Key=key, ContentType="application/gzip", **self._encryption, **self._checksum
             )
         part = max(PART, -(-size // MOST_PARTS // MIB) * MIB)
-        target = {"Bucket": self._bucket, "Key": key, "UploadId": answer["UploadId"]}
+        target = {"Bucket": self.bucket, "Key": key, "UploadId": answer["UploadId"]}
         return S3Upload(self._s3, target, part, md5_of if self._md5 else lambda body: self._checksum)
 
     def abort_unfinished(self, key: str) -> int:
         with asking("s3:ListBucketMultipartUploads", self._name(key)):
-            pages = self._s3.get_paginator("list_multipart_uploads").paginate(Bucket=self._bucket, Prefix=key)
+            pages = self._s3.get_paginator("list_multipart_uploads").paginate(Bucket=self.bucket, Prefix=key)
             found = [upload["UploadId"] for page in pages for upload in page.get("Uploads", ()) if upload["Key"] == key]
         for upload_id in found:
-            S3Upload(self._s3, {"Bucket": self._bucket, "Key": key, "UploadId": upload_id}, PART, md5_of).abort()
+            S3Upload(self._s3, {"Bucket": self.bucket, "Key": key, "UploadId": upload_id}, PART, md5_of).abort()
         return len(found)
-
-    @cached_property
-    def _clients(self) -> Clients:
-        return Clients(self._aws, self._profile, self._credentials, self._limits)
-
-    @property
-    def _s3(self) -> Any:
-        return self._clients.client("s3")
-
-    def _name(self, key: str) -> str:
-        return f"s3://{self._bucket}/{key}"
 
 
 def md5_of(body: bytes) -> dict[str, str]:

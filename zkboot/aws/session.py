@@ -13,6 +13,7 @@ from functools import cache
 from typing import Any
 
 import boto3
+import botocore.loaders
 import botocore.session
 from botocore.config import Config
 from botocore.exceptions import (
@@ -36,7 +37,6 @@ from botocore.parsers import ResponseParserError
 
 from zkboot import __version__
 from zkboot.aws import proxy
-from zkboot.aws.descriptions import Descriptions
 from zkboot.aws.imds import Imds
 from zkboot.errors import Denied, UnknownFact
 from zkboot.settings.keys import Aws
@@ -80,7 +80,6 @@ class Clients:
         self._credentials = credentials
         self._config = _config(aws).merge(more or Config())
         self._made: dict[str, Any] = {}
-        self._core = botocore.session.get_session()
         self._session: boto3.session.Session | None = None
         self._lock = threading.Lock()  # threads can share a client, but not a session
 
@@ -92,30 +91,12 @@ class Clients:
         """
         with self._lock:
             if service not in self._made:
-                self._made[service] = self._with_credentials().client(
-                    service, endpoint_url=self._aws.endpoint_url or None, config=self._config
-                )
+                self._session = self._session or _session(self._aws, self._profile, self._credentials)
+                if self._session.get_credentials() is None:  # a client without credentials would never look for them again
+                    raise NoCredentialsError
+                endpoint = self._aws.endpoint_url or None
+                self._made[service] = self._session.client(service, endpoint_url=endpoint, config=self._config)
             return self._made[service]
-
-    def signing(self) -> tuple[Any, str]:
-        """The present credentials and the region, for a request that is signed without a client. Raises the same errors."""
-        with self._lock:
-            session = self._with_credentials()
-            return session.get_credentials().get_frozen_credentials(), session.region_name
-
-    def authorities(self) -> str | None:
-        """The file with the certificate authorities that clients trust. None is botocore's own list. Raises the same errors."""
-        with self._lock:
-            self._with_credentials()
-            found: str | None = self._core.get_config_variable("ca_bundle")
-            return found
-
-    def _with_credentials(self) -> boto3.session.Session:
-        if self._session is None:
-            self._session = _session(self._core, self._aws, self._profile, self._credentials)
-        if self._session.get_credentials() is None:  # a client without credentials would never look for them again
-            raise NoCredentialsError
-        return self._session
 
 
 @cache
@@ -125,12 +106,13 @@ def clients(aws: Aws) -> Clients:
 
 
 @cache
-def _loader() -> Descriptions:
-    """The loader for the descriptions of AWS's services. It is shared, so that each description is read only once."""
-    return Descriptions()
+def _loader() -> Any:
+    """botocore's loader. All sessions share it, so that the model of each service is read only once."""
+    return botocore.loaders.create_loader()
 
 
-def _session(core: botocore.session.Session, aws: Aws, profile: str, credentials: str) -> boto3.session.Session:
+def _session(aws: Aws, profile: str, credentials: str) -> boto3.session.Session:
+    core = botocore.session.get_session()
     region = aws.region or Imds(aws.metadata_endpoint).region()
     proxy.keep_out(aws.metadata_endpoint)
     core.register_component("data_loader", _loader())
