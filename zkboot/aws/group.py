@@ -84,10 +84,10 @@ class AutoScaling:
     def complete(self, hook: str, instance_id: str = "") -> bool:
         return self._end_wait(hook, "CONTINUE", instance_id)
 
-    def abandon(self, hook: str) -> bool:
-        return self._end_wait(hook, "ABANDON")
+    def abandon(self, hook: str, instance_id: str = "") -> bool:
+        return self._end_wait(hook, "ABANDON", instance_id)
 
-    def _end_wait(self, hook: str, result: str, instance_id: str = "") -> bool:
+    def _end_wait(self, hook: str, result: str, instance_id: str) -> bool:
         with asking("autoscaling:CompleteLifecycleAction", f"the hook {hook} of {self._own}"):
             return self._of_hook(self._client.complete_lifecycle_action, hook, instance_id, LifecycleActionResult=result)
 
