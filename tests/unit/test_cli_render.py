@@ -93,6 +93,13 @@ def test_status_says_that_clients_have_reached_a_limit() -> None:
     assert json.loads(output.status_json(Status(TURN, FIGURES)))["refused_connections"] == {"3": 17}
 
 
+def test_status_warns_if_one_zone_has_the_majority() -> None:
+    record = RECORD._replace(members=MEMBERS | {3: MEMBERS[3]._replace(zone="eu-west-1a")})
+    group = Group(4, INSTANCES | {"i-3": INSTANCES["i-3"]._replace(zone="eu-west-1a")}, True, 1000.0)
+    crowded = TURN._replace(observation=SERVING._replace(record=record, group=group))
+    assert "WARNING: 2 of 3 voters are in eu-west-1a, so the ensemble stops" in output.status(Status(crowded))
+
+
 def test_without_a_quorum_status_shows_what_the_members_report() -> None:
     reports = {
         "i-1": Report("i-1", "10.0.0.1", Holds.DATA, IDENTITY, 1, 17, DATA, ()),

@@ -1,6 +1,7 @@
 """What `status` and `plan` print: an observation and the decision on it, as text or as JSON."""
 
 import json
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from itertools import chain
 from typing import Any
@@ -27,6 +28,7 @@ def status(told: Status) -> str:
         _cluster(seen),
         _pause(told.pause),
         _members(seen, told.servers),
+        _crowded_zone(seen),
         _refusals(seen, told.servers),
         told.tls.lines() if told.tls else (),
         _reports(seen),
@@ -154,6 +156,17 @@ def _figures(server: Server, figures: Mapping[int, Figures]) -> Row:
     own = figures.get(server.id, Figures())
     known = (own.version, own.behind, own.connections, None if own.uptime is None else span(own.uptime))
     return tuple("?" if value is None else str(value) for value in known)
+
+
+def _crowded_zone(view: ClusterView) -> Iterator[str]:
+    """A warning if the quorum would not outlive one zone. Auto Scaling may launch a successor in another zone."""
+    voters = view.quorum.configuration.voters if view.quorum else ()
+    for zone, count in Counter(map(view.zone, voters)).most_common(1):
+        if zone and len(voters) >= 3 and 2 * count >= len(voters):
+            yield (
+                f"WARNING: {count} of {len(voters)} voters are in {zone}, so the ensemble stops if that zone fails. To spread"
+                " them, give the group subnets in three zones, then scale up by one and back"
+            )
 
 
 def _refusals(view: ClusterView, figures: Mapping[int, Figures]) -> Iterator[str]:
