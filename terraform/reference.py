@@ -13,7 +13,7 @@ from typing import Any
 import hcl2
 
 from zkboot.settings import forms, keys, properties
-from zkboot.tls.zoo_cfg import WRITTEN as BY_TLS
+from zkboot.settings.tls_properties import WRITTEN as BY_TLS
 
 HERE = Path(__file__).resolve().parent
 README = HERE / "README.md"

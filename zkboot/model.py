@@ -6,10 +6,8 @@ never by the node's own clock.
 """
 
 from collections.abc import Mapping
-from enum import StrEnum
+from enum import IntEnum, StrEnum
 from typing import NamedTuple
-
-from zkboot import old_names
 
 
 class Unknown(NamedTuple):
@@ -251,6 +249,15 @@ class Disk(NamedTuple):
     logged: bool = True  # there is a transaction log; a server creates the first one with its first transaction
 
 
+class Level(IntEnum):
+    """TLS: the connections that a member's server accepts, and those that it makes to other members."""
+
+    PLAIN = 0  # accepts and makes plain-text connections
+    TAKES = 1  # accepts both, makes plain-text connections
+    SPEAKS = 2  # accepts both, makes TLS connections
+    ALONE = 3
+
+
 class Mode(StrEnum):
     """A server's mode in its answer to `srvr`; NONE if it runs but does not serve."""
 
@@ -428,6 +435,3 @@ class Decision(NamedTuple):
     aside: bool = False  # set a pending configuration aside before the start
     back_up: bool = False  # make a last backup before the termination continues
     conditions: tuple[str, ...] = ()
-
-
-__getattr__ = old_names(__name__)

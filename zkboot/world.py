@@ -6,8 +6,7 @@ Every method may raise `UnknownFact`: a fact could not be learned, or it is unkn
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, Protocol
 
-from zkboot.model import Archive, Backup, Change, Comparison, Configuration, Disk, Group, Identity, Me, Mode, Process
-from zkboot.tls.levels import Level
+from zkboot.model import Archive, Backup, Change, Comparison, Configuration, Disk, Group, Identity, Level, Me, Mode, Process
 
 
 class Stored(NamedTuple):

@@ -11,11 +11,12 @@ from tests.integration.aws import BUCKET, CLUSTER, Node
 from tests.integration.servers import DEADLINE, IDENTITY, PASSWORD, Machine
 from zkboot.aws.backups import S3Backups
 from zkboot.aws.s3 import S3Store
-from zkboot.backup import catalogue, tasks, verify
+from zkboot.backup import catalogue, verify
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.restore import NodeBackups
 from zkboot.host.clock import NodeClock
+from zkboot.restore.unpack import NodeBackups
 from zkboot.settings.keys import Backup, Settings
+from zkboot.upkeep import tasks
 from zkboot.world import World
 from zkboot.zookeeper import contents
 

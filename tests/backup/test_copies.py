@@ -12,10 +12,11 @@ from tests.integration.servers import Machine, machines
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from zkboot import steps
 from zkboot.aws.backups import S3Backups
-from zkboot.backup import age_file, catalogue, schedule
+from zkboot.backup import age_file, catalogue
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, name_of
 from zkboot.errors import UnknownFact
+from zkboot.upkeep import schedule
 
 SECOND = "copies-of-another-account"
 KEY = "alias/copies"

@@ -19,11 +19,14 @@ from tests.integration.aws import Node, node
 from tests.integration.servers import Machine, machines, wait_for
 from tests.lab.settings import SMALL_JVM
 from zkboot import steps
-from zkboot.backup import archive, drill, schedule, scratch, survey
+from zkboot.backup import archive, survey
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import ARCHIVE, DRILLED, MANIFEST, Manifest
 from zkboot.errors import UnknownFact, ZkbootError
-from zkboot.zookeeper import sizing, tree, txnlog
+from zkboot.restore import drill, scratch
+from zkboot.settings import sizing
+from zkboot.upkeep import schedule
+from zkboot.zookeeper import tree, txnlog
 
 TTL = "-Dzookeeper.extendedTypesEnabled=true"
 

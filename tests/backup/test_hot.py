@@ -20,16 +20,17 @@ from tests.integration.servers import IDENTITY, Machine, machines, wait_for
 from tests.lab import faults, processes
 from tests.lab.settings import SMALL_JVM
 from zkboot import steps
-from zkboot.backup import age_file, making, old_archives, schedule, tasks
+from zkboot.backup import age_file
 from zkboot.backup import manifest as manifests
-from zkboot.backup.lease import LeaseTaken
 from zkboot.backup.manifest import name_of
 from zkboot.backup.survey import Source, Survey
 from zkboot.cli import parser
 from zkboot.errors import Damaged, UnknownFact
 from zkboot.model import Archive, Configuration, Identity, Mode, Record, Scope, State
-from zkboot.operator import restore
 from zkboot.record import store as records
+from zkboot.restore import whole
+from zkboot.upkeep import making, old_archives, schedule, tasks
+from zkboot.upkeep.lease import LeaseTaken
 from zkboot.zookeeper.archives import Archives
 from zkboot.zookeeper.disk import NodeDisk
 from zkboot.zookeeper.server import NodeServer
@@ -329,7 +330,7 @@ def test_a_holder_that_was_silent_too_long_commits_nothing(aws: Node, place: Pla
         if (when, name) == ("after", "begin upload") and not taken:
             taken.append(True)
             with pytest.MonkeyPatch.context() as patch:
-                patch.setattr("zkboot.backup.lease.LASTS", -1.0)
+                patch.setattr("zkboot.upkeep.lease.LASTS", -1.0)
                 other.typed()
 
     steps.hook = take_over
@@ -555,9 +556,7 @@ def test_without_a_quorum_a_person_still_gets_one(aws: Node, tmp_path: Path) -> 
         name = place.newest().name
         assert not place.newest().had_quorum and place.said[-1].startswith("verified ")
 
-        chosen = restore.choose(
-            place.world, place.store, place.settings, restore.Asked(None, None, adopt=True), place.said.append
-        )
+        chosen = whole.choose(place.world, place.store, place.settings, whole.Asked(None, None, adopt=True), place.said.append)
         assert chosen.told.endswith(", made without a quorum: other nodes may have had newer data)")
 
         # No backup is newer, and it is unknown whether this one holds all data.

@@ -17,8 +17,8 @@ from tests.unit.zk_data import own, tree, write_snapshot, znode
 from zkboot import steps
 from zkboot.backup.manifest import DRILLED, VERIFIED, Manifest
 from zkboot.errors import Damaged, Ended, ZkbootError
-from zkboot.importing.importing import bring
-from zkboot.importing.loading import Asked
+from zkboot.migrate.importing import bring
+from zkboot.migrate.loading import Asked
 from zkboot.model import Configuration, Mode
 from zkboot.zookeeper import transactions, txnlog
 

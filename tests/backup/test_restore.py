@@ -15,11 +15,12 @@ from tests.backup.ensemble import PREFIX, Place, client, held, prove
 from tests.integration.aws import BUCKET, Node, node
 from tests.integration.servers import PASSWORD, Machine, machines
 from zkboot.backup import manifest as manifests
-from zkboot.backup import progress, restore
+from zkboot.backup import progress
 from zkboot.backup.manifest import ARCHIVE, DAMAGED, MANIFEST, VERIFIED, Manifest
-from zkboot.backup.restore import NodeBackups, expect_room
 from zkboot.errors import Damaged, NoRoom, Unfit, ZkbootError
 from zkboot.model import Configuration, DiskState, Identity, Mode
+from zkboot.restore import unpack
+from zkboot.restore.unpack import NodeBackups, expect_room
 from zkboot.zookeeper.disk import NodeDisk
 from zkboot.zookeeper.server import NodeServer
 
@@ -95,7 +96,7 @@ def test_a_server_goes_on_from_it_and_above_all_that_was_seen(place: Place, tmp_
     assert disk.state is DiskState.EMPTY and [archive.name for archive in disk.archives] == [NAME]
     started, ended_with = other.said
     assert started.startswith(f"restoring {manifest.name}: an archive of ")
-    assert f"is whole: verified to 0x{manifest.last:x}, {restore.mib(manifest.bytes)}, an archive of " in ended_with
+    assert f"is whole: verified to 0x{manifest.last:x}, {unpack.mib(manifest.bytes)}, an archive of " in ended_with
     assert ended_with.endswith("/s)")
     other.disk.bring_back(NAME)
     between = other.disk.read()
@@ -283,7 +284,7 @@ def test_a_disk_that_fills_up_in_the_middle_keeps_what_it_held(
     place: Place, small: Other, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = small.hold()
-    monkeypatch.setattr(restore, "expect_room", lambda manifest, settings: None)  # as if there had been enough room a moment ago
+    monkeypatch.setattr(unpack, "expect_room", lambda manifest, settings: None)  # as if there had been enough room a moment ago
     with pytest.raises(NoRoom, match=r"cannot be restored here: it needs 1[23]\d\.\d MiB .* The data on the disk is unchanged"):
         small.unpack(place.newest())
     assert (small.disk.read(), small.files()) == before

@@ -13,7 +13,7 @@ from tests.lab import faults
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from zkboot.aws import backups as aws_backups
 from zkboot.aws.backups import S3Backups
-from zkboot.backup import catalogue, prune, table, tasks
+from zkboot.backup import catalogue
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import ARCHIVE, DRILLED, MANIFEST, VERIFIED, File, Manifest
 from zkboot.errors import UnknownFact, ZkbootError
@@ -22,6 +22,7 @@ from zkboot.model import Identity, Intent, Record, Scope, State
 from zkboot.record import store as records
 from zkboot.settings.keys import Backup
 from zkboot.stream import segments
+from zkboot.upkeep import prune, table, tasks
 from zkboot.world import World
 
 PREFIX = f"backups/{CLUSTER}/"
@@ -195,7 +196,7 @@ def test_what_was_left_by_a_killed_copy_is_deleted_a_day_later(aws: Node, monkey
     shelf.prune()
     before = shelf.keys()
     assert left + ARCHIVE in before, "it may be in the making"
-    monkeypatch.setattr("zkboot.backup.prune.LEFT", -1.0)
+    monkeypatch.setattr("zkboot.upkeep.prune.LEFT", -1.0)
     shelf.prune()
     assert shelf.keys() == {whole + ARCHIVE, whole + MANIFEST, whole + VERIFIED, "notes.txt"}
 

@@ -18,7 +18,7 @@ from tests.lab.ledger import Ledger
 from tests.lab.region import BUCKET, REGION, Region
 from tests.lab.settings import PATIENT
 from zkboot.backup import progress
-from zkboot.legacy import aws_keys
+from zkboot.settings import aws_keys
 
 
 @pytest.fixture(scope="module")

@@ -9,8 +9,10 @@ from typing import Any
 from tests.bench import hand
 from tests.bench.figures import Figure, Figures, Step
 from tests.lab import ensemble
-from zkboot.tls import authority, folder, parameters, zoo_cfg
-from zkboot.tls.levels import Level
+from zkboot.model import Level
+from zkboot.settings import tls_properties
+from zkboot.tls import authority, parameters
+from zkboot.zookeeper import tls_folder
 from zkboot.zookeeper.jvm import TLS_FLAGS
 
 WRITES = 500  # and as many reads
@@ -89,8 +91,10 @@ def certify(servers: list[hand.Server]) -> Mapping[str, Any]:
     for server in servers:
         conf = server.folder.parent / f"{server.number}-conf"
         signed = authority.sign(signing, "member", (server.address, "127.0.0.1"), now, 30)
-        folder.write(str(conf), folder.Held(Level.ALONE, signed.ends), folder.Contents(signed.pem, signing.pem, bundle))
-        lines = zoo_cfg.lines(Level.ALONE, folder.place(str(conf)), required=False)
+        tls_folder.write(
+            str(conf), tls_folder.Held(Level.ALONE, signed.ends), tls_folder.Contents(signed.pem, signing.pem, bundle)
+        )
+        lines = tls_properties.lines(Level.ALONE, tls_folder.place(str(conf)), required=False)
         server.zookeeper["jvm_flags"] = (*TLS_FLAGS, *server.zookeeper["jvm_flags"])
         server.more = "".join(f"{key}={value}\n" for key, value in lines.items())
     file = servers[0].folder.parent / "client.pem"

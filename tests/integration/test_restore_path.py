@@ -9,11 +9,10 @@ from kazoo.security import OPEN_ACL_UNSAFE, make_digest_acl
 
 from tests.integration.servers import PASSWORD, Machine, machines
 from zkboot.errors import Stale, UsageError
-from zkboot.operator import restore_path, subtree
 from zkboot.operator.commands import Refused
-from zkboot.operator.difference import Change, Plan
-from zkboot.operator.restore_path import Living, Past, checked
-from zkboot.stream import moment
+from zkboot.restore import moment, restore_path, subtree
+from zkboot.restore.difference import Change, Plan
+from zkboot.restore.restore_path import Living, Past, checked
 from zkboot.zookeeper import formats, membership, txnlog
 from zkboot.zookeeper.transactions import CONTAINER, TTL, Acl
 from zkboot.zookeeper.znodes import Stat, Subtree, Znode

@@ -7,8 +7,8 @@ import pytest
 
 from tests.integration.servers import IDENTITY, PASSWORD, Machine, machines
 from zkboot.errors import Unsupported
+from zkboot.migrate import adoptable
 from zkboot.model import Change, Mode
-from zkboot.operator import adoptable
 from zkboot.operator.commands import Refused
 from zkboot.zookeeper import configuration, fourletter
 

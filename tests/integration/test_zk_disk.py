@@ -11,9 +11,9 @@ from kazoo.client import KazooClient
 
 from tests.integration.servers import DEADLINE, IDENTITY, PASSWORD, Machine, machines, wait_for
 from tests.lab import processes
-from zkboot.backup import making
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Change, Configuration, DiskState, Mode, Role
+from zkboot.upkeep import making
 from zkboot.zookeeper import configuration, fourletter
 from zkboot.zookeeper.disk import NodeDisk
 from zkboot.zookeeper.server import NodeServer

@@ -34,7 +34,7 @@ MODULES = (
     "zkboot.aws.group",
     "zkboot.aws.s3",
     "zkboot.aws.segments",
-    "zkboot.backup.restore",
+    "zkboot.restore.unpack",
     "zkboot.cli.commands",
     "zkboot.monitoring.figures",
     "zkboot.loop.quick_check",

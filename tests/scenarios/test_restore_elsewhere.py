@@ -21,7 +21,7 @@ from tests.scenarios.story import LONG, created_once, delete_record, every_write
 from tests.scenarios.survivors import ensemble_of, written
 from tests.stream.test_lost import stored
 from zkboot.backup.manifest import VERIFIED
-from zkboot.operator import first_record
+from zkboot.restore import first_record
 from zkboot.stream.segments import prefix_of
 
 COPIES, THERE = "zkboot-lab-copies", "us-west-2"

@@ -22,8 +22,8 @@ from tests.scenarios.story import LONG, created_once, every_write_kept, forget_z
 from tests.scenarios.survivors import written
 from tests.scenarios.test_operator import adopt, stop_server
 from zkboot.errors import ZkbootError
+from zkboot.model import Level
 from zkboot.tls import authority, parameters
-from zkboot.tls.levels import Level
 from zkboot.tls.parameters import MEMBERS
 from zkboot.zookeeper import membership
 

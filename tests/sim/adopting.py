@@ -7,8 +7,8 @@ from tests.sim.engine import Killed
 from tests.sim.node import Node
 from tests.sim.simulation import Simulation
 from zkboot.loop.turn import say_nothing
+from zkboot.migrate import adopt as adoptions
 from zkboot.model import Configuration, Server
-from zkboot.operator import adopt as adoptions
 
 
 def adopt(sim: Simulation, unlisted: int = 0) -> None:

@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING, NamedTuple
 from tests.sim import streams
 from tests.sim.files import Generation, Kept, Transaction, written
 from zkboot.backup import manifest as manifests
-from zkboot.backup import restore
 from zkboot.backup.manifest import ARCHIVE, DAMAGED, MANIFEST, VERIFIED, File, Manifest
 from zkboot.backup.source import source_of
 from zkboot.backup.store import Listing, Upload
 from zkboot.errors import Damaged, UnknownFact
 from zkboot.model import Archive, Backup, Identity
+from zkboot.restore import unpack
 
 if TYPE_CHECKING:
     from tests.sim.node import Node
@@ -119,7 +119,7 @@ class Backups:
         )
         for ending, body in ((ARCHIVE, b""), (MANIFEST, manifests.to_json(made)), (VERIFIED, b"{}")):
             self.objects.put(f"{self.prefix}{name}{ending}", body)
-        self.made.append(Copied(restore.of_manifest(made, 0.0), list(files.log)))
+        self.made.append(Copied(unpack.of_manifest(made, 0.0), list(files.log)))
         node.tell(f"backup {name} is made, up to {files.zxid:#x}")
 
     def newest(self, cluster_id: str, find: Callable[[str], Backup | None]) -> Backup | None:
@@ -184,7 +184,7 @@ def keep(sim: Simulation, random: Random) -> None:
     sim.after(random.expovariate(1 / 20), due)
 
 
-class NodeBackups(restore.NodeBackups):
+class NodeBackups(unpack.NodeBackups):
     """One node's access to the backups (BackupsApi)."""
 
     def __init__(self, node: Node, asked: Callable[[str], None]) -> None:

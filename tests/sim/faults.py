@@ -10,9 +10,10 @@ from tests.sim.node import Node
 from tests.sim.simulation import Simulation
 from zkboot.loop import repeat
 from zkboot.loop.turn import say_nothing
-from zkboot.operator import adopt, commands
+from zkboot.migrate import adopt
+from zkboot.operator import commands
 from zkboot.record import documents
-from zkboot.stream.moment import TooEarly
+from zkboot.restore.moment import TooEarly
 from zkboot.tls.levels import WANTED_LEVEL
 
 NEWER = documents.WITH_TLS + 1  # the older of two versions does not understand this schema

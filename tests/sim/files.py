@@ -9,8 +9,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from zkboot.errors import UnknownFact, ZkbootError
-from zkboot.model import Archive, Configuration, Data, Disk, DiskState, Identity
-from zkboot.tls.levels import Level
+from zkboot.model import Archive, Configuration, Data, Disk, DiskState, Identity, Level
 
 
 class Transaction(NamedTuple):

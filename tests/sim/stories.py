@@ -9,8 +9,8 @@ from tests.sim.node import Node
 from tests.sim.simulation import Simulation
 from zkboot.loop import repeat
 from zkboot.loop.turn import say_nothing
-from zkboot.operator import first_record
 from zkboot.record import store as records
+from zkboot.restore import first_record
 
 
 def create(sim: Simulation, size: int) -> None:

@@ -18,7 +18,8 @@ from tests.sim.files import Files, Transaction
 from zkboot.backup.source import Source
 from zkboot.errors import UnknownFact
 from zkboot.model import SERVING, Identity
-from zkboot.stream import moment, segments, ship, tail
+from zkboot.restore import moment
+from zkboot.stream import segments, ship, tail
 from zkboot.stream.ship import Served
 from zkboot.stream.tail import Batch
 from zkboot.zookeeper import formats, transactions

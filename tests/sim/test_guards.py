@@ -11,7 +11,7 @@ from tests.sim import adopting
 from tests.sim.director import Director
 from tests.sim.files import Files
 from tests.sim.node import Node
-from zkboot.operator import adopt
+from zkboot.migrate import adopt
 from zkboot.record import store as records
 
 

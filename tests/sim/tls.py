@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from tests.sim.files import Files
-from zkboot.tls.levels import Level
+from zkboot.model import Level
 from zkboot.world import Tls
 
 

@@ -14,10 +14,11 @@ from tests.integration.servers import IDENTITY, Machine, machines
 from tests.stream.bucket import BACKUPS, STREAMS, Bucket, back_up, records, ship
 from tests.stream.life import ROOT, Life
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.restore import NodeBackups
+from zkboot.restore import history, moment
+from zkboot.restore.unpack import NodeBackups
 from zkboot.settings.keys import Backup
 from zkboot.settings.loading import Settings
-from zkboot.stream import history, moment, segments
+from zkboot.stream import segments
 from zkboot.stream.replay import DamagedStream
 from zkboot.zookeeper.znodes import Znode
 

@@ -12,12 +12,11 @@ from tests.backup.ensemble import client, prove
 from tests.integration.servers import IDENTITY, PASSWORD, Machine, machines
 from tests.stream.bucket import BACKUPS, Bucket, back_up, records, ship
 from tests.stream.life import ROOT, Life, held
-from zkboot.backup import drill
-from zkboot.backup.restore import NodeBackups
 from zkboot.backup.source import Source
 from zkboot.model import Configuration, Identity, Mode
+from zkboot.restore import drill, moment
+from zkboot.restore.unpack import NodeBackups
 from zkboot.settings.keys import Backup
-from zkboot.stream import moment
 
 FLOOR = 65_536
 

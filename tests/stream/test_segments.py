@@ -20,9 +20,10 @@ from tests.stream.test_elections import shipping
 from zkboot import steps
 from zkboot.backup import catalogue
 from zkboot.backup.manifest import ARCHIVE
+from zkboot.restore import history, moment
 from zkboot.settings.keys import Backup
 from zkboot.settings.loading import Settings
-from zkboot.stream import history, keep, moment, segments
+from zkboot.stream import keep, segments
 
 ROUNDS = 8  # of writes, each with segments of its own
 

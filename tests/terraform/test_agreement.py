@@ -25,13 +25,13 @@ from tests.lab.region import REGION
 from tests.terraform.alarms import alarms
 from tests.terraform.module import CHECKOUT, MODULE, as_text, blocks, local_values, read, resources
 from zkboot.aws.imds import GROUP_TAG, OBSERVERS
-from zkboot.backup.lease import lease_key
 from zkboot.monitoring import metrics
 from zkboot.record import store
 from zkboot.settings import loading
 from zkboot.settings.forms import NAME
 from zkboot.settings.keys import KEYS, Settings
 from zkboot.stream import segments
+from zkboot.upkeep.lease import lease_key
 
 CLUSTER = "orders"
 LOCALS = local_values()

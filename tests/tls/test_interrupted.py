@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 
 from tests.tls.test_node import DAY, NOW, Machine, Ssm
+from zkboot import files
+from zkboot.model import Level
+from zkboot.operator.renewal import KNOWN, next_step
 from zkboot.tls import parameters
-from zkboot.tls.levels import Level
 from zkboot.tls.parameters import Authorities
-from zkboot.tls.renewal import KNOWN, next_step
-from zkboot.zookeeper import files
 
 FILES = 4  # everybody.pem, members.pem, node.pem, held.json
 

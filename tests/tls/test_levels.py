@@ -5,8 +5,9 @@ Members may join and leave, and the setting may change at any time.
 
 from itertools import product
 
+from zkboot.model import Level
 from zkboot.settings.keys import Zookeeper
-from zkboot.tls.levels import Level, for_new_member, speaks
+from zkboot.tls.levels import for_new_member, speaks
 from zkboot.tls.wish import wished
 
 SIZE = 4  # three members, and a replacement beside them

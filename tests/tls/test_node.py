@@ -12,12 +12,11 @@ from cryptography import x509
 
 from zkboot.errors import UnknownFact
 from zkboot.loop.observe import learn
-from zkboot.model import Configuration, Me, Scope, Server
+from zkboot.model import Configuration, Level, Me, Scope, Server
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
-from zkboot.tls import authority, folder, parameters
-from zkboot.tls.levels import Level
+from zkboot.tls import authority, parameters
 from zkboot.tls.node import NodeTls
-from zkboot.zookeeper import configuration
+from zkboot.zookeeper import configuration, tls_folder
 
 DAY = 86_400
 NOW = 1_800_000_000.0
@@ -154,7 +153,7 @@ def test_a_level_outlives_a_start_that_knows_no_record(node: Machine) -> None:
     node.tls.prepare(None)
     assert json.loads(node.file("held.json"))["level"] == Level.ALONE
     node.tls.prepare(Level.PLAIN)
-    held = folder.read(str(node.conf))
+    held = tls_folder.read(str(node.conf))
     assert held is not None and held.level is Level.PLAIN and node.tls.to_connect() == {}
 
 
@@ -188,7 +187,7 @@ def test_an_operator_is_told_in_time_that_the_authorities_end(node: Machine, ssm
     seen = {}
     for left in (100, 70, 0):
         node.time = NOW + (authority.AUTHORITY_DAYS - left) * DAY
-        seen[left] = str(learn(lambda: node.tls.prepare(None))), folder.days(str(node.conf), node.time)
+        seen[left] = str(learn(lambda: node.tls.prepare(None))), tls_folder.days(str(node.conf), node.time)
     assert seen[100] == ("", 30.0)
     assert seen[70] == ("; the certificate authorities end on 2037-01-12: run `zkboot authority renew`", 10.0)
     assert "if this node's clock is right (chronyc tracking), run `zkboot authority renew`" in seen[0][0]

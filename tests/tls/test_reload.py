@@ -3,15 +3,15 @@
 import os
 from pathlib import Path
 
-from zkboot.tls import folder
-from zkboot.tls.folder import Contents, Held
-from zkboot.tls.levels import Level
+from zkboot.model import Level
+from zkboot.zookeeper import tls_folder
+from zkboot.zookeeper.tls_folder import Contents, Held
 
 
 def test_a_certificate_that_stays_the_same_gets_a_new_time(tmp_path: Path) -> None:
     held, contents = Held(Level.ALONE, 1.0), Contents("node", "members", "everybody")
-    folder.write(str(tmp_path), held, contents)
-    certificate = Path(folder.place(str(tmp_path))) / "node.pem"
+    tls_folder.write(str(tmp_path), held, contents)
+    certificate = Path(tls_folder.place(str(tmp_path))) / "node.pem"
     os.utime(certificate, (0, 0))
-    folder.write(str(tmp_path), held, contents)
+    tls_folder.write(str(tmp_path), held, contents)
     assert certificate.read_text() == "node" and certificate.stat().st_mtime > 0

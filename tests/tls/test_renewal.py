@@ -6,9 +6,10 @@ import pytest
 
 from zkboot.cli import parser
 from zkboot.errors import USAGE
-from zkboot.tls import parameters, renewal
+from zkboot.operator import renewal
+from zkboot.operator.renewal import next_step
+from zkboot.tls import parameters
 from zkboot.tls.parameters import CLIENTS, MEMBERS, Authorities
-from zkboot.tls.renewal import next_step
 
 HOUR, DAY = 3600.0, 86_400.0
 NOW = 1_800_000_000.0

@@ -10,9 +10,9 @@ from kazoo.exceptions import NoNodeError
 
 from zkboot.errors import UnknownFact
 from zkboot.loop import observe
+from zkboot.migrate import adoptable
+from zkboot.migrate.former_settings import Compared, as_terraform, as_toml, compare
 from zkboot.model import Configuration, Disk, DiskState, Me, Mode, Scope, Server, Unknown
-from zkboot.operator import adoptable
-from zkboot.operator.former_settings import Compared, as_terraform, as_toml, compare
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
 from zkboot.world import Peer
 from zkboot.zookeeper import membership, zoo_cfg

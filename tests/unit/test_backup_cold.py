@@ -3,7 +3,7 @@
 import pytest
 
 from tests.unit.test_backup_schedule import quorum
-from zkboot.backup.cold import refusal
+from zkboot.upkeep.cold import refusal
 
 
 @pytest.mark.parametrize("server_id", [2, 3, 4])

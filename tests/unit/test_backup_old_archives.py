@@ -2,8 +2,8 @@
 
 import pytest
 
-from zkboot.backup.old_archives import KEPT_FOR, outdated
 from zkboot.model import Archive, Backup, Identity
+from zkboot.upkeep.old_archives import KEPT_FOR, outdated
 
 HOUR = 3600.0
 SECOND, THIRD = Identity("c0ffee", 2), Identity("c0ffee", 3)

@@ -5,13 +5,14 @@ from typing import Any
 
 import pytest
 
-from zkboot.backup import catalogue, lease, schedule, tasks
+from zkboot.backup import catalogue
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import instant_of, name_of
 from zkboot.backup.store import Listing
 from zkboot.errors import UnknownFact, UsageError
 from zkboot.model import Configuration, Quorum, Role, Server
 from zkboot.settings.keys import Aws, Settings
+from zkboot.upkeep import lease, schedule, tasks
 from zkboot.world import HookWait, Stored
 
 DAY = 86_400.0

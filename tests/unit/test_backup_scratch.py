@@ -6,9 +6,9 @@ import signal
 from pathlib import Path
 
 from tests.unit.test_zk_service import program
-from zkboot.backup import scratch
+from zkboot.restore import scratch
+from zkboot.settings import sizing
 from zkboot.settings.keys import Aws, Node, Settings
-from zkboot.zookeeper import sizing
 
 
 def test_if_zkboot_is_killed_its_scratch_server_ends_too(tmp_path: Path) -> None:

@@ -11,17 +11,18 @@ from typing import Any
 import pytest
 
 from tests.unit.test_backup_archive import manifest_of
-from zkboot.backup import age_file, catalogue, copies, prune, table, tasks
+from zkboot.backup import age_file, catalogue
 from zkboot.backup.manifest import ARCHIVE, CURRENT, DRILLED, MANIFEST, VERIFIED, File, instant_of, to_json
 from zkboot.backup.store import Listing
 from zkboot.errors import UnknownFact
 from zkboot.model import Identity
-from zkboot.operator import restore
 from zkboot.operator.commands import Refused
-from zkboot.operator.restore import Asked, Chosen
+from zkboot.restore import whole
+from zkboot.restore.moment import END, Point
+from zkboot.restore.whole import Asked, Chosen
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import segments
-from zkboot.stream.moment import END, Point
+from zkboot.upkeep import copies, prune, table, tasks
 from zkboot.zookeeper.generation import Generation
 
 PREFIX = "backups/orders/"
@@ -62,7 +63,7 @@ def choose(settings: Settings, held: Sequence[tuple[str, str]], own: str | None,
     store = SimpleNamespace(get=lambda key: None, secret=lambda name: own)
     shelf: Any = Shelf(held)
     world: Any = SimpleNamespace(store=store)
-    return restore.choose(world, shelf, settings, Asked(*asked or (None, None, True)), lambda text: None)
+    return whole.choose(world, shelf, settings, Asked(*asked or (None, None, True)), lambda text: None)
 
 
 def test_a_lost_region_is_told_whose_backups_there_are_and_what_to_type(settings: Settings) -> None:

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from zkboot.backup import unpacked
-from zkboot.backup.unpacked import AHEAD, Files, Folders, ahead
 from zkboot.errors import UnknownFact
+from zkboot.restore import unpacked
+from zkboot.restore.unpacked import AHEAD, Files, Folders, ahead
 
 MANY = 5 * AHEAD
 

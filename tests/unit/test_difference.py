@@ -3,8 +3,8 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from zkboot.operator import difference
-from zkboot.operator.difference import Change, Plan
+from zkboot.restore import difference
+from zkboot.restore.difference import Change, Plan
 from zkboot.zookeeper.transactions import Acl
 from zkboot.zookeeper.znodes import Stat, Znode
 

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from tests.unit.zk_data import LOG_HEADER, record, write_log, write_snapshot
+from zkboot import files
 from zkboot.errors import Damaged, NoRoom, UsageError, ZkbootError
-from zkboot.importing import given, loading
+from zkboot.migrate import inputs, loading
 from zkboot.settings.keys import Aws, Node, Settings
-from zkboot.zookeeper import files
 
 
 @pytest.fixture
@@ -27,10 +27,10 @@ def data(tmp_path: Path) -> Path:
     return folder
 
 
-def find(path: Path, log_dir: Path | None = None) -> tuple[given.Given, list[str]]:
+def find(path: Path, log_dir: Path | None = None) -> tuple[inputs.Given, list[str]]:
     """Return what is found, and the names of the files that were unpacked."""
     folder = path.parent / "unpacked"
-    found = given.find(str(path), str(log_dir) if log_dir else None, str(folder))
+    found = inputs.find(str(path), str(log_dir) if log_dir else None, str(folder))
     return found, sorted(file.name for file in folder.iterdir())
 
 
@@ -54,12 +54,12 @@ def content(data: Path, name: str) -> bytes:
 
 def test_a_data_directory_is_read_where_it_is(data: Path, tmp_path: Path) -> None:
     inside = str(data / "version-2")
-    assert find(data) == (given.Given(inside, inside), [])
-    assert find(data / "version-2") == (given.Given(inside, inside), [])
+    assert find(data) == (inputs.Given(inside, inside), [])
+    assert find(data / "version-2") == (inputs.Given(inside, inside), [])
     logs = tmp_path / "logs/version-2"
     logs.mkdir(parents=True)
     (data / "version-2/log.4").rename(logs / "log.4")
-    assert find(data, tmp_path / "logs") == (given.Given(inside, str(logs)), [])
+    assert find(data, tmp_path / "logs") == (inputs.Given(inside, str(logs)), [])
     with pytest.raises(ZkbootError, match=r"no transaction log, so the newest data would be missing.*add --data-log-dir"):
         find(data)
     assert find(data / "version-2/snapshot.5")[1] == ["snapshot.5"], "one snapshot alone, if its file is named"
@@ -69,7 +69,7 @@ def test_a_path_that_does_not_exist_is_named(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match=r"there is no '.*/nothing'"):
         find(tmp_path / "nothing")
     with pytest.raises(UsageError, match=r"s3://old/zk.tar.gz is not on this machine: copy it here first"):
-        given.find("s3://old/zk.tar.gz", None, str(tmp_path / "unpacked"))
+        inputs.find("s3://old/zk.tar.gz", None, str(tmp_path / "unpacked"))
 
 
 def test_a_pipe_is_refused_at_once(tmp_path: Path) -> None:
@@ -105,7 +105,7 @@ def test_exhibitors_logs_get_their_names_back(data: Path, tmp_path: Path) -> Non
     (stored / "exhibitor-host_a-71234-1").write_bytes(LOG_HEADER + record(9) + bytes(100))
     (stored / "exhibitor-host_a-71234-2").write_bytes(LOG_HEADER + bytes(100))
     (stored / "snapshot.5").write_bytes(content(data, "snapshot.5"))
-    assert find(stored) == (given.Given(str(stored), str(tmp_path / "unpacked")), ["log.4", "log.9"])
+    assert find(stored) == (inputs.Given(str(stored), str(tmp_path / "unpacked")), ["log.4", "log.9"])
 
 
 @pytest.mark.parametrize(
@@ -154,7 +154,7 @@ def test_damage_in_an_archive_is_named_by_the_archive(data: Path, tmp_path: Path
 
 
 def test_an_archive_that_is_larger_than_the_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(files, "room", lambda folder: given.SPARE + 100_000)
+    monkeypatch.setattr(files, "room", lambda folder: inputs.SPARE + 100_000)
     packed = gzip.compress(LOG_HEADER + record(1) + bytes(10_000_000))
     (tmp_path / "log.1.gz").write_bytes(packed)
     for path in (archive(tmp_path, ("log.1", bytes(200_000))), tmp_path / "log.1.gz"):

@@ -1,4 +1,4 @@
-"""The order of zkboot's modules: imports point one way, and the policy depends only on the shared types."""
+"""No two modules import each other. The order of the packages is the contract in pyproject.toml, which `make lint` checks."""
 
 import ast
 from graphlib import TopologicalSorter
@@ -8,7 +8,6 @@ ROOT = Path(__file__).parents[2]
 MODULES = {
     ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__"): path for path in ROOT.glob("zkboot/**/*.py")
 }
-ROOMS = ("cli", "operator", "loop", "actions", "policy", "model")  # each imports only those behind it
 
 
 def imports(module: str) -> set[str]:
@@ -19,24 +18,5 @@ def imports(module: str) -> set[str]:
     return {name for name in found if name in MODULES and name != module}
 
 
-def room(module: str) -> str:
-    return module.removeprefix("zkboot").strip(".").partition(".")[0]
-
-
 def test_no_two_modules_import_each_other() -> None:
     TopologicalSorter({module: imports(module) for module in MODULES}).prepare()  # raises CycleError with the modules
-
-
-def test_imports_point_one_way() -> None:
-    wrong = [
-        (module, other)
-        for module in MODULES
-        for other in imports(module)
-        if room(module) in ROOMS and room(other) in ROOMS and ROOMS.index(room(other)) < ROOMS.index(room(module))
-    ]
-    assert wrong == []
-
-
-def test_the_policy_does_no_io() -> None:
-    rooms = {room(other) for module in MODULES if room(module) == "policy" for other in imports(module)}
-    assert rooms <= {"", "model", "policy"}

@@ -13,9 +13,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from zkboot.aws.logs import StoredEvent
-from zkboot.cli import parser
+from zkboot.cli import log_search, parser
 from zkboot.errors import SettingsError, UnknownFact, UsageError, ZkbootError
-from zkboot.monitoring.logs import batches, journal, ship, story
+from zkboot.monitoring.logs import batches, journal, ship
 from zkboot.monitoring.logs.batches import Event
 from zkboot.monitoring.logs.journal import Place
 from zkboot.monitoring.logs.ship import Gathered, Shipper, read_place
@@ -246,11 +246,11 @@ class Group:
 
 def followed(group: Group, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Return the printed events. Each event arrives right before a read, and the machine's clock stands still at NOW."""
-    monkeypatch.setattr(story, "LogGroup", lambda *_: group)
-    monkeypatch.setattr(story, "time", SimpleNamespace(time=lambda: NOW / 1000, sleep=group.sleep))
+    monkeypatch.setattr(log_search, "LogGroup", lambda *_: group)
+    monkeypatch.setattr(log_search, "time", SimpleNamespace(time=lambda: NOW / 1000, sleep=group.sleep))
     told: list[str] = []
     with suppress(KeyboardInterrupt):
-        for event in story.tell(story.Asked(Aws("b"), "g", NOW - 3_600_000, None, "", "", True)):
+        for event in log_search.tell(log_search.Asked(Aws("b"), "g", NOW - 3_600_000, None, "", "", True)):
             told.append(event.id)
     return told
 
@@ -320,16 +320,16 @@ def test_decisions_and_trouble_are_told_unless_more_is_asked_for(
 ) -> None:
     group = Group()
     group.there = [StoredEvent(str(at), stream, NOW + at, said) for at, (stream, said) in enumerate(TROUBLE + REST)]
-    monkeypatch.setattr(story, "LogGroup", lambda *_: group)
-    question = story.Asked(Aws("b"), "g", 0, None, "", "", follow=False)._replace(**chosen)
-    assert [(told.stream, told.message) for told in story.tell(question)] == list(messages)
+    monkeypatch.setattr(log_search, "LogGroup", lambda *_: group)
+    question = log_search.Asked(Aws("b"), "g", 0, None, "", "", follow=False)._replace(**chosen)
+    assert [(told.stream, told.message) for told in log_search.tell(question)] == list(messages)
 
 
 # --- allowed options
 
 
-def asked(*argv: str) -> story.Asked:
-    return story.of_options(parser.parse(["logs", *argv]))
+def asked(*argv: str) -> log_search.Asked:
+    return log_search.of_options(parser.parse(["logs", *argv]))
 
 
 def test_anywhere_the_cluster_and_the_region_are_enough(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -369,18 +369,18 @@ def test_what_cannot_be_asked_is_said_with_the_next_step(
     [("90s", 90), ("30m", 1800), ("2h", 7200), ("3d", 259_200), ("2026-11-22T13:31:22Z", 0.127), ("2026-11-22T13:31:22", 0.127)],
 )
 def test_an_instant_is_a_time_ago_or_itself(text: str, ago: float) -> None:
-    assert story.instant_of(text, NOW / 1000) == NOW - round(ago * 1000)
+    assert log_search.instant_of(text, NOW / 1000) == NOW - round(ago * 1000)
 
 
 @pytest.mark.parametrize("text", ["99999d", "1966-11-22"])
 def test_before_1970_there_are_no_logs(text: str) -> None:
-    assert story.instant_of(text, NOW / 1000) == 0
+    assert log_search.instant_of(text, NOW / 1000) == 0
 
 
 def test_without_a_line_the_operator_learns_what_to_check(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(story, "tell", lambda asked: iter(()))
+    monkeypatch.setattr(log_search, "tell", lambda asked: iter(()))
     assert parser.run(["logs", "--cluster", "orders", "--region", "eu-west-1", "--unit", "zkboot"]) == 0
     printed = capsys.readouterr()
     assert printed.out == "" and "/zkboot/orders has no such line: check --since, --unit and --instance" in printed.err

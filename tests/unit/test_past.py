@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from zkboot.cli import past
-from zkboot.stream.history import Event, History
+from zkboot.restore.history import Event, History
 from zkboot.zookeeper.transactions import Acl
 from zkboot.zookeeper.znodes import Stat, Znode
 

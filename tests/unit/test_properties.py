@@ -8,9 +8,9 @@ import pytest
 
 from tests.lab.settings import zookeeper_home
 from zkboot.errors import SettingsError
-from zkboot.settings import loading, properties
+from zkboot.settings import loading, properties, sizing
 from zkboot.settings.keys import KEYS, Aws, Node, Settings, Zookeeper
-from zkboot.zookeeper import configuration, jvm, sizing, zoo_cfg
+from zkboot.zookeeper import configuration, jvm, zoo_cfg
 
 MEMORY = 4096 * sizing.MIB
 SETTINGS = Settings("test", Aws("bucket"), Node(zookeeper_home=str(zookeeper_home()), service="process"))

@@ -5,9 +5,8 @@ from pathlib import Path
 import pytest
 
 from zkboot.errors import SettingsError
-from zkboot.legacy import aws_keys
 from zkboot.model import Limits, Ports
-from zkboot.settings import loading
+from zkboot.settings import aws_keys, loading
 from zkboot.settings.keys import EXTRA, KEYS, SECTIONS, Zookeeper
 from zkboot.zookeeper import zoo_cfg
 

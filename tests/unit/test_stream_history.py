@@ -12,10 +12,11 @@ from tests.unit.test_backup_archive import manifest_of
 from zkboot.backup import catalogue
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, File
-from zkboot.backup.restore import NodeBackups
 from zkboot.model import Identity
+from zkboot.restore import moment
+from zkboot.restore.unpack import NodeBackups
 from zkboot.settings.keys import Aws, Backup, Settings
-from zkboot.stream import moment, segments
+from zkboot.stream import segments
 from zkboot.zookeeper import formats
 
 BEGAN = 1_700_000_000  # seconds

@@ -8,14 +8,16 @@ from typing import Any
 import pytest
 
 from tests.unit.test_backup_archive import manifest_of
-from zkboot.backup import age_file, table, tasks
+from zkboot.backup import age_file
 from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, File, instant_of, name_of, to_json
 from zkboot.backup.store import Listing
 from zkboot.model import Identity, Unknown
+from zkboot.restore import reach
+from zkboot.restore.reach import Reach
 from zkboot.settings.keys import Aws, Backup, Node, Settings
-from zkboot.stream import reach, segments
-from zkboot.stream.reach import Reach
+from zkboot.stream import segments
 from zkboot.stream.segments import MOST
+from zkboot.upkeep import table, tasks
 
 NOW = instant_of("20261122T150000Z")
 ORDERS = Identity("c0ffee", 3)

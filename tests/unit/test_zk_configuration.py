@@ -5,12 +5,11 @@ from pathlib import Path
 import pytest
 
 from zkboot.errors import HALTED, SettingsError, UnknownFact, Unsupported
-from zkboot.model import Change, Configuration, Mode, Role, Server
+from zkboot.model import Change, Configuration, Level, Mode, Role, Server
+from zkboot.settings import sizing
 from zkboot.settings.keys import Aws, Settings, Zookeeper
-from zkboot.tls import folder
-from zkboot.tls.levels import Level
 from zkboot.world import Peer
-from zkboot.zookeeper import configuration, fourletter, jvm, membership, service, sizing, zoo_cfg
+from zkboot.zookeeper import configuration, fourletter, jvm, membership, service, tls_folder, zoo_cfg
 
 MIB = 1 << 20
 
@@ -183,7 +182,7 @@ def test_the_java_command(tmp_path: Path) -> None:
     archived = settings._replace(zookeeper=settings.zookeeper._replace(shared_archive="/a.jsa", heap="1g"))
     assert {"-Xmx1g", "-XX:SharedArchiveFile=/a.jsa"} <= set(jvm.arguments(archived, 4096 * MIB))
     settings = settings._replace(node=settings.node._replace(conf_dir=str(tmp_path)))
-    folder.write(str(tmp_path), folder.Held(Level.TAKES))
+    tls_folder.write(str(tmp_path), tls_folder.Held(Level.TAKES))
     assert set(jvm.arguments(settings, 4096 * MIB)) - set(arguments) == {*jvm.TLS_FLAGS, f"{tmp_path}/zoo.cfg"}
 
 

@@ -14,11 +14,12 @@ from typing import NamedTuple
 import pytest
 
 from tests.unit.zk_data import write_epochs, write_log, write_snapshot
+from zkboot import files
 from zkboot.errors import NewerSchema, UnknownFact, ZkbootError
 from zkboot.model import Configuration, Data, Disk, DiskState, Holds, Identity, Report, Role, Server
 from zkboot.record import documents
 from zkboot.settings.keys import Aws, Node, Settings
-from zkboot.zookeeper import archives, configuration, files, pending
+from zkboot.zookeeper import archives, configuration, pending
 from zkboot.zookeeper.disk import NodeDisk
 
 E1 = 1 << 32

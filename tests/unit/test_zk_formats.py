@@ -15,7 +15,8 @@ from hypothesis import strategies as st
 from tests.unit.zk_data import LOG_HEADER, own, record, text, tree, write_epochs, write_log, write_snapshot, znode
 from zkboot.backup import survey
 from zkboot.errors import Damaged, UnknownFact
-from zkboot.zookeeper import contents, formats, sizing, snapshot, txnlog
+from zkboot.settings import sizing
+from zkboot.zookeeper import contents, formats, snapshot, txnlog
 from zkboot.zookeeper.contents import Contents
 
 LARGEST = 2_000_000

@@ -1,6 +1,5 @@
 """Which configuration a server starts with."""
 
-from zkboot import old_names
 from zkboot.actions.context import ActionContext
 from zkboot.errors import Stale
 from zkboot.model import Configuration, Record, Role, Server, Unknown
@@ -109,6 +108,3 @@ def address_of(configuration: Configuration, server_id: int) -> str:
     server = configuration.server(server_id)
     assert server is not None
     return server.address
-
-
-__getattr__ = old_names(__name__)

@@ -2,7 +2,6 @@
 
 from contextlib import suppress
 
-from zkboot import old_names
 from zkboot.actions.configurations import address_of, configuration_of_seed, with_me_as_observer
 from zkboot.actions.context import ActionContext, password
 from zkboot.actions.server import archive, prepare_tls, release, start, stop
@@ -171,6 +170,3 @@ def let_go(a: ActionContext) -> str | None:
     with step("let go"):
         a.world.group.complete(a.settings.aws.termination_hook)
     return None
-
-
-__getattr__ = old_names(__name__)

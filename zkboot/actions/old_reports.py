@@ -4,7 +4,6 @@ Otherwise one report would stay for each instance that ever existed. Without a q
 about each instance.
 """
 
-from zkboot import old_names
 from zkboot.model import Configuration, Identity, Report, State
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.record import store as records
@@ -67,6 +66,3 @@ def is_of_no_use(report: Report, view: ClusterView) -> bool:
 
 def told_at(identity: Identity | None, configuration: Configuration) -> tuple[int, int]:
     return identity.generation if identity else 0, configuration.version
-
-
-__getattr__ = old_names(__name__)

@@ -4,9 +4,8 @@ from zkboot.actions.configurations import configuration_to_take_over, first_vers
 from zkboot.actions.context import ActionContext
 from zkboot.actions.writing import look_again
 from zkboot.errors import Stale, UnknownFact
-from zkboot.model import Configuration, Record
+from zkboot.model import Configuration, Level, Record
 from zkboot.steps import step
-from zkboot.tls.levels import Level
 from zkboot.zookeeper.zoo_cfg import super_digest
 
 NO_CONFIGURATION = Configuration(-1, ())

@@ -2,15 +2,14 @@
 
 from collections.abc import Callable, Mapping
 
-from zkboot import old_names
 from zkboot.actions.context import ActionContext
 from zkboot.errors import Stale, UnknownFact
-from zkboot.model import Claim, DiskState, Holds, Observation, Record, Report, Unknown
+from zkboot.model import Claim, DiskState, Holds, Level, Observation, Record, Report, Unknown
 from zkboot.policy.cluster_view import ClusterView, id_of
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
-from zkboot.tls.levels import Level, for_new_member
+from zkboot.tls.levels import for_new_member
 from zkboot.tls.wish import wished
 from zkboot.world import World
 
@@ -152,6 +151,3 @@ def report_joining(a: ActionContext) -> None:
 def what_to_report(seen: Observation) -> Holds:
     """What a report says about this disk. A damaged disk is `unknown` until it is archived."""
     return {DiskState.DATA: Holds.DATA, DiskState.EMPTY: Holds.STOPPED}.get(seen.disk.state, Holds.UNKNOWN)
-
-
-__getattr__ = old_names(__name__)

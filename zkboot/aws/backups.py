@@ -18,7 +18,7 @@ from botocore.exceptions import ClientError
 from zkboot.aws.session import Clients, asking, code_of, date_of, get_object, listed
 from zkboot.backup.store import Listing
 from zkboot.errors import Damaged, Stale
-from zkboot.legacy import aws_keys
+from zkboot.settings import aws_keys
 from zkboot.settings.keys import Settings
 from zkboot.steps import step
 

@@ -6,7 +6,6 @@ from typing import Any, NamedTuple
 
 from botocore.exceptions import ClientError
 
-from zkboot import old_names
 from zkboot.aws.session import asking, clients, code_of
 from zkboot.monitoring.logs.batches import Event
 from zkboot.monitoring.logs.journal import METRICS
@@ -112,6 +111,3 @@ def _refused(info: dict[str, int], count: int) -> int:
     """
     first = max(info.get("tooOldLogEventEndIndex", 0), info.get("expiredLogEventEndIndex", 0))
     return first + count - max(info.get("tooNewLogEventStartIndex", count), first)
-
-
-__getattr__ = old_names(__name__)

@@ -5,6 +5,7 @@ attempts with botocore's standard backoff between them. So a call takes about 25
 instance role, from version 2 of the metadata service, unless the environment has others.
 """
 
+import os
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -269,3 +270,12 @@ def _after_failure(error: BotoCoreError) -> str:
     if isinstance(error, (ConnectionError, HTTPClientError)):
         return "check name resolution, routes, security groups, VPC endpoints and aws.proxy; zkboot asks again"
     return "zkboot asks again"
+
+
+def region_of_environment() -> str:
+    """The region, as every AWS tool finds it: from AWS_REGION, AWS_DEFAULT_REGION, or the profile. "" if there is none.
+
+    Raises UnknownFact if the profile does not exist.
+    """
+    with asking("finding the region", "this machine"):
+        return os.environ.get("AWS_REGION") or botocore.session.get_session().get_config_variable("region") or ""

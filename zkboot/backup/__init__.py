@@ -1,1 +1,1 @@
-"""Backups of an ensemble: makes, verifies, copies, restores and deletes them."""
+"""Backups as the bucket has them: their format, their catalogue, and how they are verified."""

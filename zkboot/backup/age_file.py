@@ -8,7 +8,7 @@ minute may read the file, so this module imports nothing slow.
 import json
 from typing import NamedTuple
 
-from zkboot.zookeeper import files
+from zkboot import files
 
 SCHEMA = 1
 

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import TextIO
 
-from zkboot.backup.sizes import span
+from zkboot.text import span
 
 MIB = 1 << 20
 EVERY = 0.1  # seconds between two drawings

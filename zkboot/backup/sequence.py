@@ -11,8 +11,9 @@ from typing import Any, BinaryIO, cast
 
 from zkboot.backup.manifest import Manifest
 from zkboot.errors import Damaged, Unfit
+from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
-from zkboot.zookeeper import formats, sizing, tree
+from zkboot.zookeeper import formats, tree
 from zkboot.zookeeper.contents import ends_too_early, follows
 
 

@@ -11,10 +11,11 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from typing import BinaryIO, NamedTuple, cast
 
+from zkboot import files
 from zkboot.backup.manifest import is_path
 from zkboot.backup.sequence import Sequence
 from zkboot.errors import Damaged, UnknownFact
-from zkboot.zookeeper import files, formats, tree
+from zkboot.zookeeper import formats, tree
 
 ATTEMPTS = 5  # to find a consistent set of files
 TAIL_ATTEMPTS = 40  # to read the end of a log while a server writes it

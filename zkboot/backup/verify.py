@@ -9,11 +9,11 @@ from zkboot.backup import archive, catalogue, progress
 from zkboot.backup import manifest as manifests
 from zkboot.backup.compressed import FAST
 from zkboot.backup.manifest import ARCHIVE, DAMAGED, VERIFIED, Manifest
-from zkboot.backup.sizes import mib, span
 from zkboot.backup.store import Store
 from zkboot.errors import Damaged, ZkbootError
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
+from zkboot.text import mib, span
 
 Tell = Callable[[str], None]
 

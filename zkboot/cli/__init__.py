@@ -1,5 +1,1 @@
 """The command line: its commands, what they do, and what they print."""
-
-from zkboot import old_names
-
-__getattr__ = old_names(__name__)

@@ -2,7 +2,6 @@
 
 from typing import TYPE_CHECKING
 
-from zkboot import old_names
 from zkboot.errors import SettingsError, UnknownFact
 from zkboot.host.logs import where_to_look
 from zkboot.model import Mode
@@ -26,7 +25,8 @@ def ending(settings: "Settings", *, backups: bool) -> str:
 
 def serving(settings: "Settings") -> str:
     """How this node serves as a member; "" if it does not. Raises UnknownFact, SettingsError."""
-    from zkboot.zookeeper import configuration, files
+    from zkboot import files
+    from zkboot.zookeeper import configuration
     from zkboot.zookeeper.server import NodeServer
 
     mode = NodeServer(settings).process().mode
@@ -41,7 +41,7 @@ def serving(settings: "Settings") -> str:
 
 
 def next_backup(settings: "Settings") -> str:
-    """When the next backup is made at the latest, on any node (`backup.schedule` says on which)."""
+    """When the next backup is made at the latest, on any node (`upkeep.schedule` says on which)."""
     interval = settings.backup.interval
     if not interval:
         return "no backups, because backup.interval is 0"
@@ -51,6 +51,3 @@ def next_backup(settings: "Settings") -> str:
 
 def period(seconds: float) -> str:
     return "minute" if seconds == 60 else f"{seconds:g} s"
-
-
-__getattr__ = old_names(__name__)

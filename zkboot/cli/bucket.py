@@ -23,7 +23,8 @@ def backup(options: argparse.Namespace) -> int:
         os.nice(BESIDE_A_SERVER)
 
     from zkboot.aws.backups import S3Backups  # these imports are half the work of a small backup
-    from zkboot.backup import progress, tasks
+    from zkboot.backup import progress
+    from zkboot.upkeep import tasks
 
     make = tasks.scheduled if options.scheduled else tasks.make_now
     with backup_lock(options, settings), progress.kept(progress.resting()) if beside else nullcontext():
@@ -33,7 +34,7 @@ def backup(options: argparse.Namespace) -> int:
 
 def import_(options: argparse.Namespace) -> int:
     from zkboot.aws.backups import S3Backups
-    from zkboot.importing import importing, loading
+    from zkboot.migrate import importing, loading
 
     settings, speak = settings_of(options), speaker(options)
     os.nice(BESIDE_A_SERVER)
@@ -48,7 +49,7 @@ def import_(options: argparse.Namespace) -> int:
 
 def history(options: argparse.Namespace) -> int:
     from zkboot.cli import past
-    from zkboot.stream import history
+    from zkboot.restore import history
 
     settings, store, cluster_id = _past(options)
     told = history.read(store, settings, cluster_id, options.path, options.below)
@@ -59,7 +60,7 @@ def history(options: argparse.Namespace) -> int:
 
 def show(options: argparse.Namespace) -> int:
     from zkboot.cli import past
-    from zkboot.stream import moment
+    from zkboot.restore import moment
 
     point = moment.point_of(options.before) if options.at is None else moment.up_to(options.at)
     settings, store, cluster_id = _past(options)
@@ -77,7 +78,7 @@ def show(options: argparse.Namespace) -> int:
 def _past(options: argparse.Namespace) -> "tuple[Settings, S3Backups, str]":
     """The settings, the bucket, and the id of the cluster whose past is asked for."""
     from zkboot.aws.backups import S3Backups
-    from zkboot.operator.restore import whose
+    from zkboot.restore.whole import whose
     from zkboot.zookeeper.znodes import path_of
 
     options.path = path_of(options.path)
@@ -89,7 +90,7 @@ def _past(options: argparse.Namespace) -> "tuple[Settings, S3Backups, str]":
 
 def prune(options: argparse.Namespace) -> int:
     from zkboot.aws.backups import S3Backups
-    from zkboot.backup import prune, table, tasks
+    from zkboot.upkeep import prune, table, tasks
 
     settings = settings_of(options)
     store = S3Backups(settings)
@@ -106,9 +107,9 @@ def prune(options: argparse.Namespace) -> int:
 
 def backups(options: argparse.Namespace) -> int:
     from zkboot.aws.backups import S3Backups
-    from zkboot.backup import table
     from zkboot.loop.observe import learn
-    from zkboot.stream import reach
+    from zkboot.restore import reach
+    from zkboot.upkeep import table
 
     settings = _of_bucket(options, settings_of(options))
     store = S3Backups(settings)
@@ -138,7 +139,9 @@ def verify(options: argparse.Namespace) -> int:
 
 def _drill(options: argparse.Namespace, settings: Settings) -> int:
     from zkboot.aws.backups import S3Backups
-    from zkboot.backup import drill, tasks, verify
+    from zkboot.backup import verify
+    from zkboot.restore import drill
+    from zkboot.upkeep import tasks
 
     store, by = S3Backups(settings), os.uname().nodename
     with backup_lock(options, settings):

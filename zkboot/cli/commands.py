@@ -7,7 +7,7 @@ import signal
 import sys
 from typing import TYPE_CHECKING
 
-from zkboot import __version__, old_names
+from zkboot import __version__
 from zkboot.cli.shared import (
     advice_on_damage,
     confirm,
@@ -30,8 +30,6 @@ from zkboot.settings.loading import load, load_with_origins
 if TYPE_CHECKING:
     from zkboot.loop.turn import Say, Turn
     from zkboot.world import World
-
-__getattr__ = old_names(__name__)
 
 
 def wait(options: argparse.Namespace) -> int:
@@ -87,8 +85,8 @@ def plan(options: argparse.Namespace) -> int:
 
 
 def pause(options: argparse.Namespace) -> int:
-    from zkboot.backup.sizes import span
     from zkboot.loop import pause
+    from zkboot.text import span
 
     settings = settings_of(options)
     begun = pause.begin(world(settings), settings.cluster, options.seconds)
@@ -132,8 +130,8 @@ def create(options: argparse.Namespace) -> int:
 
 
 def adopt(options: argparse.Namespace) -> int:
-    from zkboot.operator import adopt as adoptions
-    from zkboot.operator import adoptable
+    from zkboot.migrate import adopt as adoptions
+    from zkboot.migrate import adoptable
 
     settings = settings_of(options)
     if options.through:
@@ -151,8 +149,8 @@ def adopt(options: argparse.Namespace) -> int:
 
 def restore(options: argparse.Namespace) -> int:
     from zkboot.aws.backups import S3Backups
-    from zkboot.operator import restore as restores
-    from zkboot.stream.moment import point_of
+    from zkboot.restore import whole as restores
+    from zkboot.restore.moment import point_of
 
     settings = settings_of(options)
     if options.path is not None:
@@ -171,7 +169,7 @@ def restore(options: argparse.Namespace) -> int:
 
 def _restore_path(options: argparse.Namespace, settings: Settings) -> int:
     from zkboot.aws.backups import S3Backups
-    from zkboot.operator import restore_path
+    from zkboot.restore import restore_path
 
     if options.before is None or options.abort or options.replace_live or options.adopt_cluster_id:
         raise UsageError("--path works with --before, --delete-newer, --dry-run and --confirm only, and needs --before")
@@ -201,13 +199,13 @@ def _replace(options: argparse.Namespace, command: str, effect: str) -> int:
 
 
 def logs(options: argparse.Namespace) -> int:
-    from zkboot.monitoring.logs import story
+    from zkboot.cli import log_search
 
     signal.signal(signal.SIGINT, signal.SIG_DFL)  # Ctrl-C is the usual way to end --follow: no message
-    asked, found = story.of_options(options), False
-    for told in story.tell(asked):
+    asked, found = log_search.of_options(options), False
+    for told in log_search.tell(asked):
         found = True
-        print(story.as_json(told) if options.json else story.as_text(told), flush=options.follow)
+        print(log_search.as_json(told) if options.json else log_search.as_text(told), flush=options.follow)
     if not found:
         advice = "check --since, --unit and --instance, or add --all for ordinary lines"
         print(f"zkboot: {asked.group} has no such line: {advice}", file=sys.stderr)
@@ -215,7 +213,7 @@ def logs(options: argparse.Namespace) -> int:
 
 
 def authority(options: argparse.Namespace) -> int:
-    from zkboot.tls import renewal
+    from zkboot.operator import renewal
 
     speaker(options)(renewal.renew(options))
     return DONE

@@ -6,17 +6,19 @@ from collections.abc import Iterator, Mapping
 from itertools import chain
 from typing import Any
 
-from zkboot.backup.sizes import span
 from zkboot.cli.status import Figures, Status
-from zkboot.legacy.names import JSON_KEYS
 from zkboot.loop.pause import Pause
 from zkboot.loop.turn import Turn
 from zkboot.model import Configuration, Decision, Disk, DiskState, Mode, Observation, Quorum, Report, Role, Server, Unknown
 from zkboot.policy import table
 from zkboot.policy.cluster_view import ClusterView, tolerance
+from zkboot.text import span
 
 Row = tuple[str, ...]
 FIGURES = ("version", "behind", "clients", "up for")
+
+# Former keys of `--json` output: both the old and the new key are printed.
+JSON_KEYS = {"taken": "terminating", "held": "condition_ages", "noted": "conditions"}
 
 
 def status(told: Status) -> str:

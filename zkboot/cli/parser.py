@@ -17,15 +17,11 @@ from keyword import iskeyword
 from types import FrameType
 from typing import NoReturn
 
-from zkboot import old_names
-from zkboot.backup.sizes import SECONDS
 from zkboot.cli.help import COMMANDS, EXIT_CODES
 from zkboot.errors import FAILED, Ended, UsageError, ZkbootError
 from zkboot.loop import say
 from zkboot.settings import secrets
-
-__getattr__ = old_names(__name__)
-
+from zkboot.text import SECONDS
 
 RECORDED = ("reseed", "restore", "create")  # the record keeps these commands until they are done or canceled
 REPEATED = ("bootstrap", "recover")  # the timer goes on with what these have begun

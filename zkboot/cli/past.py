@@ -8,10 +8,9 @@ import json
 import shlex
 from typing import NamedTuple
 
-from zkboot.backup.sizes import span
-from zkboot.loop.say import instant_in_ms, readable
-from zkboot.stream.history import Event, History
-from zkboot.stream.moment import Moment
+from zkboot.restore.history import Event, History
+from zkboot.restore.moment import Moment
+from zkboot.text import instant_in_ms, readable, span
 from zkboot.zookeeper.znodes import Znode
 
 KEPT = "\n\t"  # in data

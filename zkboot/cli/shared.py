@@ -9,14 +9,14 @@ from contextlib import AbstractContextManager, contextmanager
 from threading import Event
 from typing import TYPE_CHECKING
 
+from zkboot import files
 from zkboot.errors import Damaged, Ended, UsageError, if_ended
 from zkboot.host.clock import NodeClock
-from zkboot.legacy import aws_keys
 from zkboot.loop import say
 from zkboot.loop.lock import node_lock
+from zkboot.settings import aws_keys
 from zkboot.settings.keys import Settings
 from zkboot.settings.loading import load_with_origins
-from zkboot.zookeeper import files
 
 if TYPE_CHECKING:
     from zkboot.loop.turn import Turn
@@ -29,7 +29,7 @@ def world(settings: Settings) -> "World":
     from zkboot.aws.group import AutoScaling, node_metadata
     from zkboot.aws.route53 import Route53
     from zkboot.aws.s3 import S3Store
-    from zkboot.backup.restore import NodeBackups
+    from zkboot.restore.unpack import NodeBackups
     from zkboot.tls.node import NodeTls
     from zkboot.world import NO_NAMES, World
     from zkboot.zookeeper.disk import NodeDisk
@@ -39,7 +39,7 @@ def world(settings: Settings) -> "World":
     tls = NodeTls(settings, store, metadata, NodeClock())
 
     def copy(tell: Callable[[str], None]) -> None:
-        from zkboot.backup import tasks
+        from zkboot.upkeep import tasks
 
         tasks.make_now(world(settings), backups, settings, tell, S3Backups.of_copies(settings))
 

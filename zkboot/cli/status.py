@@ -6,8 +6,8 @@ To tell more, add a field to `Status` and fill it in `gather`. `output.status` p
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from zkboot.backup import age_file, catalogue, schedule
-from zkboot.backup.sizes import span
+from zkboot import files
+from zkboot.backup import age_file, catalogue
 from zkboot.backup.store import Store
 from zkboot.host.clock import NodeClock
 from zkboot.loop import pause, quick_check
@@ -18,10 +18,12 @@ from zkboot.loop.turn import Turn, plan
 from zkboot.model import Mode, Quorum, Record, Server, Unknown
 from zkboot.settings.keys import Settings
 from zkboot.stream import sent
-from zkboot.tls import folder, wish
+from zkboot.text import span
+from zkboot.tls import wish
 from zkboot.tls.status import TlsStatus
+from zkboot.upkeep import schedule
 from zkboot.world import World
-from zkboot.zookeeper import files, fourletter
+from zkboot.zookeeper import fourletter, tls_folder
 
 Due = float | None | Unknown  # seconds until something is due: 0 if it is due now, None if it is switched off
 
@@ -77,7 +79,7 @@ def gather(world: World, settings: Settings, store: Store) -> Status:
     servers = quorum.configuration.servers if isinstance(quorum, Quorum) else ()
     claims = seen.record.members if seen and isinstance(seen.record, Record) else {}
     with files.unknown_on_error():
-        days = folder.days(settings.node.conf_dir, NodeClock().now())
+        days = tls_folder.days(settings.node.conf_dir, NodeClock().now())
         stream = streamed(settings)
     levels = {server.id: claims[server.id].tls for server in servers if server.id in claims}
     return Status(

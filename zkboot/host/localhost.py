@@ -13,9 +13,10 @@ import sys
 from asyncio import StreamReader, StreamWriter
 from collections.abc import Iterable
 
+from zkboot import files
 from zkboot.errors import UnknownFact
 from zkboot.model import Ports
-from zkboot.zookeeper import configuration, files
+from zkboot.zookeeper import configuration
 
 LOOPBACK = ("127.0.0.1", "::1")
 PIECE = 1 << 16  # bytes

@@ -7,9 +7,9 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from zkboot import files
 from zkboot.errors import ZkbootError
 from zkboot.settings.keys import Settings, Timing
-from zkboot.zookeeper import files
 
 BACKUP = "zkboot-backup.timer"
 UNITS = ("zkboot-recover.timer", BACKUP, "zkboot-drill.timer")

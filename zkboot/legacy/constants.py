@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 
 from zkboot.backup.source import source_of
+from zkboot.restore.moment import point_of
 from zkboot.settings.properties import REFUSED
-from zkboot.stream.moment import point_of
 from zkboot.zookeeper import fourletter
 
 LATER = ("pause", "resume")  # commands that version 0.1.0 did not have yet

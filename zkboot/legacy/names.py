@@ -1,235 +1,183 @@
-"""Former import paths and public names, with their present names. The former ones still work."""
+"""The import paths and names of 0.1.0 to 0.7.0 that have changed since. The former ones still work, through this table."""
 
 from importlib import import_module
+from importlib.abc import Loader
 from importlib.machinery import ModuleSpec
 from types import ModuleType
-from typing import TYPE_CHECKING, cast
 
-if TYPE_CHECKING:  # importing it takes long, and each light turn reads this module
-    from importlib.abc import Loader
-
-# Old module: new module, both without "zkboot."
-MODULES = {
-    "reconcile": "loop.turn",
-    "turns": "loop.repeat",
-    "observe": "loop.observe",
-    "light": "loop.quick_check",
-    "notes": "loop.memory",
-    "lock": "loop.lock",
-    "say": "loop.say",
-    "words": "policy.cluster_view",
-    "explain": "legacy.policy",
-    "policy.alone": "policy.no_quorum",
-    "policy.lost": "policy.majority_lost",
-    "policy.newcomer": "policy.joining",
-    "policy.beginning": "policy.creating",
-    "policy.leaving": "policy.terminating",
-    "policy.belonging": "policy.conflicts",
-    "actions.given": "actions.context",
-    "actions.gone": "actions.old_reports",
-    "record": "record.store",
-    "documents": "record.documents",
-    "commands": "operator.commands",
-    "restores": "operator.restore",
-    "adoptions": "operator.adopt",
-    "adoptable": "operator.adoptable",
-    "cli": "cli.parser",
-    "cli_commands": "cli.commands",
-    "cli_shared": "cli.shared",
-    "render": "cli.output",
-    "ending": "cli.boot_result",
-    "settings": "settings.loading",
-    "settings_keys": "settings.keys",
-    "settings_problems": "settings.problems",
-    "backups": "backup.tasks",
-    "figures": "monitoring.figures",
-    "metrics": "monitoring.metrics",
-    "logs": "monitoring.logs",
-    "logs.batches": "monitoring.logs.batches",
-    "logs.journal": "monitoring.logs.journal",
-    "logs.ship": "monitoring.logs.ship",
-    "logs.story": "monitoring.logs.story",
-    "systemd": "host.systemd",
-    "timers": "host.timers",
-    "clock": "host.clock",
-    "compat": "legacy.commands",
-    "older_keys": "legacy.aws_keys",
-    "backup.seen": "backup.age_file",
-    "backup.set_aside": "backup.old_archives",
-    "backup.turn": "backup.schedule",
-    "tls.told": "tls.status",
-}
-
-# Old name: new name, if more than the module changed.
-NAMES = {
-    "words.Words": "policy.cluster_view.ClusterView",
-    "actions.given.Act": "actions.context.ActionContext",
-    "actions.gone.outlived": "actions.old_reports.is_of_no_use",
-    "actions.configurations.seed_alone": "actions.configurations.configuration_of_seed",
-    "cli.STATED": "cli.parser.RECORDED",
-    "model.Held": "model.ConditionAge",
-    "policy.noted": "policy.conditions",
-    "policy.alone.leads_in_vain": "policy.pending.leads_in_vain",
-    "policy.alone.what_it_ran_on": "policy.no_quorum.why_it_may_not_run",
-    "policy.alone.cannot_commit": "policy.pending.cannot_commit",
-    "policy.lost.outlived": "policy.majority_lost.replaced_data",
-    "policy.majority_lost.standing_still": "legacy.policy.stopped_by_command",
-    "policy.majority_lost.stopped_by_command": "legacy.policy.stopped_by_command",
-    "policy.shared.silence": "policy.shared.not_serving_for",
-    "policy.shared.may_have_committed": "policy.pending.may_have_committed",
-    "policy.shared.pending_is_over": "policy.pending.pending_is_over",
-    "policy.shared.without_lost_proposal": "policy.pending.without_lost_proposal",
-    "reconcile.silence": "loop.turn.say_nothing",
-    "say.silence": "loop.say.mute",
-    "turns.settled": "loop.repeat.is_healthy",
-    "settings_problems.COMPRESSION": "legacy.constants.COMPRESSION",
-    "settings_problems.DIGESTS": "settings.properties.DIGESTS",
-    "settings_problems.LOGIN": "settings.properties.LOGIN",
-    "settings_problems.UNBEARABLE": "legacy.constants.UNBEARABLE",
-    "settings_problems.VERIFIED": "legacy.constants.VERIFIED",
-    "cli.LATER": "legacy.constants.LATER",
-    "cli.parser.LATER": "legacy.constants.LATER",
-    "settings_problems.WRITTEN_PREFIXES": "legacy.constants.WRITTEN_PREFIXES",
-    "backup.seen.Seen": "backup.age_file.NewestBackup",
-    "backup.set_aside.WHILE": "backup.old_archives.KEPT_FOR",
-    "backup.set_aside.give_up": "backup.old_archives.delete_outdated",
-    "backup.turn.LOOK": "backup.schedule.TIMER_PERIOD",
-    "zookeeper.fourletter.refused": "legacy.constants.refused",
-    "cli.boot_result.look": "host.logs.where_to_look",
-    "cli.boot_result.RECOVERY": "legacy.constants.RECOVERY",
-    "cli.boot_result.SERVER": "legacy.constants.SERVER",
-    "tls.told.Told": "tls.status.TlsStatus",
-    "operator.restore_path.printable": "loop.say.readable",
-    "operator.restore_path.FORBIDDEN": "zookeeper.znodes.FORBIDDEN",
-    "operator.restore_path.not_yet": "stream.moment.not_yet",
-    "operator.former_settings.SECRET": "legacy.constants.SECRET",
-    "backup.restore.split": "legacy.constants.split",
-    "operator.restore.instant_of": "legacy.constants.instant_of",
-}
-
-# The same, for modules that kept their names: module, old name, new name.
-RENAMED = """
-    actions.configurations gone_on_without_me committed_without_me
-    actions.configurations newest_told newest_reported
-    actions.configurations with_me_watching with_me_as_observer
-    actions.members changed change_members
-    actions.members expect_no_more expect_no_new_data
-    actions.members expect_successors expect_quorum_without_me
-    actions.members through server_to_ask
-    actions.members told with_voters
-    actions.old_reports forget_the_gone delete_old_reports
-    actions.writing says what_to_report
-    aws.logs Told StoredEvent
-    backup.copies bring copy_missing
-    backup.copies is_anothers is_another_backup
-    backup.copies lacking missing
-    backup.lease Held LeaseTaken
-    backup.making needless already_backed_up
-    backup.node look read_node
-    backup.tasks own own_backups
-    backup.tasks pruned prune_now
-    backup.tasks typed make_now
-    loop.observe behind is_outdated
-    loop.observe look find_quorum
-    loop.observe looks_for_another needs_second_server
-    loop.observe who own_identity
-    loop.repeat gone has_left
-    loop.repeat news without_repeats
-    loop.repeat reported may_go_on
-    loop.turn ends_at_once why_not_started
-    loop.turn look observe_and_decide
-    loop.turn settle_light allow_quick_checks
-    operator.adopt still_there living_elsewhere
-    operator.adopt take_in adopt_server
-    operator.adopt take_in_last adopt_last_copy
-    operator.adopt take_promise_back end_promise
-    operator.commands acting context_for_command
-    operator.commands followed has_stopped
-    operator.commands given_up what_is_lost
-    operator.commands nothing_to_go_on_from why_not_a_seed
-    operator.commands standing say_how_to_cancel
-    operator.commands woken wake_members
-    operator.restore going_on why_not_now
-    operator.restore held who_has_data
-    policy.cluster_view held_here damaged_if_foreign
-    policy.leader duty next_change
-    policy.leader kept_here why_it_stays
-    policy.majority_lost account last_known_data
-    policy.majority_lost besides reports_of_others
-    policy.majority_lost silent without_valid_report
-    policy.majority_lost standing compared_with_members
-    policy.shared over replaced_generation
-    policy.shared promised_later why_it_cannot_follow
-    policy.shared untaken not_adopted
-    tls.levels WISHES WANTED_LEVEL
-    tls.levels of_newcomer for_new_member
-    zookeeper.contents Way LogPart
-    zookeeper.contents short_of ends_too_early
+# Each line has the former module, the present module, and the names that went there: NAME, FORMER=PRESENT, or * for all others.
+TABLE = """\
+actions.configurations actions.configurations seed_alone=configuration_of_seed gone_on_without_me=committed_without_me
+actions.configurations actions.configurations newest_told=newest_reported with_me_watching=with_me_as_observer
+actions.given actions.context * Act=ActionContext
+actions.gone actions.old_reports * outlived=is_of_no_use
+actions.members actions.members changed=change_members expect_no_more=expect_no_new_data
+actions.members actions.members expect_successors=expect_quorum_without_me through=server_to_ask told=with_voters
+actions.old_reports actions.old_reports forget_the_gone=delete_old_reports
+actions.writing actions.writing says=what_to_report
+adoptable migrate.adoptable *
+adoptions operator.adopt *
+aws.logs aws.logs Told=StoredEvent
+backup.cold upkeep.cold *
+backup.copies upkeep.copies * bring=copy_missing is_anothers=is_another_backup lacking=missing
+backup.drill restore.drill *
+backup.lease upkeep.lease * Held=LeaseTaken
+backup.making upkeep.making * needless=already_backed_up
+backup.node upkeep.node * look=read_node
+backup.old_archives upkeep.old_archives *
+backup.prune upkeep.prune *
+backup.restore legacy.constants split
+backup.restore restore.unpack *
+backup.schedule upkeep.schedule *
+backup.scratch restore.scratch *
+backup.seen backup.age_file * Seen=NewestBackup
+backup.set_aside upkeep.old_archives * WHILE=KEPT_FOR give_up=delete_outdated
+backup.sizes text *
+backup.table upkeep.table *
+backup.tasks upkeep.tasks * own=own_backups pruned=prune_now typed=make_now
+backup.turn upkeep.schedule * LOOK=TIMER_PERIOD
+backup.unpacked restore.unpacked *
+backups backup.tasks *
+cli cli.parser * STATED=RECORDED
+cli legacy.constants LATER
+cli.boot_result host.logs look=where_to_look
+cli.boot_result legacy.constants RECOVERY SERVER
+cli.commands cli.bucket BESIDE_A_SERVER backup backups history import_ prune show verify
+cli.parser cli.help COMMANDS EXIT_CODES Help
+cli.parser legacy.constants LATER
+cli_commands cli.commands *
+cli_shared cli.shared *
+clock host.clock *
+commands operator.commands *
+compat legacy.commands *
+documents record.documents *
+ending cli.boot_result *
+explain legacy.policy *
+figures monitoring.figures *
+importing migrate *
+importing.given migrate.inputs *
+importing.importing migrate.importing *
+importing.loading migrate.loading *
+legacy.aws_keys settings.aws_keys *
+legacy.names cli.output JSON_KEYS
+legacy.names legacy.names RENAMED=TABLE MOVED=TABLE
+light loop.quick_check *
+lock loop.lock *
+logs monitoring.logs *
+logs.batches monitoring.logs.batches *
+logs.journal monitoring.logs.journal *
+logs.ship monitoring.logs.ship *
+logs.story monitoring.logs.story *
+loop.observe loop.observe behind=is_outdated look=find_quorum looks_for_another=needs_second_server who=own_identity
+loop.repeat loop.repeat gone=has_left news=without_repeats reported=may_go_on
+loop.say text instant instant_in_ms of_instant readable
+loop.turn loop.turn ends_at_once=why_not_started look=observe_and_decide settle_light=allow_quick_checks
+metrics monitoring.metrics *
+model model Held=ConditionAge
+monitoring.logs.story aws.session region_of_environment
+monitoring.logs.story cli.log_search *
+notes loop.memory *
+observe loop.observe *
+older_keys settings.aws_keys *
+operator.adopt migrate.adopt * still_there=living_elsewhere take_in=adopt_server take_in_last=adopt_last_copy
+operator.adopt migrate.adopt take_promise_back=end_promise
+operator.adoptable migrate.adoptable *
+operator.commands operator.commands acting=context_for_command followed=has_stopped given_up=what_is_lost
+operator.commands operator.commands nothing_to_go_on_from=why_not_a_seed standing=say_how_to_cancel woken=wake_members
+operator.difference restore.difference *
+operator.first_record restore.first_record *
+operator.former_settings legacy.constants SECRET
+operator.former_settings migrate.former_settings *
+operator.restore legacy.constants instant_of
+operator.restore restore.first_record begin cluster_id why_not_now who_has_data going_on=why_not_now held=who_has_data
+operator.restore restore.whole *
+operator.restore_path loop.say printable=readable
+operator.restore_path restore.moment not_yet
+operator.restore_path restore.restore_path *
+operator.restore_path zookeeper.znodes FORBIDDEN
+operator.subtree restore.subtree *
+policy policy noted=conditions
+policy.alone policy.no_quorum * what_it_ran_on=why_it_may_not_run
+policy.alone policy.pending leads_in_vain cannot_commit
+policy.beginning policy.creating *
+policy.belonging policy.conflicts *
+policy.cluster_view policy.cluster_view held_here=damaged_if_foreign
+policy.leader policy.leader duty=next_change kept_here=why_it_stays
+policy.leaving policy.terminating *
+policy.lost policy.majority_lost * outlived=replaced_data
+policy.majority_lost legacy.policy standing_still=stopped_by_command stopped_by_command
+policy.majority_lost policy.majority_lost account=last_known_data besides=reports_of_others silent=without_valid_report
+policy.majority_lost policy.majority_lost standing=compared_with_members
+policy.newcomer policy.joining *
+policy.shared policy.pending may_have_committed pending_is_over without_lost_proposal
+policy.shared policy.shared silence=not_serving_for over=replaced_generation promised_later=why_it_cannot_follow
+policy.shared policy.shared untaken=not_adopted
+reconcile loop.turn * silence=say_nothing
+record record.store *
+record.documents record.fields HIGHEST_ZXID
+render cli.output *
+restores operator.restore *
+say loop.say * silence=mute
+settings settings.loading *
+settings.keys settings.forms URL HEAP DOMAIN PREFIX
+settings.problems settings.contradictions PORTS between
+settings_keys settings.keys *
+settings_problems legacy.constants COMPRESSION UNBEARABLE VERIFIED WRITTEN_PREFIXES
+settings_problems settings.problems *
+settings_problems settings.properties DIGESTS LOGIN
+stream.history restore.history *
+stream.moment restore.moment *
+stream.reach restore.reach *
+stream.verify restore.verify *
+systemd host.systemd *
+timers host.timers *
+tls.folder zookeeper.tls_folder *
+tls.levels model Level
+tls.levels tls.levels WISHES=WANTED_LEVEL of_newcomer=for_new_member
+tls.renewal operator.renewal *
+tls.told tls.status * Told=TlsStatus
+tls.wish settings.tls_properties by_hand
+tls.zoo_cfg settings.tls_properties *
+turns loop.repeat * settled=is_healthy
+words policy.cluster_view * Words=ClusterView
+zookeeper.configuration zookeeper.pending kept kept_file next_file proposed
+zookeeper.contents zookeeper.contents Way=LogPart short_of=ends_too_early
+zookeeper.files files *
+zookeeper.fourletter legacy.constants refused
+zookeeper.metrics settings.metrics_properties *
+zookeeper.service zookeeper.jvm MAIN LOG_FOLDER TLS_FLAGS arguments jars java expect_heap write_arguments
+zookeeper.sizing settings.sizing *
+zookeeper.tree zookeeper.snapshot END NODE SESSION
+zookeeper.tree zookeeper.transactions CHECK CREATE CREATE2 CREATE_CONTAINER CREATE_TTL DELETE DELETE_CONTAINER MULTI RECONFIG
+zookeeper.tree zookeeper.transactions SET_DATA DIGEST Effect HEADER INT
 """
-NAMES |= {f"{module}.{old}": f"{module}.{new}" for module, old, new in map(str.split, RENAMED.strip().splitlines())}
-
-# Names that moved to another module: old module, new module, names.
-MOVED = """
-    zookeeper.tree zookeeper.transactions CHECK CREATE CREATE2 CREATE_CONTAINER CREATE_TTL DELETE DELETE_CONTAINER MULTI RECONFIG
-    zookeeper.tree zookeeper.transactions SET_DATA DIGEST Effect HEADER INT
-    zookeeper.tree zookeeper.snapshot END NODE SESSION
-    cli.parser cli.help COMMANDS EXIT_CODES Help
-    cli.commands cli.bucket BESIDE_A_SERVER backup backups history import_ prune show verify
-    zookeeper.service zookeeper.jvm MAIN LOG_FOLDER TLS_FLAGS arguments jars java expect_heap write_arguments
-    settings.problems settings.contradictions PORTS between
-    record.documents record.fields HIGHEST_ZXID
-    zookeeper.configuration zookeeper.pending kept kept_file next_file proposed
-    settings.keys settings.forms URL HEAP DOMAIN PREFIX
-    operator.restore operator.first_record begin cluster_id why_not_now who_has_data
-"""
-for _old, _new, *_names in map(str.split, MOVED.strip().splitlines()):
-    NAMES |= {f"{_old}.{name}": f"{_new}.{name}" for name in _names}
+_ENTRIES = [(old, new, name.split("=")) for old, new, *names in map(str.split, TABLE.splitlines()) for name in names]
+MODULES = {old: new for old, new, name in _ENTRIES if name == ["*"]}
+NAMES = {f"{old}.{name[0]}": f"{new}.{name[-1]}" for old, new, name in _ENTRIES if name != ["*"]}
 
 # The rows of the policy were functions `row_N` and `then_N` in these modules.
-ROWS = {
-    "belonging": (1,),
-    "leaving": (2,),
-    "member": (3, 4, 5, 6),
-    "newcomer": (7, 8),
-    "alone": (9, 10, 11),
-    "beginning": (12, 13, 14, 15, 16),
-    "lost": (17, 18, 19, 20, 21, 22),
-}
-NAMES |= {
-    f"policy.{module}.{kind}_{number}": f"legacy.policy.{kind}_{number}"
-    for module, numbers in ROWS.items()
-    for number in numbers
-    for kind in ("row", "then")
-}
-
-# Former keys of `--json` output: both the old and the new key are printed.
-JSON_KEYS = {"taken": "terminating", "held": "condition_ages", "noted": "conditions"}
+ROWS = {"belonging": (1,), "leaving": (2,), "member": (3, 4, 5, 6), "newcomer": (7, 8), "alone": (9, 10, 11)}
+ROWS |= {"beginning": (12, 13, 14, 15, 16), "lost": (17, 18, 19, 20, 21, 22)}
+NAMES |= {f"policy.{old}.{kind}_{n}": f"legacy.policy.{kind}_{n}" for old in ROWS for n in ROWS[old] for kind in ("row", "then")}
 
 
 def find(module: str, name: str) -> object:
-    """The present object for `name` of the old `module` ("zkboot.words").
-
-    Raises AttributeError if there never was such a name.
-    """
+    """The present object for `name` of the former `module` ("zkboot.words"). Raises AttributeError if there never was one."""
     old = module.removeprefix("zkboot.")
     home, _, new = NAMES.get(f"{old}.{name}", f"{MODULES.get(old, old)}.{name}").rpartition(".")
-    if name.startswith("__") or (home, new) == (old, name):
+    if name.startswith("__") or (home, new) == (old, name) or f"{old}.{name}" in MODULES:
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
     found: object = getattr(import_module(f"zkboot.{home}"), new)
     return found
 
 
 def find_spec(module: str) -> ModuleSpec | None:
-    """Tell Python how to import an old module that no longer has a file."""
-    return ModuleSpec(module, cast("Loader", OldModule()), is_package=True) if module.removeprefix("zkboot.") in MODULES else None
+    """Tell Python how to import a former module that no longer has a file."""
+    return ModuleSpec(module, OldModule(), is_package=True) if module.removeprefix("zkboot.") in MODULES else None
 
 
-class OldModule:
+class OldModule(Loader):
     """Makes a module that looks each of its names up in the table."""
 
-    def create_module(self, spec: ModuleSpec) -> None:
-        """None: Python makes an ordinary module."""
-
     def exec_module(self, module: ModuleType) -> None:
-        name = module.__name__
-        module.__dict__["__getattr__"] = lambda attribute: find(name, attribute)
+        vars(module)["__getattr__"] = lambda name: find(module.__name__, name)

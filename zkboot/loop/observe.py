@@ -8,7 +8,6 @@ can have started again meanwhile.
 from collections.abc import Callable, Mapping
 from typing import TypeVar
 
-from zkboot import old_names
 from zkboot.errors import UnknownFact
 from zkboot.loop.memory import Notes
 from zkboot.model import (
@@ -338,6 +337,3 @@ def assemble(leader: str, peers: dict[str, Peer | None], configuration: Configur
         synced=frozenset(serving - {leader}),
         proved=proved,
     )
-
-
-__getattr__ = old_names(__name__)

@@ -10,10 +10,10 @@ from typing import NamedTuple
 from zkboot.errors import FAILED, Stale, UnknownFact, ZkbootError
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import learn
-from zkboot.loop.say import instant
 from zkboot.model import Action, Observation, Unknown
 from zkboot.record import store as records
 from zkboot.steps import step
+from zkboot.text import instant
 from zkboot.world import Store, Stored, World
 
 SCHEMA = 1

@@ -159,10 +159,10 @@ def _write_figures(settings: "Settings") -> None:
 
 def _gather(settings: "Settings") -> Facts:
     """The facts, cheapest first. Raises any exception if a fact cannot be learned."""
+    from zkboot import files
     from zkboot.aws.imds import Imds
     from zkboot.host.clock import NodeClock
-    from zkboot.tls import folder
-    from zkboot.zookeeper import configuration, files, fourletter
+    from zkboot.zookeeper import configuration, fourletter, tls_folder
 
     node = settings.node
     state = _read_json(f"{node.state_dir}/state.json")
@@ -179,7 +179,7 @@ def _gather(settings: "Settings") -> Facts:
         audit_interval=settings.timing.audit_interval,
         stored=any(name.startswith("snapshot.") for name in files.listing(f"{node.data_dir}/version-2"))
         and any(name.startswith("log.") for name in files.listing(f"{node.log_dir}/version-2")),
-        certificate_days=folder.days(node.conf_dir, clock.now()),
+        certificate_days=tls_folder.days(node.conf_dir, clock.now()),
     )
 
 

@@ -4,7 +4,6 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from functools import partial
 
-from zkboot import old_names
 from zkboot.errors import DONE, FAILED, HALTED, WAITING, SettingsError, ZkbootError
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import learn, rewritten
@@ -289,6 +288,3 @@ class Leaving:
 def is_healthy(latest: Turn) -> bool:
     """Whether the node is healthy, and the turn had nothing to change."""
     return latest.decision.action is Action.HEALTHY
-
-
-__getattr__ = old_names(__name__)

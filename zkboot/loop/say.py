@@ -6,31 +6,9 @@ import time
 from collections.abc import Callable
 from typing import TextIO
 
+from zkboot.text import instant
+
 REPEAT = 30.0  # seconds
-
-
-def instant(seconds: float) -> str:
-    """Seconds since 1970 as UTC: 2026-11-22T07:16:02Z."""
-    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(seconds))
-
-
-def instant_in_ms(seconds: float) -> str:
-    """The same with milliseconds: 2026-11-22T07:16:02.090Z."""
-    whole, rest = divmod(round(seconds * 1000), 1000)
-    return f"{instant(whole)[:-1]}.{rest:03}Z"
-
-
-def of_instant(text: str) -> float:
-    """Seconds since 1970 of a typed time; UTC if it has no time zone. Raises ValueError."""
-    from datetime import UTC, datetime
-
-    found = datetime.fromisoformat(text)
-    return (found if found.tzinfo else found.replace(tzinfo=UTC)).timestamp()
-
-
-def readable(text: str, kept: str = "") -> str:
-    """Text from a client on one line, without characters that control a terminal. Those in `kept` stay."""
-    return "".join(char if char.isprintable() or char in kept else char.encode("unicode_escape").decode() for char in text)
 
 
 class Say:

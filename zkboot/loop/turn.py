@@ -4,7 +4,6 @@ import time
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
-from zkboot import old_names
 from zkboot.actions import act
 from zkboot.actions.context import ActionContext
 from zkboot.actions.old_reports import delete_old_reports, end_their_hooks
@@ -355,6 +354,3 @@ def refreshed(seen: Observation, view: ClusterView, due: bool) -> Holds | None:
         told = {archive.name for archive in report.archives}
         return Holds.STOPPED if report.data is not None or {archive.name for archive in seen.disk.archives} - told else None
     return None
-
-
-__getattr__ = old_names(__name__)

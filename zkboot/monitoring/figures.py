@@ -14,14 +14,15 @@ import socket
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from zkboot import files
 from zkboot.backup import age_file
 from zkboot.errors import UnknownFact
 from zkboot.host import clock
 from zkboot.model import SERVING, Mode
 from zkboot.monitoring import metrics
 from zkboot.stream import sent
-from zkboot.tls import folder as certificates
-from zkboot.zookeeper import configuration, files, fourletter
+from zkboot.zookeeper import configuration, fourletter
+from zkboot.zookeeper import tls_folder as certificates
 from zkboot.zookeeper.fourletter import number
 
 if TYPE_CHECKING:

@@ -13,13 +13,14 @@ import socket
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+from zkboot import files
 from zkboot.errors import SettingsError
 from zkboot.host import clock
 from zkboot.monitoring import figures
 from zkboot.monitoring.metrics import METRICS
+from zkboot.settings import metrics_properties
 from zkboot.settings.keys import Settings
 from zkboot.settings.loading import load
-from zkboot.zookeeper import files, metrics
 
 UNITS = {"Seconds": "_seconds", "Milliseconds": "_milliseconds", "Percent": "_percent"}
 WRITTEN = "zkboot_figures_timestamp_seconds"
@@ -35,7 +36,7 @@ def name_of(metric: str) -> str:
 
 def page(settings: Settings) -> str:
     """The whole page. A part that cannot be read is left out."""
-    return "".join(_own(settings)) + _of_server(metrics.own_port(settings.zookeeper.metrics_port))
+    return "".join(_own(settings)) + _of_server(metrics_properties.own_port(settings.zookeeper.metrics_port))
 
 
 def _own(settings: Settings) -> Iterator[str]:
@@ -60,7 +61,7 @@ def _gauge(name: str, about: str, value: float) -> str:
 
 def _of_server(port: int) -> str:
     """ZooKeeper's own page; "" if no server runs."""
-    connection = http.client.HTTPConnection(metrics.HOST, port, timeout=TIMEOUT)
+    connection = http.client.HTTPConnection(metrics_properties.HOST, port, timeout=TIMEOUT)
     try:
         connection.request("GET", "/metrics")
         return connection.getresponse().read().decode()

@@ -1,1 +1,1 @@
-"""The commands with which an operator chooses the data that the cluster continues with: reseed, create, restore, adopt."""
+"""The operator's commands that change the whole cluster: reseed, create, and the renewal of the CAs."""

@@ -9,7 +9,6 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
 
-from zkboot import old_names
 from zkboot.actions.context import ActionContext, password
 from zkboot.actions.members import takes_password
 from zkboot.actions.seeding import next_generation, restoring
@@ -343,6 +342,3 @@ def abort(world: World, settings: Settings) -> str:
         except Stale:  # the command went on meanwhile, or was canceled by another operator
             return abort(world, settings)
     return f"`{record.intent.command}` from {record.intent.instance_id} is canceled; the members start again with their own data"
-
-
-__getattr__ = old_names(__name__)

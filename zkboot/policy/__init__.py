@@ -3,7 +3,6 @@
 table.py is the whole policy on one page. cluster_view.py has the terms that its conditions use.
 """
 
-from zkboot import old_names
 from zkboot.model import Decision, Observation, Unknown
 from zkboot.policy import canary, joining
 from zkboot.policy.cluster_view import ALONE, NO_QUORUM, SILENT, TOO_FEW, UNSEEN, ClusterView, absent, too_few_at, unclaimed
@@ -47,6 +46,3 @@ def conditions(w: ClusterView) -> tuple[str, ...]:
     holders |= {w.record.seed} - {""}  # it may have ended before it held an id
     gone = (i for i in sorted(holders) if i not in listed or listed[i].state == "terminated")
     return (*found, *(absent(i) for i in gone))
-
-
-__getattr__ = old_names(__name__)

@@ -6,7 +6,6 @@ quorum serves. Use a property only if the facts that it needs are known. The pol
 
 from functools import cached_property
 
-from zkboot import old_names
 from zkboot.model import Disk, DiskState, Holds, Identity, Record, Server, Unknown
 from zkboot.policy.survivors import Survivors
 from zkboot.policy.terms import (
@@ -164,6 +163,3 @@ def deleted_beneath(disk: Disk, served: int) -> str:
     if disk.state is DiskState.DATA and not disk.logged and disk.data is not None and disk.data.zxid < served:
         return "all transaction logs were deleted while the server ran"
     return ""
-
-
-__getattr__ = old_names(__name__)

@@ -1,6 +1,5 @@
 """The leader's part of row 6: one change of the ensemble's members per turn."""
 
-from zkboot import old_names
 from zkboot.model import Action, Change, Decision, Quorum, Role, Server
 from zkboot.policy.canary import about_others
 from zkboot.policy.cluster_view import ClusterView, majority, tolerance
@@ -69,6 +68,3 @@ def demotable(w: ClusterView) -> Server | None:
         return None
     zones = [w.zone(v) for v in quorum.configuration.voters]
     return max(stay, key=lambda v: (zones.count(w.zone(v)), v.id))
-
-
-__getattr__ = old_names(__name__)

@@ -1,6 +1,5 @@
 """Rows 17 to 22: the quorum is lost."""
 
-from zkboot import old_names
 from zkboot.model import Action, Backup, Data, Decision, DiskState, Holds, Report, Server, State
 from zkboot.policy.cluster_view import ClusterView, majority, rank
 from zkboot.policy.creating import adopting
@@ -196,6 +195,3 @@ def reports_of_others(w: ClusterView) -> str:
         for i, generation, data in replaced_data(w)
         if i not in voters
     )
-
-
-__getattr__ = old_names(__name__)

@@ -1,6 +1,5 @@
 """Rows 3 to 6: a quorum serves, and this node is one of its members."""
 
-from zkboot import old_names
 from zkboot.model import Action, Decision, DiskState, Record, Role, State, Unknown
 from zkboot.policy import canary
 from zkboot.policy.cluster_view import ClusterView, majority
@@ -165,6 +164,3 @@ def launching(w: ClusterView) -> bool:
 
 def why(fact: object) -> str:
     return f"unknown ({fact.why})" if isinstance(fact, Unknown) else "known"
-
-
-__getattr__ = old_names(__name__)

@@ -1,6 +1,5 @@
 """Functions that several modules of the policy use."""
 
-from zkboot import old_names
 from zkboot.model import Action, Change, Decision, DiskState, Role, Server, Unknown
 from zkboot.policy.cluster_view import SILENT, ClusterView
 
@@ -80,6 +79,3 @@ def replaced_generation(w: ClusterView) -> str:
     if not disk.over or disk.identity is None or not isinstance(w.seen.record, Unknown):
         return ""
     return f" of generation {disk.identity.generation}, which was replaced"
-
-
-__getattr__ = old_names(__name__)

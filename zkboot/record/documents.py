@@ -13,11 +13,23 @@ import json
 from collections.abc import Callable
 from typing import Any
 
-from zkboot import old_names
 from zkboot.errors import NewerSchema, UnknownFact, Unsupported
-from zkboot.model import HIGHEST_ID, Archive, Claim, Configuration, Data, Holds, Identity, Intent, Record, Report, Scope, State
+from zkboot.model import (
+    HIGHEST_ID,
+    Archive,
+    Claim,
+    Configuration,
+    Data,
+    Holds,
+    Identity,
+    Intent,
+    Level,
+    Record,
+    Report,
+    Scope,
+    State,
+)
 from zkboot.record.fields import HIGHEST_COUNT, Field, T, Wrong
-from zkboot.tls.levels import Level
 from zkboot.zookeeper.configuration import parse, server_line
 
 SCHEMA = 1
@@ -257,6 +269,3 @@ def _configuration(configuration: Field) -> Configuration:
     if [server_line(server) for server in read.servers] != lines:
         raise f["servers"].wrong(f"must be lines such as {server_line(read.servers[0])}, by id, each id once")
     return read
-
-
-__getattr__ = old_names(__name__)

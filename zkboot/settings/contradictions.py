@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 
 from zkboot.model import HIGHEST_ID
+from zkboot.settings import metrics_properties
 from zkboot.settings.keys import EXTRA, Backup, Node, Settings, Zookeeper
 from zkboot.settings.problems import of_flags, session_timeouts
-from zkboot.tls.wish import by_hand
-from zkboot.zookeeper import metrics
+from zkboot.settings.tls_properties import by_hand
 
 PORTS = ("client_port", "quorum_port", "election_port")
 
@@ -49,13 +49,13 @@ def _metrics(zookeeper: Zookeeper) -> Iterator[tuple[tuple[str, ...], str]]:
     if not zookeeper.metrics_port:
         return
     for name in zookeeper.extra:
-        if name in metrics.WRITTEN:
+        if name in metrics_properties.WRITTEN:
             yield (
                 (f"{EXTRA}.{name}", "zookeeper.metrics_port"),
                 f"zkboot writes {name} itself with metrics_port: remove one of the two",
             )
     for name in PORTS:
-        if getattr(zookeeper, name) in (zookeeper.metrics_port, metrics.own_port(zookeeper.metrics_port)):
+        if getattr(zookeeper, name) in (zookeeper.metrics_port, metrics_properties.own_port(zookeeper.metrics_port)):
             both = f"metrics_port ({zookeeper.metrics_port}) and the port after it are for the metrics"
             yield ("zookeeper.metrics_port", f"zookeeper.{name}"), f"{both}: {name} must be another one"
 

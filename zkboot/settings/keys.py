@@ -9,7 +9,6 @@ The quick check of each minute reads the settings, so this module imports nothin
 from collections.abc import Iterator, Mapping
 from typing import Annotated, Any, NamedTuple
 
-from zkboot import old_names
 from zkboot.model import HIGHEST_ID, Limits, Ports
 from zkboot.settings.forms import (
     BUCKET,
@@ -266,5 +265,3 @@ def _rows() -> Iterator[Key]:
 
 
 KEYS: Mapping[str, Key] = {key.name: key for key in _rows()}
-
-__getattr__ = old_names(__name__)

@@ -9,9 +9,8 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 from zkboot.errors import SettingsError
-from zkboot.legacy import aws_keys
+from zkboot.settings import aws_keys, secrets
 from zkboot.settings import problems as known_problems
-from zkboot.settings import secrets
 from zkboot.settings.contradictions import between
 from zkboot.settings.keys import EXTRA, KEYS, SECTIONS, Settings
 

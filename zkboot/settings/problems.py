@@ -5,10 +5,8 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from zkboot import old_names
-from zkboot.settings import properties, secrets
+from zkboot.settings import properties, secrets, sizing
 from zkboot.settings.keys import EXTRA, KEYS, SECTIONS, Key, Settings, Zookeeper
-from zkboot.zookeeper import sizing
 
 # The keys of zoo.cfg that zkboot writes itself, and the setting for each. "" means that there is no setting, because zkboot
 # depends on the value.
@@ -193,6 +191,3 @@ def _shown(value: Any) -> str:
     else:
         text = str(value).lower() if isinstance(value, bool) else secrets.without(str(value))
     return text if len(text) <= 60 else text[:57] + "..."
-
-
-__getattr__ = old_names(__name__)

@@ -253,7 +253,7 @@ class Row(NamedTuple):
 
 def rows() -> list[Row]:
     """All rows of the documentation's table, sorted by name."""
-    from zkboot.tls.zoo_cfg import WRITTEN as BY_TLS
+    from zkboot.settings.tls_properties import WRITTEN as BY_TLS
 
     found = [Row(name, f"set `{setting}`", "") for name, setting in FROM_SETTINGS.items()]
     found += [Row(name, "zkboot writes it", refusal.why) for name, refusal in {**FIXED, **IN_SERVER_LINES}.items()]

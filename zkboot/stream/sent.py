@@ -2,8 +2,8 @@
 
 import json
 
+from zkboot import files
 from zkboot.host.clock import NodeClock
-from zkboot.zookeeper import files
 
 SCHEMA = 1
 

@@ -11,12 +11,14 @@ from contextlib import suppress
 from threading import Event
 from typing import NamedTuple, Protocol
 
+from zkboot import files
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import SERVING, Identity
+from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
 from zkboot.stream import segments, sent
 from zkboot.stream.tail import Batch, Tail
-from zkboot.zookeeper import configuration, files, formats, fourletter, sizing
+from zkboot.zookeeper import configuration, formats, fourletter
 from zkboot.zookeeper.generation import Generation
 
 INTERVAL = 9.0  # seconds: with the time for sending, less than 10 s of writes are ever missing in the bucket

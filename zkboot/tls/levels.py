@@ -8,18 +8,10 @@ The quick check of each minute reads the level, so this module imports nothing s
 """
 
 from collections.abc import Collection
-from enum import IntEnum
 
-from zkboot import old_names
+from zkboot.model import Level
 
-
-class Level(IntEnum):
-    """The connections that a member's server accepts, and the connections that it makes to other members."""
-
-    PLAIN = 0  # accepts and makes plain-text connections
-    TAKES = 1  # accepts both, makes plain-text connections
-    SPEAKS = 2  # accepts both, makes TLS connections
-    ALONE = 3  # accepts and makes only TLS connections
+# accepts and makes only TLS connections
 
 
 WANTED_LEVEL = {
@@ -42,6 +34,3 @@ def for_new_member(wish: Level, others: Collection[Level]) -> Level:
 def speaks(level: Level) -> bool:
     """Whether a member with this level makes TLS connections. If it does, all other members accept them."""
     return level >= Level.SPEAKS
-
-
-__getattr__ = old_names(__name__)

@@ -8,16 +8,17 @@ import time
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+from zkboot import files
 from zkboot.errors import Stale, UnknownFact
+from zkboot.model import Level
 from zkboot.policy.names import name_of
 from zkboot.record import store as records
 from zkboot.steps import step
-from zkboot.tls import folder
-from zkboot.tls.folder import Contents, Held
-from zkboot.tls.levels import Level, for_new_member, speaks
+from zkboot.tls.levels import for_new_member, speaks
 from zkboot.tls.wish import wished
 from zkboot.world import Clock, Metadata, Store, Tls
-from zkboot.zookeeper import configuration, files, zoo_cfg
+from zkboot.zookeeper import configuration, tls_folder, zoo_cfg
+from zkboot.zookeeper.tls_folder import Contents, Held
 
 if TYPE_CHECKING:
     from zkboot.settings.keys import Settings
@@ -46,17 +47,17 @@ class NodeTls(Tls):
 
     def level(self) -> Level:
         with files.unknown_on_error():
-            held = folder.read(self._conf_dir)
+            held = tls_folder.read(self._conf_dir)
         return held.level if held and held.level else Level.PLAIN
 
     def prepare(self, level: Level | None) -> str:
         with files.unknown_on_error():
-            held = folder.read(self._conf_dir)
+            held = tls_folder.read(self._conf_dir)
             if level is None:
                 level = self.level()
             if level is Level.PLAIN:
                 if held is not None and held.level is not Level.PLAIN:
-                    folder.write(self._conf_dir, held._replace(level=level))
+                    tls_folder.write(self._conf_dir, held._replace(level=level))
                 return ""
             try:
                 return self._certify(level, held)
@@ -65,12 +66,12 @@ class NodeTls(Tls):
                     raise
                 if held.ends <= self._clock.now():
                     raise UnknownFact(f"this node's certificate has ended, and there is no new one: {error}") from error
-                folder.write(self._conf_dir, held._replace(level=level))
+                tls_folder.write(self._conf_dir, held._replace(level=level))
                 return f"; the present certificate stays in use, because of this error: {error}"
 
     def to_connect(self) -> Mapping[str, Any]:
         with files.unknown_on_error():
-            held = folder.read(self._conf_dir)
+            held = tls_folder.read(self._conf_dir)
             level = held.level if held is not None else None
             if level is None:
                 level = Level.PLAIN if zoo_cfg.is_written(self._conf_dir) else self._of_newcomer()
@@ -78,7 +79,7 @@ class NodeTls(Tls):
                     self._certify(None, held)
         if not speaks(level):
             return {}
-        place = folder.place(self._conf_dir)
+        place = tls_folder.place(self._conf_dir)
         own = f"{place}/node.pem"
         return {"use_ssl": True, "check_hostname": True, "ca": f"{place}/members.pem", "certfile": own, "keyfile": own}
 
@@ -110,7 +111,7 @@ class NodeTls(Tls):
         me = self._metadata.me()
         names = (me.address, *LOCAL, load_balancer(me.scope.region), *self._names(), *self._settings.zookeeper.tls_names)
         made_for = hashlib.sha256("\n".join((signing.pem, *names)).encode()).hexdigest()
-        present = files.read_text(f"{folder.place(self._conf_dir)}/node.pem")
+        present = files.read_text(f"{tls_folder.place(self._conf_dir)}/node.pem")
         if held is None or present is None or held.made_for != made_for or held.ends - now < parameters.LIFE / 2:
             signed = authority.sign(signing, "member", names, now, parameters.LIFE / 86_400)
             present, held = signed.pem, Held(level, signed.ends, made_for)
@@ -119,7 +120,7 @@ class NodeTls(Tls):
         everybody = (*members, *authorities.trusted(parameters.CLIENTS, now))
         contents = Contents(present, parameters.bundle(members), parameters.bundle(everybody))
         with step("write certificate"):
-            folder.write(self._conf_dir, held, contents)
+            tls_folder.write(self._conf_dir, held, contents)
         due = authorities.renew_by - now < parameters.LIFE / 2
         return f"; the certificate authorities end on {ended}: run `zkboot authority renew`" if due else ""
 

@@ -3,7 +3,8 @@
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from zkboot.tls.levels import WANTED_LEVEL, Level
+from zkboot.model import Level
+from zkboot.tls.levels import WANTED_LEVEL
 
 SPEAKS = {
     Level.PLAIN: "plain text",

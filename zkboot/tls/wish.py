@@ -3,11 +3,12 @@
 The quick check of each minute checks the settings with this module, so it imports nothing slow.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from typing import TYPE_CHECKING
 
-from zkboot.tls.levels import WANTED_LEVEL, Level
-from zkboot.tls.zoo_cfg import WRITTEN
+from zkboot.model import Level
+from zkboot.settings.tls_properties import by_hand
+from zkboot.tls.levels import WANTED_LEVEL
 
 if TYPE_CHECKING:
     from zkboot.settings.keys import Zookeeper
@@ -28,13 +29,3 @@ def wished(zookeeper: "Zookeeper", known: Collection[int]) -> Level:
 def named(zookeeper: "Zookeeper", known: Collection[int]) -> str:
     """The setting, or what it stands for where it is not given: `on` or `off`."""
     return zookeeper.tls or ("on" if wished(zookeeper, known) else "off")
-
-
-def by_hand(zookeeper: "Zookeeper") -> Iterator[tuple[str, str]]:
-    """The properties for TLS that the operator has set: the setting with the property, and the property's name."""
-    own = {name.lower(): name for name in WRITTEN}
-    given = [(f"zookeeper.extra.{name}", name) for name in zookeeper.extra]
-    given += [("zookeeper.jvm_flags", flag.removeprefix("-D").partition("=")[0]) for flag in zookeeper.jvm_flags]
-    for key, name in given:
-        if written := own.get(name.removeprefix("zookeeper.").lower()):
-            yield key, written

@@ -16,9 +16,10 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
+from zkboot import files
 from zkboot.errors import UnknownFact
 from zkboot.model import Archive, Identity
-from zkboot.zookeeper import configuration, contents, files, formats, zoo_cfg
+from zkboot.zookeeper import configuration, contents, formats, zoo_cfg
 from zkboot.zookeeper.generation import SCHEMA, read_json
 
 MOVING = "moving.json"

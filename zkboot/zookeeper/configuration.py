@@ -10,10 +10,9 @@ The quick check of each minute reads these files, so this module imports nothing
 import os
 import re
 
-from zkboot import old_names
+from zkboot import files
 from zkboot.errors import UnknownFact, Unsupported
 from zkboot.model import Configuration, Ports, Role, Server
-from zkboot.zookeeper import files
 
 POINTER = "dynamicConfigFile"
 UNFINISHED = (".next", ".tmp", ".zkboot-new")  # only proposed, or still being written by ZooKeeper or zkboot
@@ -195,6 +194,3 @@ def _split_address(text: str) -> tuple[str, list[str]]:
     else:
         address, _, rest = text.partition(":")
     return address, rest.split(":")
-
-
-__getattr__ = old_names(__name__)

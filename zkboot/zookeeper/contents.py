@@ -10,9 +10,9 @@ from collections.abc import Iterable, Mapping
 from types import MappingProxyType
 from typing import NamedTuple
 
-from zkboot import old_names
+from zkboot import files
 from zkboot.errors import Damaged, UnknownFact
-from zkboot.zookeeper import files, formats, tree, txnlog
+from zkboot.zookeeper import formats, tree, txnlog
 
 ATTEMPTS = 3
 CURRENT_EPOCH = "currentEpoch"
@@ -255,6 +255,3 @@ def ends_too_early(lost: list[int], last: int, logs: str) -> Damaged | None:
     if last >= reached:
         return None
     return Damaged(f"{logs}: the logs end with 0x{last:x}, a damaged snapshot held 0x{reached:x}")
-
-
-__getattr__ = old_names(__name__)

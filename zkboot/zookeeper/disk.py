@@ -16,9 +16,11 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
+from zkboot import files
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Archive, Configuration, Data, Disk, DiskState, Identity
-from zkboot.zookeeper import configuration, contents, files, formats, pending, sizing, txnlog, zoo_cfg
+from zkboot.settings import sizing
+from zkboot.zookeeper import configuration, contents, formats, pending, txnlog, zoo_cfg
 from zkboot.zookeeper.archives import Archives
 from zkboot.zookeeper.contents import ACCEPTED_EPOCH, CURRENT_EPOCH
 from zkboot.zookeeper.generation import Build, Generation, read_json

@@ -19,7 +19,8 @@ from contextlib import contextmanager
 from typing import BinaryIO, NamedTuple, cast
 
 from zkboot.errors import Damaged
-from zkboot.zookeeper import sizing, snappy, snapshot
+from zkboot.settings import sizing
+from zkboot.zookeeper import snappy, snapshot
 
 LOG = "log"
 SNAPSHOT = "snapshot"

@@ -9,7 +9,6 @@ import socket
 import time
 from collections.abc import Iterable, Mapping
 
-from zkboot import old_names
 from zkboot.model import Mode
 from zkboot.world import Peer
 
@@ -148,6 +147,3 @@ def _go_on(connection: socket.socket, word: bytes, received: bytearray, poll: se
         return False
     received += piece
     return None if piece else True
-
-
-__getattr__ = old_names(__name__)

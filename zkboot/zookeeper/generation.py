@@ -9,9 +9,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
+from zkboot import files
 from zkboot.errors import NewerSchema, UnknownFact
 from zkboot.model import Configuration, Data, Disk, DiskState, Identity
-from zkboot.zookeeper import configuration, files
+from zkboot.zookeeper import configuration
 from zkboot.zookeeper.contents import Contents
 
 SCHEMA = 1

@@ -7,9 +7,10 @@ import os
 import shutil
 from typing import TYPE_CHECKING
 
+from zkboot import files
 from zkboot.errors import SettingsError
-from zkboot.tls import folder
-from zkboot.zookeeper import configuration, files, sizing
+from zkboot.settings import sizing
+from zkboot.zookeeper import configuration, tls_folder
 
 if TYPE_CHECKING:
     from zkboot.settings.loading import Settings
@@ -42,7 +43,7 @@ def arguments(settings: "Settings", memory: int) -> list[str]:
         "-XX:-UsePerfData",  # its shared file would block the server if the disk blocks, and would survive a power cut
         *([f"-XX:SharedArchiveFile={zookeeper.shared_archive}", "-Xshare:auto"] if zookeeper.shared_archive else []),
         *(_diagnostics(sizing.bytes_of(heap)) if node.service == "systemd" else []),
-        *(TLS_FLAGS if (held := folder.read(node.conf_dir)) and held.level else ()),
+        *(TLS_FLAGS if (held := tls_folder.read(node.conf_dir)) and held.level else ()),
         *zookeeper.jvm_flags,
         f"-Dlogback.configurationFile={node.zookeeper_home}/conf/logback.xml",
         f"-Dzkboot.elections={LOG_FOLDER if node.service == 'systemd' else node.run_dir}/elections",  # zkboot-watch.path reads it

@@ -4,8 +4,9 @@ A server writes it into `zoo.cfg.dynamic.next`, and deletes this file when it st
 as the configuration may still be committed.
 """
 
+from zkboot import files
 from zkboot.model import Configuration
-from zkboot.zookeeper import configuration, files
+from zkboot.zookeeper import configuration
 
 
 def next_file(conf_dir: str) -> str:

@@ -3,10 +3,11 @@
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from zkboot import files
 from zkboot.errors import SettingsError, UnknownFact
 from zkboot.model import Change, Comparison, Configuration, Identity, Mode, Process
 from zkboot.world import PLAIN, Peer, Tls, View
-from zkboot.zookeeper import configuration, files, fourletter, membership, service
+from zkboot.zookeeper import configuration, fourletter, membership, service
 
 if TYPE_CHECKING:
     from zkboot.settings.loading import Settings

@@ -12,9 +12,9 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
-from zkboot import old_names
+from zkboot import files
 from zkboot.errors import SettingsError, UnknownFact
-from zkboot.zookeeper import files, jvm
+from zkboot.zookeeper import jvm
 
 if TYPE_CHECKING:
     from zkboot.settings.keys import Node, Settings
@@ -290,6 +290,3 @@ def parse_show(output: str, now: float) -> float | None:
     if state in ("active", "activating", "deactivating", "reloading"):
         return max(now - int(values[SINCE] or 0) / 1e6, 0.0)
     raise UnknownFact(f"{UNIT} is {state}; see systemctl status {UNIT}")
-
-
-__getattr__ = old_names(__name__)

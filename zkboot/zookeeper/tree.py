@@ -8,7 +8,6 @@ import sys
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from zkboot import old_names
 from zkboot.errors import Damaged
 from zkboot.zookeeper import formats, txnlog
 from zkboot.zookeeper.transactions import CREATES, DELETES, SET_ACL, Digest, effect_of, is_old_close
@@ -114,6 +113,3 @@ def of_files(snapshot: str, logs: Iterable[str], largest: int) -> Tree:
         with open(snapshot, "rb") as file:
             more -= sum(path in touched for znodes in formats.read_znodes(file, snapshot) for path in znodes)
     return Tree(more + sum(touched.values()) if counted else None, digest)
-
-
-__getattr__ = old_names(__name__)

@@ -14,8 +14,9 @@ from collections import deque
 from collections.abc import Iterator
 from typing import BinaryIO, NamedTuple
 
+from zkboot import files
 from zkboot.errors import Damaged
-from zkboot.zookeeper import files, formats
+from zkboot.zookeeper import formats
 from zkboot.zookeeper.formats import Record
 
 BUFFERED = 8192  # bytes: a server collects shorter records and writes this much at once

@@ -3,10 +3,11 @@
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from zkboot import files
 from zkboot.errors import UnknownFact
-from zkboot.settings import properties
+from zkboot.settings import metrics_properties, properties
 from zkboot.settings.problems import written_as
-from zkboot.zookeeper import configuration, files, formats, metrics
+from zkboot.zookeeper import configuration, formats
 from zkboot.zookeeper.fourletter import WHITELIST
 
 if TYPE_CHECKING:
@@ -53,7 +54,7 @@ def render(settings: "Settings", init_limit: int, digest: str, dynamic_file: str
         data_log_dir=settings.node.data_log_dir,
         init_limit=settings.zookeeper.init_limit or init_limit,
         words=_words(settings.zookeeper.extra),
-        extra={**passed_on(settings.zookeeper), **_tls(settings), **metrics.lines(settings.zookeeper.metrics_port)},
+        extra={**passed_on(settings.zookeeper), **_tls(settings), **metrics_properties.lines(settings.zookeeper.metrics_port)},
         digest=digest,
         dynamic_file=dynamic_file,
     )
@@ -150,9 +151,10 @@ def _words(extra: Mapping[str, str | int | bool]) -> str:
 
 def _tls(settings: "Settings") -> Mapping[str, str]:
     """The lines of zoo.cfg for TLS. Raises OSError."""
-    from zkboot.tls import folder, zoo_cfg
+    from zkboot.settings import tls_properties
+    from zkboot.zookeeper import tls_folder
 
-    held = folder.read(settings.node.conf_dir)
+    held = tls_folder.read(settings.node.conf_dir)
     if held is None or held.level is None:
         return {}
-    return zoo_cfg.lines(held.level, folder.place(settings.node.conf_dir), settings.zookeeper.tls == "required")
+    return tls_properties.lines(held.level, tls_folder.place(settings.node.conf_dir), settings.zookeeper.tls == "required")

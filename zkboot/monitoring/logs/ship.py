@@ -10,11 +10,11 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple, Protocol
 
+from zkboot import files
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.monitoring.logs.batches import LARGEST_BATCH, MOST_EVENTS, Event, batches, event, not_ahead
 from zkboot.monitoring.logs.journal import Entry, Journal, Place, missing
 from zkboot.steps import step
-from zkboot.zookeeper import files
 
 GATHER = 2.0  # seconds for which entries are collected, from the first entry until the batch is sent
 LOOK = 0.5  # seconds between two checks whether to stop

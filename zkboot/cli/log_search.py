@@ -1,0 +1,157 @@
+"""`zkboot logs`: shows the logs of all instances of an ensemble, merged in the order of time."""
+
+import argparse
+import json
+import os
+import re
+import sys
+import time
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from zkboot.aws.logs import LogGroup, StoredEvent
+from zkboot.aws.session import region_of_environment
+from zkboot.errors import SettingsError, UnknownFact, UsageError
+from zkboot.monitoring.logs.journal import METRICS
+from zkboot.settings.forms import NAME
+from zkboot.settings.keys import Aws, Settings
+from zkboot.settings.loading import DEFAULT_PATH, load
+from zkboot.text import SECONDS, of_instant
+
+# Lines that show neither a decision nor a problem: ZooKeeper's lines below WARN, the frames of a stack trace, and cloud-init's
+# lines about the setup of the machine.
+ASIDE = re.compile(r"\S+ \S+ \[myid:\S*\] (TRACE|DEBUG|INFO) |\s+(at |\.\.\. \d+ more)|ci-info: |Cloud-init v\. ")
+AGAIN = 2.0  # with --follow: seconds between two requests for new events
+LATE = 300_000  # with --follow: milliseconds by which an event may arrive late and still be shown
+
+
+class Asked(NamedTuple):
+    """The events that the operator asked for. Times are in milliseconds since 1970. "" stands for any unit or any instance."""
+
+    aws: Aws
+    group: str
+    since: int
+    until: int | None
+    unit: str
+    instance: str
+    follow: bool
+    all: bool = False
+
+
+def of_options(options: argparse.Namespace) -> Asked:
+    """Read the options of the command line. Raises UsageError, SettingsError."""
+    if options.follow and options.until:
+        raise UsageError("--follow has no end: leave out --until")
+    now = time.time()
+    since, until = instant_of(options.since, now), instant_of(options.until, now) if options.until else None
+    if until is not None and until <= since:
+        raise UsageError(f"--until {options.until} is not after --since {options.since}: name an earlier --since")
+    aws, group = _where(options)
+    return Asked(
+        aws=aws,
+        group=group,
+        since=since,
+        until=until,
+        unit=(options.unit or "").removesuffix(".service"),
+        instance=options.instance or "",
+        follow=options.follow,
+        all=options.all,
+    )
+
+
+def instant_of(text: str, now: float) -> int:
+    """The time that the operator typed, in milliseconds since 1970. It is never negative. Raises UsageError."""
+    if found := re.fullmatch(r"(\d+)([smhd])", text):
+        return max(int((now - int(found[1]) * SECONDS[found[2]]) * 1000), 0)
+    try:
+        return max(int(of_instant(text) * 1000), 0)
+    except ValueError:
+        raise UsageError(f"{text}: write how long ago, such as 90s, 30m, 2h or 3d, or an instant, 2026-11-22T07:16:02Z") from None
+
+
+def tell(asked: Asked) -> Iterator[StoredEvent]:
+    """The events, in the order of time. With --follow, an event that arrives late is shown when it arrives.
+
+    A request that fails does not end --follow, unless it is the first one: then nothing may be right.
+    """
+    group = LogGroup(asked.aws, asked.group)
+    since, seen = asked.since, dict[str, int]()
+    begun, failure = False, ""
+    while True:
+        try:
+            for told in group.read(since, asked.until, asked.instance):
+                if told.id not in seen and _wanted(asked, told):
+                    yield told
+                if asked.follow:
+                    seen[told.id] = told.time
+            begun, failure = True, ""
+        except UnknownFact as error:
+            if not begun:
+                raise
+            if str(error) != failure:
+                print(f"zkboot: {error}", file=sys.stderr)
+            failure = str(error)
+        if not asked.follow:
+            return
+        time.sleep(AGAIN)
+        # The clock of an instance may be ahead, or the clock of this machine.
+        newest = min(max(seen.values(), default=0), int(time.time() * 1000))
+        since = max(asked.since, newest - LATE)
+        seen = {key: at for key, at in seen.items() if at >= since}
+
+
+def as_text(told: StoredEvent) -> str:
+    instance, unit = _parts(told)
+    return f"{_instant(told.time)} {instance} {unit}: {told.message}"
+
+
+def as_json(told: StoredEvent) -> str:
+    instance, unit = _parts(told)
+    return json.dumps({"time": _instant(told.time), "instance": instance, "unit": unit, "message": told.message})
+
+
+def _where(options: argparse.Namespace) -> tuple[Aws, str]:
+    """The access to AWS and the log group: on a node from the settings, elsewhere from the command line and the environment."""
+    if options.cluster:
+        if not NAME.fits(options.cluster):
+            raise UsageError(f"--cluster {options.cluster}: a cluster's name is {NAME.words}")
+        region = options.region or region_of_environment()
+        if not region:
+            raise UsageError("name the region of the cluster: --region, or AWS_REGION in the environment")
+        return Aws(bucket="", region=region), options.log_group or f"/zkboot/{options.cluster}"
+    settings = _settings(options)
+    group = options.log_group or settings.aws.log_group
+    if not group:
+        raise UsageError("aws.log_group is not set, so this cluster sends no logs; to read another log group, add --log-group")
+    return settings.aws._replace(region=options.region or settings.aws.region), group
+
+
+def _settings(options: argparse.Namespace) -> Settings:
+    there = options.config or os.environ.get("ZKBOOT_CONFIG") or os.path.exists(DEFAULT_PATH) or options.set
+    if not there:
+        raise SettingsError("this machine has no settings of a cluster: name it, zkboot logs --cluster NAME --region REGION")
+    return load(options.config, options.set)
+
+
+def _wanted(asked: Asked, told: StoredEvent) -> bool:
+    """Whether to show an event.
+
+    If the operator named a unit, all its events are shown. Otherwise, decisions and problems are shown; with --all, everything
+    except the figures.
+    """
+    instance, unit = _parts(told)
+    if not instance.startswith(asked.instance):
+        return False
+    if asked.unit:
+        return unit == asked.unit
+    return unit != METRICS and (asked.all or not ASIDE.match(told.message))
+
+
+def _parts(told: StoredEvent) -> tuple[str, str]:
+    instance, _, unit = told.stream.partition("/")
+    return instance, unit
+
+
+def _instant(milliseconds: int) -> str:
+    seconds, rest = divmod(milliseconds, 1000)
+    return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(seconds)) + f".{rest:03}Z"

@@ -1,1 +1,0 @@
-"""`zkboot import`: makes a backup from the data of a ZooKeeper that runs without zkboot."""

@@ -1,0 +1,1 @@
+"""Brings an ensemble that runs without zkboot: `zkboot import` takes its data, and `zkboot adopt` its servers."""

@@ -1,0 +1,223 @@
+"""`zkboot adopt`: zkboot takes over a member of an ensemble that was built without it, or moves the cluster to another group.
+
+The command stops no other member and writes no intent into the record.
+"""
+
+import uuid
+
+from zkboot.actions.promises import withdraw
+from zkboot.actions.seeding import put_secrets
+from zkboot.errors import Halted
+from zkboot.host.logs import where_to_look
+from zkboot.loop.memory import Notes
+from zkboot.loop.observe import Seen, observe
+from zkboot.loop.repeat import bootstrap
+from zkboot.loop.turn import Say
+from zkboot.model import Claim, Disk, DiskState, Group, Identity, Me, Mode, Record, State
+from zkboot.operator.commands import Refused, context_for_command, known_record, may_serve
+from zkboot.policy.cluster_view import ADOPTED, ClusterView, id_of
+from zkboot.record import store as records
+from zkboot.settings.loading import Settings
+from zkboot.steps import step
+from zkboot.world import View, World
+from zkboot.zookeeper.zoo_cfg import super_digest
+
+
+def adopt_live(world: World, settings: Settings, say: Say, through: str) -> int:
+    """Take over this member of an ensemble that was built without zkboot, with its data and id, and start its server.
+
+    The operator goes from member to member and stops one server while the others serve. The first member writes the record. The
+    first one whose server serves writes the identity znode into the ensemble.
+    """
+    me, disk = world.metadata.me(), world.disk.read()
+    found = records.read(world.store, settings.cluster)
+    if found is None or disk.identity != Identity(found[0].cluster_id, found[0].generation):
+        record = adopt_server(world, settings, me, disk, found[0] if found else None, through)
+    elif is_of_record(found[0], me, disk.server_id) and world.server.view(through).identity is None:
+        record = found[0]  # interrupted before the identity znode was written
+    else:
+        return bootstrap(world, settings, say)
+    end_promise(world, settings)
+    secret = world.store.secret(settings.aws.secret)
+    assert secret is not None
+    if not world.server.process().running:
+        with step("configure"):
+            world.disk.prepare_start(super_digest(secret), False)
+        with step("start"):
+            world.server.start()
+    await_service(world, settings)
+    with step("prove"):
+        world.server.prove(me.address, secret, Identity(record.cluster_id, record.generation))
+    return bootstrap(world, settings, say)
+
+
+def end_promise(world: World, settings: Settings) -> None:
+    """End a report that this disk is empty, made before the server was set up: the server serves from now on."""
+    found = observe(world, settings, Notes(world))
+    if ClusterView(found.observation).promised:
+        withdraw(context_for_command(world, settings, found))
+
+
+def adopt_server(world: World, settings: Settings, me: Me, disk: Disk, known: Record | None, through: str) -> Record:
+    """Take over this node's data and id. The first member also writes the record. Raises Refused before any change."""
+    if world.server.process().running:
+        raise Refused("this node's server runs: stop it first (the others keep running), then run this command again")
+    if disk.state is not DiskState.DATA or disk.data is None:
+        raise Refused(
+            f"{settings.node.data_dir} has no data to adopt ({disk.why or disk.state}); set node.data_dir to its dataDir"
+        )
+    view = world.server.view(through)
+    own = next((s for s in view.configuration.servers if s.address == me.address), None)
+    if own is None:
+        raise Refused(f"the ensemble at {through} has no server at {me.address}: this node is not one of its members")
+    group, voters = observe(world, settings, Notes(world)).observation.group, len(view.configuration.voters)
+    if isinstance(group, Group) and group.desired < voters:
+        # The leader would turn the voters beyond the desired capacity into observers, and the next stop could end the quorum.
+        raise Refused(
+            f"the ensemble has {voters} voters, but the desired capacity of the Auto Scaling group {me.scope.group} is only "
+            f"{group.desired}: attach all members to the group first"
+        )
+    if known is None and view.identity is not None:
+        raise Refused(
+            f"the ensemble at {through} belongs to cluster {view.identity.cluster_id}, whose record is missing: restore it first"
+        )
+    record = known if known is not None else adopted_record(world, settings, me, view, disk)
+    identity = Identity(record.cluster_id, record.generation)
+    first = view.identity is None and is_of_record(record, me, own.id)
+    if record.scope != me.scope:
+        raise Refused(
+            f"the record of cluster {settings.cluster} belongs to {'/'.join(record.scope)}, but this node to "
+            f"{'/'.join(me.scope)}: nothing was done. Give this group another cluster name"
+        )
+    if view.identity is None and not first and record.source == ADOPTED:
+        others = ", ".join(sorted(claim.instance_id for claim in record.members.values()))
+        raise Refused(
+            f"the ensemble at {through} belongs to no cluster yet, and the record of {settings.cluster}, written by "
+            f"{record.seed}, does not contain this node: nothing was done. First adopt a member that it contains: {others}"
+        )
+    if view.identity != identity and not first:
+        raise Refused(
+            f"the ensemble at {through} belongs to {view.identity or 'no cluster yet'}, but the record of {settings.cluster} to "
+            f"{identity}: nothing was done. Name a member of the latter with --through, or give this group another cluster name"
+        )
+    put_secrets(world, settings, record)
+    if id_of(me.instance_id, record) is None:
+        claim_adopted(world, settings, me, own.id)
+    with step("take in"):
+        world.disk.adopt(identity, own.id, view.configuration)
+    return record
+
+
+def is_of_record(record: Record, me: Me, server_id: int | None) -> bool:
+    """Whether the record was written for this member's ensemble, although that has no identity znode yet.
+
+    That is so if this node wrote the record, or if the adopted record has this node with the same server id.
+    """
+    return record.seed == me.instance_id or (record.source == ADOPTED and id_of(me.instance_id, record) == server_id)
+
+
+def adopted_record(world: World, settings: Settings, me: Me, view: View, disk: Disk) -> Record:
+    """Write the first record of an ensemble that was built without zkboot."""
+    group = world.group.describe(frozenset({me.instance_id}))
+    living = {i.address: i for i in group.instances.values() if i.address and i.state in ("pending", "running")}
+    new = Record(
+        revision=0,
+        nonce="",
+        cluster_id=uuid.uuid4().hex,
+        scope=me.scope,
+        generation=1,
+        state=State.CREATED,
+        seed=me.instance_id,
+        started=True,
+        created=(1,),
+        zk_epoch=max(disk.data.current_epoch, disk.data.accepted_epoch) if disk.data else 0,
+        members={
+            s.id: Claim(living[s.address].id, s.address, living[s.address].zone, group.date, world.tls.level())
+            for s in view.configuration.servers
+            if s.address in living
+        },
+        source=ADOPTED,
+    )
+    with step("adopt"):
+        return records.create(world.store, settings.cluster, new)[0]
+
+
+def claim_adopted(world: World, settings: Settings, me: Me, server_id: int) -> None:
+    """Write this node's former server id into the record.
+
+    Raises Stale if another node wrote the record meanwhile; then run the command again.
+    """
+    found = records.read(world.store, settings.cluster)
+    if found is None:
+        raise Refused("the cluster's record has disappeared; run the command again")
+    record, etag = found
+    mine = Claim(me.instance_id, me.address, me.zone, world.group.describe(frozenset({me.instance_id})).date, world.tls.level())
+    with step("claim adopted"):
+        records.replace(world.store, settings.cluster, record._replace(members={**record.members, server_id: mine}), etag)
+
+
+def await_service(world: World, settings: Settings) -> None:
+    end = world.clock.monotonic() + settings.timing.start_limit
+    while world.server.process().mode is Mode.NONE:
+        if world.clock.monotonic() >= end:
+            raise Halted(
+                f"the server was started with the ensemble's configuration, but it does not serve: {where_to_look(settings)}"
+            )
+        world.clock.sleep(settings.timing.turn_pause / 10)
+
+
+def adopt_last_copy(world: World, settings: Settings, found: Seen) -> str:
+    """Adopt this disk's data if all other members of a partly adopted ensemble are gone."""
+    seen, record, view = found.observation, known_record(found), ClusterView(found.observation)
+    if serving := may_serve(seen, record):
+        raise Refused(f"{serving}: nothing was done. Name a member of it with --through")
+    if seen.server.running:
+        raise Refused("this node's server runs: stop it first, then run this command again")
+    assert seen.disk.myid is not None and view.newest is not None
+    if id_of(seen.me.instance_id, record) is None:
+        claim_adopted(world, settings, seen.me, seen.disk.myid)
+    with step("take in"):
+        world.disk.adopt(Identity(record.cluster_id, record.generation), seen.disk.myid, view.newest)
+    return f"this disk's data belongs to cluster {settings.cluster} from now on; recovery continues from it"
+
+
+def follow_group(world: World, settings: Settings) -> str:
+    """Move the cluster's record to this node's group, after its former group was replaced."""
+    found = observe(world, settings, Notes(world))
+    record, me = known_record(found), found.observation.me
+    if record.scope == me.scope and ClusterView(found.observation).partly_adopted:
+        return adopt_last_copy(world, settings, found)
+    if record.scope == me.scope:
+        raise Refused(f"the cluster already belongs to this node's group {me.scope.group}: there is nothing to adopt")
+    if record.scope.region_of_account != me.scope.region_of_account:
+        raise Refused(
+            f"the cluster's record belongs to region {record.scope.region} of account {record.scope.account}. That ensemble may "
+            f"still serve, which cannot be seen from {me.scope.region} of {me.scope.account}: nothing was done. Give this "
+            "ensemble its own bucket; `zkboot restore --adopt-cluster-id` then copies the data into it"
+        )
+    left_behind = living_elsewhere(world, record, me)
+    names = ", ".join(sorted(left_behind))
+    if left_behind and set(left_behind.values()) == {"shutting-down"}:
+        raise Refused(
+            f"{names} of group {record.scope.group} are shutting down and may still serve: run the command again when they have "
+            "terminated"
+        )
+    if left_behind:
+        raise Refused(
+            f"{names} of group {record.scope.group} still run. If the cluster moved to another group now, they would halt: "
+            "nothing was done. First set that group's desired capacity to 0 (its last member makes a backup); then run this "
+            "command again, and continue with `zkboot restore`"
+        )
+    with step("follow group"):
+        records.replace(world.store, settings.cluster, record._replace(scope=me.scope), found.etag)
+    return (
+        f"cluster {settings.cluster} has moved from group {record.scope.group} to {me.scope.group}; instances of the new group "
+        "join from now on"
+    )
+
+
+def living_elsewhere(world: World, record: Record, me: Me) -> dict[str, str]:
+    """The living members that are not in this node's group, as far as EC2 knows them here, with their states."""
+    claimed = frozenset(claim.instance_id for claim in record.members.values())
+    found = world.group.describe(claimed | {me.instance_id}).instances
+    return {i: found[i].state for i in claimed & found.keys() if found[i].state != "terminated" and not found[i].lifecycle}

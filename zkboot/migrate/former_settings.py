@@ -1,0 +1,167 @@
+"""Compares the settings that a server had before zkboot with those that zkboot will write into its zoo.cfg. Pure.
+
+Clients may rely on old limits that nobody remembers. So each difference is named, with the line that keeps the old value. Changes
+that zkboot must make, or that the operator has set, are only listed.
+"""
+
+import json
+from collections.abc import Callable, Mapping
+from typing import NamedTuple
+
+from zkboot.settings import properties, secrets, sizing
+from zkboot.settings.keys import EXTRA, Settings
+from zkboot.settings.problems import in_force
+from zkboot.zookeeper import configuration, zoo_cfg
+
+RETAINED, FEWEST_RETAINED = "autopurge.snapRetainCount", 3  # ZooKeeper keeps three also if its zoo.cfg says less
+
+# ZooKeeper's own defaults, used if neither zoo.cfg nor a running server names another value.
+DEFAULTS: Mapping[str, str] = {
+    "tickTime": "3000",
+    "maxClientCnxns": "60",
+    "snapCount": "100000",
+    RETAINED: "3",
+}
+ELSEWHERE = ("dataDir", "dataLogDir", "jute.maxbuffer")  # compared by the caller; in zoo.cfg the last one does nothing
+# The members and their ports are taken over from the ensemble's configuration.
+OF_THE_MEMBERS = (
+    "standaloneEnabled",
+    "reconfigEnabled",
+    "db.autocreate",
+    "dynamicConfigFile",
+    "clientPort",
+    "peerType",
+    "server.*",
+)
+TICK = "zookeeper.tick_time"
+ADMIN = "admin.enableServer"
+COMPRESSION = "snapshot.compression.method"  # the only checked property that the operator may choose
+NOT_READ = frozenset(name.lower() for name in (*properties.MISNAMED, *properties.IN_JVM_FLAGS))
+
+
+class Compared(NamedTuple):
+    """The result of a comparison.
+
+    `missing`: values by name that the operator should add to the settings. `impossible`: sentences about values that zkboot
+    cannot take over. `changed`: sentences about values that will change.
+    """
+
+    missing: dict[str, str]
+    impossible: list[str]
+    changed: list[str]
+
+
+def compare(theirs: Mapping[str, str], live: Mapping[str, str], settings: Settings, given: Callable[[str], bool]) -> Compared:
+    """Compare `theirs` (the server's own zoo.cfg) and `live` (the answer of a running member to `conf`) with the settings.
+
+    `given` tells whether the operator has written a setting.
+    """
+    found = Compared({}, [], [])
+    _limits(found, theirs, live, settings, given)
+    _properties(found, theirs, settings, given)
+    if "autopurge.purgeInterval" not in theirs and settings.zookeeper.autopurge_interval:
+        kept = settings.zookeeper.autopurge_retain
+        found.changed.append(f"only the newest {kept} snapshots are kept: zookeeper.autopurge_interval = 0 keeps all")
+    if ADMIN not in theirs and zoo_cfg.passed_on(settings.zookeeper).get(ADMIN) == "false":
+        found.changed.append(f'the AdminServer is off: "{ADMIN}" = true in [{EXTRA}] keeps it, reachable from this machine only')
+    return found
+
+
+def _limits(
+    found: Compared, theirs: Mapping[str, str], live: Mapping[str, str], settings: Settings, given: Callable[[str], bool]
+) -> None:
+    """Compare the numbers that have their own zkboot setting. -1 means ZooKeeper's default."""
+    ran_with = {name: value for name, value in {**DEFAULTS, **live, **theirs}.items() if value != "-1"}
+    names = [name for name in properties.FROM_SETTINGS if name not in ELSEWHERE]
+    if wrong := [f"{name}={ran_with[name]}" for name in names if not ran_with.get(name, "0").isdecimal()]:
+        found.impossible.append(f"{', '.join(wrong)} is not a number: correct it in zoo.cfg")
+        return
+    ran_with |= {name: str(int(ran_with[name])) for name in names if name in ran_with}  # without leading zeros
+    ran_with[RETAINED] = str(max(int(ran_with[RETAINED]), FEWEST_RETAINED))
+    tick = int(ran_with["tickTime"])
+    ran_with = {"minSessionTimeout": str(2 * tick), "maxSessionTimeout": str(20 * tick), **ran_with}
+    now = in_force(settings)
+    if not given(TICK) and now[TICK] != str(tick):  # other defaults follow from the tick time
+        _differs(found, TICK, str(tick), now[TICK], given)
+        now = in_force(settings._replace(zookeeper=settings.zookeeper._replace(tick_time=tick)))
+    for name in names:
+        setting, was = properties.FROM_SETTINGS[name], ran_with.get(name)
+        if was is None or was == now[setting]:
+            continue
+        if name != "initLimit" or now[setting] != "0":
+            _differs(found, setting, was, now[setting], given)
+        elif int(was) > sizing.BASE_TICKS:
+            found.changed.append(f"initLimit was {was} and now depends on the size of the data: {setting} = {was} keeps it")
+
+
+def _properties(found: Compared, theirs: Mapping[str, str], settings: Settings, given: Callable[[str], bool]) -> None:
+    """Compare all other properties, which `[zookeeper.extra]` can set."""
+    ours, refused, now = configuration.properties(zoo_cfg.render(settings, 0, "", None)), properties.refused(), in_force(settings)
+    for name, value in theirs.items():
+        refusal, mine = properties.named(refused, name), ours.get(name, "")
+        if name in properties.FROM_SETTINGS or _is_of(name, OF_THE_MEMBERS) or name.lower() in NOT_READ or mine == value:
+            continue
+        if name == properties.FOUR_LETTER_WORDS:
+            lost = _words(value) - _words(mine)
+            if lost and "*" not in _words(mine):
+                _differs(found, f"{EXTRA}.{name}", ", ".join(sorted(lost)), mine, given)
+        elif refusal is not None and refusal.concerns(value, now):
+            why = refusal.why.removeprefix(f"zkboot writes {name} itself: ").removesuffix("; remove it")
+            if name in properties.REFUSED:
+                found.impossible.append(f"with {name}={value} {why}: if clients do not need it, remove it from zoo.cfg")
+            else:
+                found.changed.append(f"{name}: {why}")
+        elif (refusal is None or name == COMPRESSION) and _plain(mine) != _plain(value):
+            _differs(found, f"{EXTRA}.{name}", value, mine or "not set", given)
+
+
+def _differs(found: Compared, setting: str, was: str, now: str, given: Callable[[str], bool]) -> None:
+    if given(setting):
+        secret = _is_secret(setting, was, now)
+        found.changed.append(f"{setting} has another value than before" if secret else f"{setting} is {now}, and was {was}")
+    else:
+        found.missing[setting] = was
+
+
+def as_toml(missing: Mapping[str, str]) -> str:
+    """The values as lines of zkboot.toml."""
+    tables: dict[str, list[str]] = {}
+    for setting, value in missing.items():
+        table, name = (EXTRA, setting.removeprefix(f"{EXTRA}.")) if setting.startswith(f"{EXTRA}.") else setting.split(".", 1)
+        tables.setdefault(table, []).append(f"{json.dumps(name) if table == EXTRA else name} = {_written(setting, value)}")
+    return "\n".join(line for table in sorted(tables) for line in (f"[{table}]", *tables[table]))
+
+
+def as_terraform(missing: Mapping[str, str]) -> str:
+    """The values as the Terraform module's argument `settings`."""
+    plain = [f"{name.partition('.')[2]} = {_written(name, v)}" for name, v in missing.items() if not name.startswith(f"{EXTRA}.")]
+    extra = [
+        f"{json.dumps(name.removeprefix(f'{EXTRA}.'))} = {_written(name, value)}"
+        for name, value in missing.items()
+        if name.startswith(f"{EXTRA}.")
+    ]
+    inner = [*plain, *([f"extra = {{ {', '.join(extra)} }}"] if extra else [])]
+    return f"settings = {{ zookeeper = {{ {', '.join(inner)} }} }}"
+
+
+def _written(setting: str, value: str) -> str:
+    if _is_secret(setting, value):
+        return '"..."'
+    return value if value.isdecimal() and value == str(int(value)) else json.dumps(value)
+
+
+def _is_secret(setting: str, *values: str) -> bool:
+    return any(secrets.hidden(setting, value) != value for value in values)
+
+
+def _is_of(name: str, names: tuple[str, ...]) -> bool:
+    return name in names or f"{name.partition('.')[0]}.*" in names
+
+
+def _plain(value: str) -> str:
+    """ZooKeeper reads yes as true, and no as false."""
+    return {"yes": "true", "no": "false"}.get(value.lower(), value)
+
+
+def _words(text: str) -> set[str]:
+    return set(filter(None, text.replace(" ", "").split(",")))

@@ -1,0 +1,210 @@
+"""Finds the snapshots and transaction logs in what an operator names: a data folder, an archive, or one file.
+
+The named files are only read. An archive may come from anywhere, so nothing in it decides where a file is written: only files
+with names of ZooKeeper's are taken, without their folders. Exhibitor stores each log as an object of its own, mostly compressed:
+`exhibitor-<host>-<number>-<number>`. Such a log gets its name back from its first transaction.
+"""
+
+import glob
+import gzip
+import os
+import struct
+import tarfile
+import zlib
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import BinaryIO, NamedTuple, cast
+
+from zkboot import files
+from zkboot.backup import progress
+from zkboot.backup.manifest import PIECE, is_path
+from zkboot.errors import Damaged, NoRoom, UsageError, ZkbootError
+from zkboot.restore.unpack import SPARE
+from zkboot.text import mib
+from zkboot.zookeeper import formats, snapshot
+
+EXHIBITOR = "exhibitor-"
+GZIP = b"\x1f\x8b"
+OTHERS = {b"PK\x03\x04": "zip", b"BZh": "bzip2", b"\xfd7zXZ\x00": "xz", b"\x28\xb5\x2f\xfd": "zstd"}  # by a file's first bytes
+MOST_FILES = 100_000  # in an archive
+LONGEST_HEADER = 4 << 20  # bytes: what tarfile may read at once, because an archive's header says how much that is
+FIRST_ZXID = struct.Struct(f">{formats.LOG_HEADER.size + formats.RECORD_HEADER.size + formats.ZXID_AT}xq")
+
+
+class Given(NamedTuple):
+    """The folders with the snapshots and with the logs. `alone`: the operator named a single snapshot, without logs."""
+
+    snapshots: str
+    logs: str
+    alone: bool = False
+
+
+def find(path: str, log_dir: str | None, folder: str) -> Given:
+    """The files at `path`, and the logs in `log_dir` if the server had a dataLogDir. Archives are unpacked into `folder`.
+
+    Raises UsageError if there is no such path, ZkbootError if there is no data of ZooKeeper, Damaged, NoRoom, OSError.
+    """
+    if path.startswith("s3://"):
+        raise UsageError(f"{path} is not on this machine: copy it here first, and name the copy. Nothing was done")
+    if missing := [name for name in (path, log_dir) if name is not None and not os.path.exists(name)]:
+        raise UsageError(f"there is no {missing[0]!r}: nothing was done")
+    if log_dir is not None and not os.path.isdir(log_dir):
+        raise UsageError(f"--data-log-dir {log_dir} is not a folder: nothing was done")
+    if not os.path.isdir(path) and not os.path.isfile(path):  # reading a pipe could wait for ever, and goes only forward
+        raise UsageError(f"{path} is a pipe or a device: write its content into a file, and name that one. Nothing was done")
+    files.make_folder(folder)
+    if os.path.isdir(path):
+        found = Given(_version_2(path), _logs(_version_2(log_dir or path), folder))
+    elif log_dir is not None:
+        raise ZkbootError(f"{path} is not a folder, so --data-log-dir has no use: nothing was done")
+    else:
+        _unpack(path, folder)
+        found = Given(folder, folder, alone=formats.zxid_of_name(os.path.basename(path), formats.SNAPSHOT) >= 0)
+    logs = names(found.logs, formats.LOG)
+    if not logs and not names(found.snapshots, formats.SNAPSHOT):
+        example = next((f"such as {os.path.dirname(name)}" for name in _data_below(path)), "or an archive of it")
+        raise ZkbootError(f"{path} holds no snapshot and no transaction log of ZooKeeper: name a server's dataDir, {example}")
+    if not logs and log_dir is not None:
+        raise ZkbootError(f"{log_dir} holds no transaction log, so nothing was done: name the server's dataLogDir")
+    if not logs and not found.alone:
+        raise ZkbootError(
+            f"{path} holds snapshots but no transaction log, so the newest data would be missing: nothing was done. If the server"
+            f" has a dataLogDir, add --data-log-dir FOLDER. To import one snapshot alone, name its file"
+        )
+    return found
+
+
+def _version_2(path: str) -> str:
+    """The folder with ZooKeeper's files, if `path` is a dataDir or that folder itself."""
+    below = f"{path.rstrip('/') or '/'}/version-2"
+    return below if os.path.isdir(below) else path
+
+
+def _data_below(path: str) -> list[str]:
+    """The folders named version-2 that are a little further down."""
+    return sorted(name for depth in ("*", "*/*") for name in glob.glob(f"{glob.escape(path.rstrip('/'))}/{depth}/version-2"))
+
+
+def names(folder: str, kind: str) -> list[str]:
+    """The snapshots or logs in a folder, without files such as `snapshot.5.tmp`."""
+    return [name for name in files.listing(folder) if is_path(f"version-2/{name}") and formats.zxid_of_name(name, kind) >= 0]
+
+
+def _logs(source: str, folder: str) -> str:
+    """The folder with the logs: `source`, or `folder` with the logs of Exhibitor's backup in `source`."""
+    stored = [name for name in files.listing(source) if name.startswith(EXHIBITOR)]
+    for name in stored:
+        _unpack(f"{source}/{name}", folder)
+    return folder if stored else source
+
+
+# --- single files and archives
+
+
+def _unpack(path: str, folder: str) -> None:
+    """Write the snapshots and logs of a file into `folder`. The file is a snapshot, a log, or a tar of them; or compressed."""
+    with open(path, "rb") as file, progress.shown(f"reading {os.path.basename(path)}", os.fstat(file.fileno()).st_size) as moved:
+        first = file.read(8)
+        packed = first.startswith(GZIP)
+        if kind := next((kind for begin, kind in OTHERS.items() if first.startswith(begin)), None):
+            raise ZkbootError(f"{path} is packed with {kind}: unpack it yourself, and name the data folder. Nothing was done")
+        file.seek(0)
+        with _damage(path):
+            stream = cast(BinaryIO, gzip.GzipFile(fileobj=file)) if packed else file
+            begin = stream.read(FIRST_ZXID.size)
+            stream.seek(0)
+            target = _Target(path, folder, file, moved)
+            if begin.startswith(formats.LOG_BEGIN):
+                if len(begin) == FIRST_ZXID.size and (zxid := FIRST_ZXID.unpack(begin)[0]) > 0:  # else it has no transaction
+                    target.write(f"{formats.LOG}.{zxid:x}", stream)
+            elif begin.startswith(snapshot.BEGIN):
+                target.write(_name_of_snapshot(path), stream)
+            else:
+                _unpack_tar(path, stream, target)
+
+
+def _name_of_snapshot(path: str) -> str:
+    name = os.path.basename(path).removesuffix(".gz")
+    if not is_path(f"version-2/{name}"):
+        raise ZkbootError(f"{path} is a snapshot, but its name is not: give it its former name, such as snapshot.500000031")
+    return name
+
+
+def _unpack_tar(path: str, stream: BinaryIO, target: "_Target") -> None:
+    folders: dict[str, str] = {}  # of the snapshots, and of the logs
+    with tarfile.open(fileobj=cast(BinaryIO, _Limited(path, stream)), mode="r:") as tar:
+        count = 0
+        while (member := tar.next()) is not None:
+            tar.members = []  # type: ignore[attr-defined]  # else tarfile remembers every member
+            count += 1
+            if count > MOST_FILES:
+                raise ZkbootError(f"{path} holds more than {MOST_FILES} files: unpack it yourself, and name the data folder")
+            folder, name = os.path.split(member.name)
+            if not is_path(f"version-2/{name}") or member.isdir():
+                continue
+            if not member.isreg():
+                raise ZkbootError(
+                    f"{path}: {member.name!r} is a link or a device, not a file: nothing was done. Make an archive of the files"
+                )
+            if folders.setdefault(name.partition(".")[0], folder) != folder:
+                raise ZkbootError(
+                    f"{path} holds data of several servers, one of them in {folder!r}: nothing was done. Unpack it yourself, and"
+                    " name one server's data folder"
+                )
+            content = tar.extractfile(member)
+            assert content is not None  # a regular file has content
+            target.expect(member.size)
+            target.write(name, cast(BinaryIO, content))
+
+
+class _Limited:
+    """A stream for tarfile: it reads a header of any length that the archive claims into memory, unless this refuses."""
+
+    def __init__(self, path: str, stream: BinaryIO) -> None:
+        self._path = path
+        self._stream = stream
+        self.seek, self.tell = stream.seek, stream.tell
+
+    def read(self, size: int) -> bytes:
+        if size > LONGEST_HEADER:
+            raise Damaged(f"{self._path}: not a valid tar archive: one of its headers has {size} bytes")
+        return self._stream.read(size)
+
+
+class _Target:
+    """The folder into which files are unpacked, as long as its disk has room for them and for a server."""
+
+    def __init__(self, path: str, folder: str, file: BinaryIO, moved: Callable[[int], None]) -> None:
+        self._path = path
+        self._folder = folder
+        self._file = file  # the given file: its position is the progress
+        self._moved = moved
+        self._reached = 0
+
+    def expect(self, size: int) -> None:
+        """Raises NoRoom if a file of `size` bytes does not fit."""
+        if (free := files.room(self._folder)) < size + SPARE:
+            raise NoRoom(
+                f"{self._path} needs more room than {self._folder} has ({mib(free)} free): nothing was done. Add"
+                " --set node.state_dir=... with a folder on a larger disk"
+            )
+
+    def write(self, name: str, content: BinaryIO) -> None:
+        path = f"{self._folder}/{name}"
+        if files.exists(path):
+            raise ZkbootError(f"{name} is there twice: nothing was done. Name the files of one server, from one backup of it")
+        with os.fdopen(files.create(path), "wb") as file:
+            while piece := content.read(PIECE):
+                self.expect(len(piece))
+                file.write(piece)
+                before, self._reached = self._reached, self._file.tell()
+                self._moved(self._reached - before)
+
+
+@contextmanager
+def _damage(path: str) -> Iterator[None]:
+    """Turn the errors of the libraries that unpack into Damaged."""
+    try:
+        yield
+    except (tarfile.TarError, EOFError, gzip.BadGzipFile, zlib.error) as error:
+        raise Damaged(f"{path} is no whole archive, snapshot or transaction log: {error}") from error

@@ -1,0 +1,97 @@
+"""`zkboot authority renew`: replaces the certificate authorities of a running ensemble.
+
+The operator needs the right to overwrite the SSM parameters. The operator runs the command twice: the first run makes the new
+authorities, the second run makes a client file from them. In between, the members learn to trust the new authorities. They do so
+when they next ask AWS, after an hour at the latest. The age of the authorities decides when the new ones sign certificates for
+members, and how long the old ones are trusted.
+"""
+
+import argparse
+import time
+from typing import Any, NamedTuple
+
+from zkboot.aws.session import asking, clients, region_of_environment
+from zkboot.errors import UsageError
+from zkboot.settings.forms import NAME
+from zkboot.settings.keys import Aws
+from zkboot.settings.loading import load
+from zkboot.tls import parameters
+from zkboot.tls.parameters import CLIENTS, MEMBERS, SPREAD, Authorities
+
+KNOWN = 2 * 3600.0  # seconds after which every running member trusts a new authority
+
+
+class Step(NamedTuple):
+    """One step of a renewal: the new texts of both parameters (None: unchanged), and the sentence for the operator."""
+
+    authorities: str | None
+    client: str | None
+    said: str
+
+
+def renew(options: argparse.Namespace) -> str:
+    """Do the next step of a renewal. Returns a sentence that says what was done, and what the operator must do next."""
+    cluster, aws = _where(options)
+    at, client_at = parameters.names(cluster)
+    with asking("ssm:GetParameter", f"the parameter {at}"):
+        ssm = clients(aws).client("ssm")
+    text, client = _read(ssm, at), _read(ssm, client_at)
+    if text is None and client is None and _read(ssm, aws.witness) is None:
+        raise UsageError(
+            f"nothing was done: no cluster {cluster} has started in this region, as there is no parameter {aws.witness}. Correct"
+            " --cluster or --region"
+        )
+    now = time.time()
+    step = next_step(cluster, None if text is None else parameters.of_text(text, cluster, at), client, now)
+    for name, value in ((at, step.authorities), (client_at, step.client)):
+        if value is not None:
+            with asking("ssm:PutParameter", f"the parameter {name}"):
+                ssm.put_parameter(Name=name, Value=value, Type="SecureString", Overwrite=True)
+    return step.said
+
+
+def next_step(cluster: str, known: Authorities | None, client: str | None, now: float) -> Step:
+    if known is None or known.of(MEMBERS)[-1].ends <= now:
+        new = parameters.new(cluster, now)
+        said = "all authorities are new. Members use them within an hour, and then every client must fetch its file again"
+        return Step(parameters.to_text(new), parameters.client_file(new, now), said)
+    newest = known.of(CLIENTS)[-1]
+    learned, signs = newest.begins + KNOWN, newest.begins + SPREAD
+    if client is None or newest.pem not in client:
+        if now < learned:
+            return Step(None, None, f"not all members know the new authorities yet: run this again after {_instant(learned)}")
+        said = f"there is a new file for clients: each must fetch it before {_instant(signs)}, when members use new certificates"
+        return Step(None, parameters.client_file(known, now, newest), said)
+    over = signs + parameters.LIFE
+    if len(known.of(CLIENTS)) > 1 and now < over:
+        return Step(None, None, f"nothing is left to do: the old authorities stay valid until {_instant(over)}")
+    trusted = Authorities(tuple(one for whose in (MEMBERS, CLIENTS) for one in known.trusted(whose, now)))
+    both = Authorities(trusted.known + parameters.new(cluster, now).known)
+    said = f"there are new authorities, and members use them within an hour: run this again after {_instant(now + KNOWN)}"
+    return Step(parameters.to_text(both), None, said)
+
+
+def _read(ssm: Any, name: str) -> str | None:
+    with asking("ssm:GetParameter", f"the parameter {name}"):
+        try:
+            return str(ssm.get_parameter(Name=name, WithDecryption=True)["Parameter"]["Value"])
+        except ssm.exceptions.ParameterNotFound:
+            return None
+
+
+def _where(options: argparse.Namespace) -> tuple[str, Aws]:
+    """The cluster's name and its region: on a node from the settings, elsewhere from the command line and the environment."""
+
+    if not options.cluster:
+        settings = load(options.config, options.set)
+        return settings.cluster, settings.aws
+    if not NAME.fits(options.cluster):
+        raise UsageError(f"--cluster {options.cluster}: a cluster's name is {NAME.words}")
+    region = options.region or region_of_environment()
+    if not region:
+        raise UsageError("name the region of the cluster: --region, or AWS_REGION in the environment")
+    return options.cluster, Aws(bucket="", region=region, witness=f"/zkboot/{options.cluster}/cluster-id")
+
+
+def _instant(at: float) -> str:
+    return time.strftime("%Y-%m-%dT%H:%MZ", time.gmtime(at))

@@ -1,0 +1,208 @@
+"""Drills: a drill starts a server from a backup, and compares the server's data with the ensemble's data.
+
+Two facts in the backup describe the ensemble's data: ZooKeeper's digest of the whole tree, which the ensemble's leader wrote into
+the log with the last transaction, and the number of znodes, counted from the snapshot and the logs. The drill's server has no
+part in these facts. They are compared with the snapshot that the drill's server writes after it has loaded its tree.
+"""
+
+import os
+import time
+from contextlib import suppress
+from typing import BinaryIO, NamedTuple
+
+from zkboot import files
+from zkboot.backup import archive, catalogue, progress
+from zkboot.backup.manifest import ARCHIVE, DIFFERS, DRILLED, VERIFIED, Manifest
+from zkboot.backup.sequence import expect_fit
+from zkboot.backup.store import Store
+from zkboot.backup.verify import Tell, figures, mark, mark_damaged
+from zkboot.errors import Damaged, ZkbootError
+from zkboot.restore import moment
+from zkboot.restore.moment import Moment
+from zkboot.restore.scratch import scratch
+from zkboot.restore.verify import NO_STREAM, verify_stream
+from zkboot.settings.loading import Settings
+from zkboot.steps import step
+from zkboot.stream import replay
+from zkboot.text import span
+from zkboot.zookeeper import formats, tree
+
+
+class Took(NamedTuple):
+    """How long the parts of a drill took, in seconds."""
+
+    unpacking: float  # includes download and verification
+    start: float
+
+    @property
+    def restore(self) -> float:
+        return self.unpacking + self.start
+
+
+def drill(store: Store, settings: Settings, manifest: Manifest, by: str, tell: Tell) -> None:
+    """Unpack a backup, verify it, start a server from it, and compare the data. The results are stored as marks of the backup.
+
+    If the stream continues the backup, the server also gets all transactions of the stream, as in a restore.
+
+    Raises Damaged if the archive is damaged, Unfit, UnknownFact if memory or disk space are short, and ZkbootError if the server
+    does not start or has other data. This may be the fault of this machine, so the backup stays valid.
+    """
+    expect_fit(manifest, settings)
+    stream = _after(store, settings, manifest)
+    if stream is None:
+        return _drill(store, settings, manifest, by, tell)
+    try:
+        _drill(store, settings, manifest, by, tell, stream)
+    except OtherData as difference:
+        tell(f"{difference}; the backup is drilled again without the stream")
+        _drill(store, settings, manifest, by, tell)
+        raise ZkbootError(
+            f"the backup {manifest.name} is good, but the stream after it is not: {difference}. Make a new backup, from which the"
+            " stream continues: zkboot backup"
+        ) from difference
+
+
+def _after(store: Store, settings: Settings, manifest: Manifest) -> Moment | None:
+    """The end of the stream, if a restore to it begins with this backup."""
+    with suppress(moment.TooEarly):
+        found = moment.find(store, settings, moment.END, manifest.cluster_id)
+        if found.manifest.name == manifest.name and found.parts:
+            return found
+    return None
+
+
+class OtherData(Exception):
+    """A server that started from a backup and the stream has other data than the ensemble had."""
+
+
+def _drill(store: Store, settings: Settings, manifest: Manifest, by: str, tell: Tell, stream: Moment | None = None) -> None:
+    listed = catalogue.read(store, settings.backup.prefix)
+    age, last, needed = listed.date - listed.named(manifest.name).as_of, manifest.last, NO_STREAM
+    if stream is not None:
+        stream, needed = verify_stream(stream)
+        age, last = stream.age, stream.last
+        stream = stream if stream.parts else None
+    with scratch(settings, manifest, needed) as server:
+        try:
+            unpacking = unpack(store, settings, manifest, server.data)
+        except Damaged as damage:
+            mark_damaged(store, settings, manifest.name, by, damage)
+            raise
+        with step("mark verified"):
+            mark(store, settings, manifest.name, VERIFIED, by=by, sha256=manifest.sha256, seconds=round(unpacking, 3))
+        if stream is not None:
+            unpacking += add(stream, server.data)
+        try:
+            wanted = expected(server.data)
+            with step("start scratch server"):
+                took = Took(unpacking, server.start())
+            found = loaded(manifest, server.data, last)
+            compare(manifest, wanted, found, last)
+        except Damaged as difference:
+            if stream is not None:
+                raise OtherData(difference) from difference
+            with step("mark drilled"):
+                mark(store, settings, manifest.name, DIFFERS, by=by, difference=str(difference))
+            raise ZkbootError(
+                f"{difference}. The backup's files are intact. Check that this node has the ensemble's ZooKeeper version and"
+                f" settings, then repeat the drill on another node: zkboot verify {manifest.name} --drill"
+            ) from difference
+    facts = {"nodes": found.nodes, "digest": found.digest.value if found.digest and wanted.digest else None, "age": round(age)}
+    seconds = {"unpacking": round(took.unpacking, 3), "start": round(took.start, 3), "seconds": round(took.restore, 3)}
+    with step("mark drilled"):
+        mark(store, settings, manifest.name, DRILLED, by=by, **facts, **seconds)
+    tell(sentence(manifest, stream, wanted, found, took, age))
+
+
+def unpack(store: Store, settings: Settings, manifest: Manifest, data_dir: str) -> float:
+    """Unpack the archive's files below `data_dir`, and verify every byte. Returns how many seconds that took."""
+    began = time.monotonic()
+    with files.unknown_on_error():
+        files.make_folder(f"{data_dir}/version-2")
+        chunks = store.read(f"{settings.backup.prefix}{manifest.name}{ARCHIVE}")
+        with _Written(data_dir) as written, progress.shown(f"unpacking {manifest.name}", manifest.bytes) as moved, step("unpack"):
+            archive.check(manifest, chunks, lambda path, data: moved(written.add(path, data)))
+    return time.monotonic() - began
+
+
+def add(stream: Moment, data_dir: str) -> float:
+    """Write the stream's transactions as one more log. Returns how many seconds that took."""
+    began = time.monotonic()
+    with files.unknown_on_error(), _Written(data_dir) as written, step("add stream"):
+        for piece in replay.as_log(moment.records(stream)):
+            written.add(f"version-2/log.{stream.parts[0].after + 1:x}", piece.data)
+    return time.monotonic() - began
+
+
+def expected(data_dir: str) -> tree.Tree:
+    """The tree that a server should have, calculated from the files that it starts from."""
+    folder = f"{data_dir}/version-2"
+    with files.unknown_on_error():
+        (snapshot,) = formats.named(folder, formats.SNAPSHOT)
+        return tree.of_files(snapshot.path, [log.path for log in formats.named(folder, formats.LOG)], formats.LONGEST)
+
+
+def loaded(manifest: Manifest, data_dir: str, last: int) -> tree.Tree:
+    """The tree that the server has loaded, from the snapshot that it wrote before it served.
+
+    Raises Damaged if this snapshot does not end with the transaction `last`.
+    """
+    with files.unknown_on_error():
+        newest = formats.named(f"{data_dir}/version-2", formats.SNAPSHOT)[-1]
+        if newest.zxid != last:
+            raise Damaged(f"{manifest.name}: a server that starts from it reaches 0x{newest.zxid:x}, not 0x{last:x}")
+        return tree.of_snapshot(newest.path)
+
+
+def compare(manifest: Manifest, wanted: tree.Tree, found: tree.Tree, last: int) -> None:
+    """Raises Damaged if both trees differ. A value that is missing on one side is not a difference."""
+    if differ := difference(wanted, found):
+        raise Damaged(f"{manifest.name}: {differ} (at 0x{last:x})")
+
+
+def difference(wanted: tree.Tree, found: tree.Tree) -> str:
+    """How the tree of a server that started from some files differs from the tree in these files; "" if it does not."""
+    if wanted.nodes is not None and wanted.nodes != found.nodes:
+        return f"a server that starts from it has {found.nodes} znodes, its files have {wanted.nodes}"
+    if wanted.digest is None or found.digest is None or wanted.digest.version != found.digest.version:
+        return ""
+    if wanted.digest == found.digest:
+        return ""
+    digests = f"has the digest {found.digest.value:x}, the ensemble's had {wanted.digest.value:x}"
+    return f"the tree of a server that starts from it {digests}"
+
+
+def sentence(manifest: Manifest, stream: Moment | None, wanted: tree.Tree, found: tree.Tree, took: Took, age: float) -> str:
+    more = f" and from {stream.transactions} transactions of the stream" if stream else ""
+    digest = f"digest {found.digest.value:x} as the ensemble's was" if found.digest and wanted.digest else "no digest to compare"
+    return (
+        f"drilled {manifest.name}: a server started from it{more} holds {found.nodes} znodes, {digest}; restoring took"
+        f" {span(took.restore)} ({span(took.start)} to start; {figures(manifest, took.unpacking)}), the data is {span(age)} old"
+    )
+
+
+class _Written:
+    """Writes the files of an archive, one after the other."""
+
+    def __init__(self, folder: str) -> None:
+        self._folder = folder
+        self._path = ""
+        self._file: BinaryIO | None = None
+
+    def __enter__(self) -> "_Written":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        if self._file is not None:
+            self._file.close()
+
+    def add(self, path: str, data: bytes) -> int:
+        """Append bytes to a file. Returns the number of bytes."""
+        if path != self._path:
+            if self._file is not None:
+                self._file.close()
+            descriptor = os.open(f"{self._folder}/{path}", os.O_WRONLY | os.O_CREAT | os.O_EXCL, files.PRIVATE_FILE)
+            self._path, self._file = path, os.fdopen(descriptor, "wb")
+        assert self._file is not None
+        self._file.write(data)
+        return len(data)

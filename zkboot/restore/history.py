@@ -1,0 +1,61 @@
+"""What happened to a znode: when it was created, changed and deleted, by which session, and in which transaction."""
+
+from typing import NamedTuple
+
+from zkboot.backup.store import Store
+from zkboot.restore import moment
+from zkboot.restore.moment import Moment
+from zkboot.settings.loading import Settings
+from zkboot.zookeeper.transactions import SETS, Change, header_of
+from zkboot.zookeeper.znodes import Znode
+
+
+class Event(NamedTuple):
+    """One change of a znode."""
+
+    zxid: int
+    instant: float  # seconds since 1970, by the leader's clock
+    what: str  # created, changed, ACLs changed, deleted
+    path: str
+    session: int | None  # None if only the znode itself tells of the change
+    size: int | None  # bytes of its data after the change; None if that is unknown
+
+
+class History(NamedTuple):
+    """All events since a backup. `whole.manifest` is this backup, and `whole` the moment up to which they are known.
+
+    From before the backup there is only what the znodes in it tell: when they were created, and when they were changed last.
+    """
+
+    path: str
+    events: tuple[Event, ...]
+    whole: Moment
+
+
+def read(store: Store, settings: Settings, cluster_id: str, path: str, below: bool) -> History:
+    """The life of the znode `path`; with `below`, also of all znodes below it. Raises ZkbootError, Damaged, UnknownFact."""
+    whole = moment.earliest(store, settings, cluster_id)
+    tree = moment.subtree_of(store, settings, whole.manifest, path)
+    events = [event for name, znode in tree.znodes.items() for event in _of_znode(name, znode)]
+    for record in moment.records(whole):
+        header = header_of(record)
+        for change in tree.follow(record, "the stream"):
+            size = len(change.data) if change.creates or change.kind in SETS else None
+            events.append(Event(header.zxid, header.time / 1000, _what(change), change.path, header.session, size))
+    return History(path, tuple(sorted(event for event in events if below or event.path == path)), whole)
+
+
+def _of_znode(path: str, znode: Znode) -> list[Event]:
+    stat, size = znode.stat, len(znode.data)
+    created = Event(stat.czxid, stat.ctime / 1000, "created", path, None, size if stat.mzxid == stat.czxid else None)
+    if stat.mzxid == stat.czxid:
+        return [created]
+    return [created, Event(stat.mzxid, stat.mtime / 1000, "changed", path, None, size)]
+
+
+def _what(change: Change) -> str:
+    if change.creates:
+        return "created"
+    if change.deletes:
+        return "deleted"
+    return "changed" if change.kind in SETS else "ACLs changed"

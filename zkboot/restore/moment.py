@@ -1,0 +1,269 @@
+"""Finds the state of a cluster right before a time or a transaction: the backup to begin with, and the transactions after it."""
+
+import io
+from bisect import bisect_left
+from collections import deque
+from collections.abc import Iterable, Iterator
+from typing import BinaryIO, NamedTuple, cast
+
+from zkboot.backup import archive, catalogue, progress
+from zkboot.backup.catalogue import Catalogue, Entry
+from zkboot.backup.manifest import ARCHIVE, Manifest
+from zkboot.backup.store import Store
+from zkboot.errors import Damaged, UsageError, ZkbootError
+from zkboot.settings.loading import Settings
+from zkboot.stream import replay
+from zkboot.stream.replay import Part, Stream
+from zkboot.stream.segments import Segment
+from zkboot.text import of_instant
+from zkboot.zookeeper import formats
+from zkboot.zookeeper.transactions import header_of
+from zkboot.zookeeper.znodes import Subtree, Znode
+
+SETTLED = 60.0  # seconds: until then, another member may still send what is missing
+
+
+class Point(NamedTuple):
+    """A moment as the operator typed it: a time or a transaction, both excluded. With neither, it is the end."""
+
+    text: str = ""
+    zxid: int | None = None
+    instant: float | None = None  # seconds since 1970
+
+    def is_past(self, record: formats.Record) -> bool:
+        """Whether the transaction is left out."""
+        if self.zxid is not None:
+            return record.zxid >= self.zxid
+        return self.instant is not None and header_of(record).time / 1000 >= self.instant
+
+    def may_follow(self, entry: Entry) -> bool:
+        """Whether a backup may be from before this moment, as far as its name tells."""
+        return self.instant is None or entry.began <= self.instant
+
+    def follows(self, entry: Entry, manifest: Manifest) -> bool:
+        """Whether all transactions of a backup are before this moment."""
+        if self.zxid is not None:
+            return manifest.last < self.zxid
+        return self.instant is None or entry.began + manifest.seconds <= self.instant
+
+
+END = Point()
+
+
+class TooEarly(ZkbootError):
+    """No usable backup is from before that moment."""
+
+
+class Moment(NamedTuple):
+    """A state of the cluster: that of a backup, and of the transactions after it up to `last`."""
+
+    entry: Entry
+    manifest: Manifest
+    generation: int
+    last: int
+    instant: float | None  # when the last transaction was made; None if the stream does not have it
+    age: float  # seconds since the cluster is known to have been in this state
+    gap: str  # why this is earlier than the moment that was asked for; "" if it is not
+    stream: Stream
+    parts: tuple[Part, ...]  # the way from the backup to `last`
+
+    @property
+    def transactions(self) -> int:
+        """The number of transactions after the backup."""
+        return sum(part.last - part.after for part in self.parts)
+
+
+def point_of(text: str | None) -> Point:
+    """The moment that was typed: a time (UTC if it has no time zone) or a zxid such as 0x100000a31. Raises UsageError."""
+    if text is None:
+        return END
+    try:
+        if text.lower().startswith("0x"):
+            return Point(text, zxid=int(text, 16))
+        return Point(text, instant=of_instant(text))
+    except (ValueError, OverflowError) as error:
+        raise UsageError(
+            f"{text!r} is no time and no transaction: write a time such as 2026-11-22T10:47:00Z, or a zxid such as 0x100000a31"
+        ) from error
+
+
+def up_to(text: str) -> Point:
+    """The same, but the time or the transaction itself still counts. Raises UsageError."""
+    point = point_of(text)
+    if point.zxid is not None:
+        return point._replace(zxid=point.zxid + 1)
+    assert point.instant is not None
+    return point._replace(instant=point.instant + 0.0005)  # the times of transactions are in whole milliseconds
+
+
+def find(store: Store, settings: Settings, point: Point, cluster_id: str) -> Moment:
+    """The last state of the cluster before that moment, as the bucket has it. Raises TooEarly.
+
+    Nothing is verified, except the few segments that are read. Raises UnknownFact.
+    """
+    prefix = settings.backup.prefix
+    listed, stream = catalogue.read(store, prefix), replay.read(store, prefix, cluster_id)
+    found = _find(store, settings, point, cluster_id, listed, stream)
+    end = stream.segments[-1].last if stream.segments else 0
+    if found.gap and all(listed.date - s.written < SETTLED for s in stream.segments if s.after > found.last):
+        return found._replace(gap=f"{found.gap}; another member may still send them, which takes some seconds")
+    if found.gap or found.last < end or (settings.backup.stream == "off" and not end):
+        return found
+    too_new = point.instant is not None and point.instant > listed.date - found.age
+    return found._replace(gap=behind(found.last) if too_new else not_yet(point.zxid, found.last))
+
+
+def not_yet(before: int | None, last: int) -> str:
+    """Why the bucket's last transaction may not be the one right before `before`; "" if it is."""
+    return "" if before is None or before <= last + 1 else behind(last)
+
+
+def behind(last: int) -> str:
+    return f"the bucket may not have the transactions after 0x{last:x} yet, which takes some seconds"
+
+
+def _find(store: Store, settings: Settings, point: Point, cluster_id: str, listed: Catalogue, stream: Stream) -> Moment:
+    prefix, wanted = settings.backup.prefix, target(stream, point)
+    for entry in reversed(listed.entries):
+        if entry.damaged is not None or not point.may_follow(entry):
+            continue
+        try:
+            manifest = catalogue.load(store, prefix, entry.name)
+        except Damaged:
+            continue
+        if manifest.cluster_id != cluster_id or not point.follows(entry, manifest):
+            continue
+        alone = Moment(entry, manifest, manifest.generation, manifest.last, None, listed.date - entry.as_of, "", stream, ())
+        gap = ""
+        if wanted is not None:
+            if (manifest.generation, manifest.last) >= (wanted.generation, wanted.last):
+                gap = missing(manifest.last, wanted.upto)
+            elif (parts := stream.way(manifest.last, wanted.last)) is not None:
+                return _along(alone, parts, wanted, listed.date)
+            elif point != END or entry.began <= (stream.still_at(wanted.last) or stream.instant(wanted.last) or listed.date):
+                continue  # else an operator has backed up data that an earlier restore had left out
+        return alone._replace(instant=stream.instant(manifest.last), gap=gap)
+    if not listed.entries:
+        raise TooEarly("there is no backup; zkboot backup makes one")
+    if point == END:
+        raise TooEarly(
+            f"no backup is left from which the stream of cluster {cluster_id} continues: type zkboot restore and the name"
+            " of a backup, as zkboot backups lists them"
+        )
+    raise TooEarly(f"no backup of cluster {cluster_id} is from before {point.text}: zkboot backups lists them all")
+
+
+def earliest(store: Store, settings: Settings, cluster_id: str) -> Moment:
+    """The end, from the oldest backup that the stream continues without a gap. Raises TooEarly, UnknownFact."""
+    end = find(store, settings, END, cluster_id)
+    for entry in catalogue.read(store, settings.backup.prefix).entries:
+        if entry.damaged is not None or entry.name >= end.entry.name:
+            continue
+        try:
+            manifest = catalogue.load(store, settings.backup.prefix, entry.name)
+        except Damaged:
+            continue
+        parts = end.stream.way(manifest.last, end.last) if manifest.cluster_id == cluster_id else None
+        if parts and end.stream.reachable(parts) == parts:
+            return end._replace(entry=entry, manifest=manifest, parts=tuple(parts))
+    return end
+
+
+def _along(base: Moment, parts: list[Part], wanted: "Target", now: float) -> Moment:
+    """The moment that the stream reaches from a backup on the way to the wanted transaction."""
+    found = base.stream.reachable(parts)
+    last = found[-1].last if found else base.last
+    gap = missing(last, wanted.upto if last == wanted.last else wanted.last)
+    instant = base.stream.instant(last)
+    if found:
+        base = base._replace(generation=wanted.generation, age=now - (base.stream.still_at(last) or instant or now))
+    return base._replace(last=last, instant=instant, gap=gap, parts=tuple(found))
+
+
+def missing(after: int, upto: int) -> str:
+    """The sentence about a gap; "" if there is none."""
+    return f"the stream lacks the transactions after 0x{after:x}, up to 0x{upto:x}" if after < upto else ""
+
+
+class Target(NamedTuple):
+    """The last transaction before a moment, as the stream tells it. `upto` is the end of a gap behind it; 0 if there is none."""
+
+    generation: int
+    last: int
+    upto: int = 0
+
+
+def target(stream: Stream, point: Point) -> Target | None:
+    """None if the stream is empty, or begins after the moment. Raises UnknownFact."""
+    if not stream.segments:
+        return None
+    written = _in_order(stream.segments)
+    at = len(written) if point == END else bisect_left(written, True, key=lambda segment: _ends_past(stream, segment, point))
+    if at == len(written):
+        end = stream.segments[-1]
+        return Target(end.generation, end.last)
+    found, former = written[at], written[at - 1] if at else None
+    try:
+        read = list(stream.read(found))
+    except Damaged:
+        return target(stream.without(found), point)
+    before = next((record.zxid for record in reversed(read) if not point.is_past(record)), found.after)
+    if former and point.instant is not None and former.generation < found.generation and before <= former.last:
+        return Target(former.generation, former.last)  # the new generation had not begun, whatever it goes on from
+    if before > found.after or (former and before <= former.last) or (point.zxid is not None and before < point.zxid):
+        return Target(found.generation, before)
+    return Target(former.generation, former.last, found.after) if former else None
+
+
+def _in_order(segments: Iterable[Segment]) -> list[Segment]:
+    """The segments that have later transactions than all before them, so that times and transactions only grow."""
+    found: list[Segment] = []
+    for segment in segments:
+        if segment.after < segment.last and (not found or segment.last > found[-1].last):
+            found.append(segment)
+    return found
+
+
+def _ends_past(stream: Stream, segment: Segment, point: Point) -> bool:
+    if point.zxid is not None:
+        return segment.last >= point.zxid
+    assert point.instant is not None
+    try:
+        (last,) = deque(stream.read(segment), 1)
+    except (Damaged, ValueError):
+        return segment.written >= point.instant  # it was written a few seconds after its last transaction
+    return point.is_past(last)
+
+
+def records(found: Moment) -> Iterator[formats.Record]:
+    """The transactions after the backup's last one, in order. Raises Damaged where some are missing or damaged, UnknownFact."""
+    return found.stream.records(found.parts)
+
+
+def znodes_at(store: Store, settings: Settings, found: Moment, path: str) -> dict[str, Znode]:
+    """The znode `path` and all below it, as they were at that moment: {} if there was none. Raises Damaged, UnknownFact."""
+    tree = subtree_of(store, settings, found.manifest, path)
+    for record in records(found):
+        tree.follow(record, "the stream")
+    return tree.znodes
+
+
+def subtree_of(store: Store, settings: Settings, manifest: Manifest, path: str) -> Subtree:
+    """The same, of a backup alone."""
+    tree = Subtree(path)
+    archived = store.read(f"{settings.backup.prefix}{manifest.name}{ARCHIVE}")
+    with progress.shown(f"reading backup {manifest.name}", manifest.bytes) as moved:
+        for file, stream in archive.opened(manifest, archived, lambda path, piece: moved(len(piece))):
+            with io.BufferedReader(stream, formats.PIECE) as buffered:
+                content = cast(BinaryIO, buffered)
+                if file.path.startswith("version-2/snapshot."):
+                    with formats.unpacked(content, file.path) as snapshot:
+                        tree.load(snapshot, file.path)
+                    while buffered.read(formats.PIECE):
+                        pass
+                else:
+                    formats.expect_header(content, file.path)
+                    for record in formats.read_records(content, file.path, formats.LOG_HEADER.size, manifest.largest):
+                        if record.zxid > manifest.first:
+                            tree.follow(record, file.path)
+    return tree

@@ -1,0 +1,78 @@
+"""How far the stream goes on from a backup, and where transactions are missing. A listing of the bucket tells it."""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from zkboot.backup import catalogue
+from zkboot.backup.catalogue import Catalogue
+from zkboot.backup.store import Store
+from zkboot.errors import Damaged
+from zkboot.model import Identity
+from zkboot.restore.moment import SETTLED, missing
+from zkboot.settings.loading import Settings
+from zkboot.stream import segments
+from zkboot.stream.segments import Segment
+from zkboot.text import span
+
+SILENT = 600.0  # seconds: all members send at least an empty segment each minute
+
+
+class Reach(NamedTuple):
+    """The stream after a backup."""
+
+    last: int  # the last transaction that the backup and the stream have without a gap
+    age: float | None  # seconds since a member last said that nothing came after it; None if no member did, or not for an hour
+    beyond: int | None = None  # the stream has later transactions, but not those up to this one
+
+    @property
+    def gap(self) -> str:
+        """Why a new backup is needed; "" if the stream goes on."""
+        if self.beyond is not None:
+            return missing(self.last, self.beyond)
+        if self.age is None:
+            return f"the stream has nothing after 0x{self.last:x}"
+        return f"the stream ends at 0x{self.last:x}, {span(self.age)} ago" if self.age > SILENT else ""
+
+    def line(self) -> str:
+        if self.gap:
+            return f"{self.gap}: a new backup is due"
+        return f"the stream goes on from the newest verified one to 0x{self.last:x}, {span(self.age or 0.0)} ago"
+
+
+def of_backups(store: Store, settings: Settings, listed: Catalogue) -> Reach | None:
+    """The stream after the newest verified backup. Raises UnknownFact.
+
+    None if there is no such backup, if it was made just now, or if the stream is off.
+    """
+    newest = listed.newest_verified
+    if settings.backup.stream == "off" or newest is None or listed.date - newest.as_of < SETTLED:
+        return None
+    try:
+        manifest = catalogue.load(store, settings.backup.prefix, newest.name)
+    except Damaged:
+        return None
+    ensemble = Identity(manifest.cluster_id, manifest.generation)
+    return look(store, segments.prefix_of(settings.backup.prefix), ensemble, manifest.last)
+
+
+def look(store: Store, prefix: str, ensemble: Identity, begin: int) -> Reach:
+    """How far the stream of this generation goes on from transaction `begin`. Raises UnknownFact.
+
+    There may be many segments before that, so only those shortly before it are listed. All are, if none of these leads on.
+    """
+    folder = segments.key_of(prefix, ensemble, 0, 0, 0).rpartition("/")[0] + "/"
+    for start in (max(begin - segments.MOST, begin >> 32 << 32), 0):
+        listing = store.list(folder, segments.key_of(prefix, ensemble, start, 0, 0))
+        found = list(segments.listed(listing.objects.items(), prefix, ensemble.cluster_id))
+        if any(segment.after <= begin <= segment.last for segment in found):
+            break
+    return reach(found, begin, listing.date)
+
+
+def reach(found: Sequence[Segment], begin: int, now: float) -> Reach:
+    """See `look`. `now` is the time of the store's clock."""
+    chosen = segments.chain(found, begin)
+    last = chosen[-1].last if chosen else begin
+    still = segments.still_at(found, last)
+    beyond = [segment.after for segment in found if segment.after > last and now - segment.written > SETTLED]
+    return Reach(last, None if still is None else max(now - still, 0.0), min(beyond, default=None))

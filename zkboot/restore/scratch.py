@@ -1,0 +1,174 @@
+"""The scratch server of a drill: a separate server on a loopback port, which starts from a backup's files.
+
+It belongs to no ensemble and has no super user. At the end, the server and its folder are removed, even if the drill fails. If
+zkboot is killed, the server is killed too, and the next drill or the next run of the drills' timer removes the folder.
+"""
+
+import os
+import shutil
+import socket
+import subprocess
+import time
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+
+from zkboot import files
+from zkboot.backup.manifest import Manifest
+from zkboot.errors import UnknownFact, ZkbootError
+from zkboot.model import Mode
+from zkboot.restore.verify import NO_STREAM, Verified
+from zkboot.settings import sizing
+from zkboot.settings.loading import Settings
+from zkboot.text import mib
+from zkboot.zookeeper import configuration, fourletter, service, zoo_cfg
+
+LOOPBACK = "127.0.0.1"
+OF_A_TREE = 8  # bytes of heap for each byte of a snapshot or a log: small znodes need that much
+BESIDE_THE_HEAP = 96 * sizing.MIB  # bytes of memory for the JVM itself
+BESIDE_THE_FILES = 128 * sizing.MIB  # bytes of disk for a new log
+LAST_WORDS = 5  # lines of the server's log in an error message
+PAUSE = 0.1  # seconds
+# The input of this shell ends when zkboot ends. After an orderly end there is no pid file, because the server was stopped.
+KILL_WITH_ZKBOOT = 'read -r _; read -r pid _ <"$0" && kill -KILL "$pid"'
+# The settings that a server may need to read a data folder. None of them opens a port or connects to other machines.
+PASSED = ("extendedTypesEnabled", "snapshot.compression.method", zoo_cfg.TREE_DIGESTS, zoo_cfg.LAST_ZXID)
+ZOO_CFG = """\
+dataDir={data}
+clientPort={port}
+clientPortAddress={address}
+tickTime=2000
+admin.enableServer=false
+4lw.commands.whitelist=srvr
+preAllocSize=64
+"""
+
+
+class Scratch:
+    """A scratch server. `folder` belongs to it alone, and is removed with all files in it."""
+
+    def __init__(self, settings: Settings, heap: int) -> None:
+        self.folder = f"{settings.node.state_dir}/drill"
+        self.data = f"{self.folder}/data"
+        node = settings.node._replace(
+            conf_dir=f"{self.folder}/conf",
+            data_dir=self.data,
+            data_log_dir=self.data,
+            state_dir=self.folder,
+            run_dir=f"{self.folder}/run",
+            service="process",
+        )
+        defined = tuple(flag for flag in settings.zookeeper.jvm_flags if flag.startswith("-Dzookeeper."))
+        flags = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", *defined)
+        zookeeper = settings.zookeeper._replace(heap=f"{heap // sizing.MIB}m", jvm_flags=flags)
+        self.port = 0  # on the loopback address, since the start
+        self._settings = settings._replace(node=node, zookeeper=zookeeper)
+        self._service = service.Supervised(self._settings)
+
+    def start(self) -> float:
+        """Start the server, and wait until it serves. Returns how many seconds that took.
+
+        Raises ZkbootError with the last lines of the server's log if the server ends, or if the start takes too long.
+        """
+        began = time.monotonic()
+        self.port = _free_port()
+        with files.unknown_on_error():
+            files.make_folder(self._settings.node.conf_dir)
+            passed = zoo_cfg.passed_on(self._settings.zookeeper)
+            lines = (f"{key}={value}\n" for key, value in passed.items() if key in PASSED)
+            cfg = ZOO_CFG.format(data=self.data, port=self.port, address=LOOPBACK) + "".join(lines)
+            files.write(configuration.zoo_cfg(self._settings.node.conf_dir), cfg)
+            size = sum(entry.stat().st_size for entry in os.scandir(f"{self.data}/version-2"))
+        self._service.start()
+        deadline = began + self._settings.timing.start_limit + size / sizing.SLOWEST_TRANSFER
+        endpoint = LOOPBACK, self.port
+        while time.monotonic() < deadline:
+            peer = fourletter.ask([endpoint], self._settings.timing.ask_timeout)[endpoint]
+            if peer is not None and peer.mode is Mode.STANDALONE:
+                return time.monotonic() - began
+            if self._service.age() is None:
+                raise ZkbootError(f"the scratch server ended while it started from the backup: {self._last_words()}")
+            time.sleep(PAUSE)
+        raise ZkbootError(f"the scratch server does not serve {deadline - began:.0f} s after its start: {self._last_words()}")
+
+    def stop(self) -> None:
+        """Stop the server, and keep its files. Raises UnknownFact."""
+        self._service.stop()
+
+    def remove(self) -> None:
+        """Stop the server and remove its folder. It is no error if there is no such folder. Raises UnknownFact."""
+        with files.unknown_on_error():
+            if files.exists(self.folder):
+                self._service.stop()
+                shutil.rmtree(self.folder)
+
+    def _last_words(self) -> str:
+        with files.unknown_on_error():
+            said = files.read_text(f"{self.folder}/zookeeper.log") or ""
+        told = [
+            line for line in said.splitlines() if "ERROR" in line or "Exception" in line or "Error" in line
+        ] or said.splitlines()
+        return " | ".join(told[-LAST_WORDS:]) or "it said nothing"
+
+
+@contextmanager
+def scratch(settings: Settings, manifest: Manifest, stream: Verified = NO_STREAM) -> Iterator[Scratch]:
+    """A scratch server with an empty folder and enough room for the backup and the stream after it.
+
+    It is removed when the context ends.
+
+    Raises UnknownFact if memory or disk space are short now.
+    """
+    heap = heap_for(settings, manifest, sizing.memory_of_machine(), stream.created)
+    with emptied(Scratch(settings, heap)) as found:
+        expect_room(settings, manifest, heap, stream.size)
+        yield found
+
+
+@contextmanager
+def emptied(server: Scratch) -> Iterator[Scratch]:
+    """The server, without anything that an earlier one left in its folder. It is removed when the context ends."""
+    server.remove()
+    command = ["sh", "-c", KILL_WITH_ZKBOOT, f"{server.folder}/run/zookeeper.pid"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL, start_new_session=True):
+        try:
+            yield server
+        finally:
+            server.remove()
+
+
+def heap_for(settings: Settings, manifest: Manifest, memory: int, created: int = 0) -> int:
+    """The scratch server's heap, in bytes: enough for the backup's tree, but never more than the ensemble's own servers have.
+
+    The ensemble's servers hold the same tree, so their heap is enough. `created` are the bytes that the stream adds to the tree.
+    """
+    return heap_of(settings, manifest.bytes + created, [file.path for file in manifest.files], memory)
+
+
+def heap_of(settings: Settings, size: int, paths: Iterable[str], memory: int) -> int:
+    """The same as `heap_for`, for files with these names, of `size` bytes together."""
+    most = sizing.bytes_of(settings.zookeeper.heap or sizing.heap(memory))
+    packed = any(path.endswith((".gz", ".snappy")) for path in paths)
+    return most if packed else min(max(OF_A_TREE * size, sizing.SMALLEST_HEAP), most)
+
+
+def expect_room(settings: Settings, manifest: Manifest, heap: int, stream: int = 0) -> None:
+    """Raises UnknownFact if memory or disk space are short."""
+    with files.unknown_on_error():
+        available, free = sizing.available_memory(), shutil.disk_usage(settings.node.state_dir).free
+    if available < heap + BESIDE_THE_HEAP:
+        raise UnknownFact(
+            f"no drill here: the scratch server needs {mib(heap + BESIDE_THE_HEAP)} of memory, {mib(available)} are available;"
+            f" try another node, or zkboot verify {manifest.name} without --drill"
+        )
+    needed = 2 * manifest.bytes + stream + BESIDE_THE_FILES
+    if free < needed:
+        raise UnknownFact(
+            f"no drill here: it needs {mib(needed)} of disk, {settings.node.state_dir} has {mib(free)} free;"
+            f" try another node, or --set node.state_dir=... of a larger one"
+        )
+
+
+def _free_port() -> int:
+    with socket.socket() as held:
+        held.bind((LOOPBACK, 0))
+        return int(held.getsockname()[1])

@@ -1,0 +1,154 @@
+"""Reads a znode and everything below it from the living ensemble, and writes many znodes in one transaction.
+
+kazoo's own transactions cannot create containers or znodes with a TTL, so the transaction is packed here: `MultiOperationRecord`
+and `MultiResponse` in ZooKeeper 3.9.
+"""
+
+import struct
+from collections.abc import Sequence
+from typing import Any
+
+from kazoo import exceptions
+from kazoo.protocol.serialization import Create, Delete, SetData
+from kazoo.security import ACL, Id
+
+from zkboot.errors import Stale, ZkbootError
+from zkboot.restore.difference import Change
+from zkboot.zookeeper import transactions
+from zkboot.zookeeper.membership import Session
+from zkboot.zookeeper.transactions import Acl
+from zkboot.zookeeper.znodes import ANYBODY, Stat, Znode
+
+AT_ONCE = 200  # znodes: a server lets its clients wait when it has 1,000 requests
+COUNTED = 1000  # children in one transaction
+HEADER = struct.Struct(">i?i")  # before each operation of a transaction, and before each result: its type, the end, an error
+END = HEADER.pack(-1, True, -1)
+REFUSED = -1  # the type of every result of a refused transaction
+# For each kind of znode, the type of the operation and the flags that create it.
+CREATE = {
+    "persistent": (transactions.CREATE, 0),
+    "container": (transactions.CREATE_CONTAINER, 4),
+    "ttl": (transactions.CREATE_TTL, 5),
+}
+MEANWHILE = {
+    exceptions.BadVersionError: "was changed by a client meanwhile",
+    exceptions.NodeExistsError: "was created by a client meanwhile",
+    exceptions.NoNodeError: "or the znode above it was deleted by a client meanwhile",
+    exceptions.NotEmptyError: "got a child meanwhile",
+}
+
+
+def read(session: Session, top: str, without: Sequence[str] = ()) -> dict[str, Znode]:
+    """The znode `top` and everything below it, as they are now; {} if it does not exist. `without` is left out."""
+    found: dict[str, Znode] = {}
+    level = [top]
+    while level:
+        some, level = level[:AT_ONCE], level[AT_ONCE:]
+        session.renew()
+        client = session.client
+        asked = [(path, client.get_async(path), client.get_acls_async(path), client.get_children_async(path)) for path in some]
+        for path, *answers in asked:
+            try:
+                (data, stat), (acls, acl_stat), children = map(session.wait, answers)
+            except exceptions.NoNodeError:  # deleted this moment
+                continue
+            own = tuple(Acl(acl.perms, acl.id.scheme, acl.id.id) for acl in acls)
+            found[path] = Znode(data or b"", own, _stat(stat, acl_stat.aversion))
+            below = (f"{path.rstrip('/')}/{child}" for child in children)
+            level += [child for child in below if child not in without]
+    return found
+
+
+def _stat(stat: Any, aversion: int) -> Stat:
+    """A client sees twice the number of children ever created, less the present ones; the files have that number itself."""
+    created = (stat.cversion + stat.numChildren) // 2
+    times = stat.czxid, stat.mzxid, stat.ctime, stat.mtime
+    return Stat(*times, stat.version, created, aversion, stat.ephemeralOwner, stat.pzxid)
+
+
+def expect_same(session: Session, changes: Sequence[Change]) -> None:
+    """Check that the znodes which exist are the ones that were read. Raises Stale.
+
+    The transaction checks their versions, but a znode that was deleted and created again can have the same version.
+    """
+    present = [change for change in changes if change.now is not None]
+    for at in range(0, len(present), AT_ONCE):
+        session.renew()
+        some = present[at : at + AT_ONCE]
+        for change, asked in [(change, session.client.exists_async(change.path)) for change in some]:
+            stat = session.wait(asked)
+            if stat is None or change.now is None or (stat.czxid, stat.mzxid) != (change.now.stat.czxid, change.now.stat.mzxid):
+                raise Stale(f"{change.path} was changed by a client meanwhile")
+
+
+def set_acls(session: Session, path: str, acls: Sequence[Acl], version: int) -> None:
+    """Give a living znode these ACLs. Raises Stale if the present ones are not of this version."""
+    session.renew()
+    try:
+        session.wait(session.client.set_acls_async(path, _acls(acls), version))
+    except (exceptions.BadVersionError, exceptions.NoNodeError) as error:
+        raise Stale(f"the ACLs of {path} were changed by a client meanwhile") from error
+
+
+def commit(session: Session, changes: Sequence[Change]) -> None:
+    """Carry out all changes in one transaction, or none. Raises Stale if a client has changed one of the znodes meanwhile."""
+    session.renew()
+    answer = session.client.handler.async_result()
+    session.client._call(Multi(b"".join(map(_operation, changes))), answer)
+    errors = session.wait(answer)
+    for change, code in zip(changes, errors, strict=False):
+        if code != exceptions.RolledBackError.code:
+            error = exceptions.EXCEPTIONS[code]
+            if error in MEANWHILE:
+                raise Stale(f"{change.path} {MEANWHILE[error]}")
+            raise ZkbootError(f"the ensemble refuses to write {change.path}: {error.__name__}")
+
+
+def count_on(session: Session, path: str, more: int) -> None:
+    """Let the znode count so many more children. Only creating them does that, so one is created and deleted again and again."""
+    child = Znode(b"", ANYBODY, Stat(0, 0, 0, 0, 0, 0, 0, 0, 0))
+    name = f"{path.rstrip('/')}/zkboot-counts"
+    for at in range(0, more, COUNTED):
+        commit(session, [Change(name, child, None), Change(name, None, child)] * min(COUNTED, more - at))
+
+
+class Multi:
+    """A transaction, as kazoo sends it. The answer is the error of each operation; nothing if the transaction was done."""
+
+    type = transactions.MULTI
+
+    def __init__(self, operations: bytes) -> None:
+        self._operations = operations
+
+    def serialize(self) -> bytes:
+        return self._operations + END
+
+    def deserialize(self, answer: bytes, offset: int) -> list[int]:
+        errors: list[int] = []
+        while HEADER.unpack_from(answer, offset)[:2] == (REFUSED, False):
+            offset += HEADER.size
+            errors += transactions.INT.unpack_from(answer, offset)
+            offset += transactions.INT.size
+        return errors
+
+
+def _operation(change: Change) -> bytes:
+    then, now = change.then, change.now
+    if then is None:
+        assert now is not None
+        return _headed(transactions.DELETE, Delete(change.path, now.stat.version).serialize())
+    if now is not None:
+        return _headed(transactions.SET_DATA, SetData(change.path, then.data, now.stat.version).serialize())
+    kind, flags = CREATE[then.kind]
+    created = Create(change.path, then.data, _acls(then.acl), flags).serialize()
+    if then.kind == "ttl":
+        created += transactions.LONG.pack(then.stat.owner - transactions.TTL)
+    return _headed(kind, created)
+
+
+def _headed(kind: int, operation: bytes) -> bytes:
+    return HEADER.pack(kind, False, -1) + operation
+
+
+def _acls(acls: Sequence[Acl]) -> list[Any]:
+    return [ACL(acl.perms, Id(acl.scheme, acl.id)) for acl in acls]

@@ -1,0 +1,211 @@
+"""Restores a backup to this node's disk: finds the newest verified backup, and unpacks its files beside the data.
+
+Each byte is verified before it is kept. `zookeeper.disk` then builds the new data from these files.
+"""
+
+import errno
+import os
+import time
+from collections.abc import Callable
+
+from zkboot import files
+from zkboot.backup import archive, catalogue, progress
+from zkboot.backup.compressed import FAST
+from zkboot.backup.manifest import ARCHIVE, Manifest
+from zkboot.backup.sequence import expect_fit
+from zkboot.backup.source import Source, source_of
+from zkboot.backup.store import Store
+from zkboot.backup.verify import Tell, figures, mark_damaged, verify
+from zkboot.errors import Damaged, NoRoom
+from zkboot.model import Archive, Backup, Identity
+from zkboot.restore import moment
+from zkboot.restore.moment import TooEarly
+from zkboot.restore.unpacked import Files, Folders, ahead
+from zkboot.settings.loading import Settings
+from zkboot.stream import replay
+from zkboot.stream.replay import DamagedStream, Stream
+from zkboot.text import mib, span
+from zkboot.zookeeper.archives import Archives
+from zkboot.zookeeper.generation import Generation
+
+SPARE = 128 << 20  # bytes that a server needs beside its data: it allocates logs in steps of 64 MiB
+
+
+class NodeBackups:
+    """See zkboot.world.BackupsApi."""
+
+    def __init__(self, store: Store, settings: Settings, copy: Callable[[Tell], None]) -> None:
+        """`copy` makes a backup of this node's data."""
+        self._store = store
+        self._settings = settings
+        self._copy = copy
+
+    def traces(self) -> str:
+        backup = self._settings.backup
+        objects = self._store.list(backup.prefix).objects
+        return f"{len(objects)} objects under s3://{backup.bucket}/{backup.prefix}" if objects else ""
+
+    def newest(self, cluster_id: str) -> Backup | None:
+        """The newest state of a cluster in the bucket: a backup and the stream after it, or the newest usable backup alone."""
+        alone = self._newest_alone(cluster_id)
+        if alone is None:
+            return None
+        try:
+            found = moment.find(self._store, self._settings, moment.END, cluster_id)
+        except TooEarly:
+            return alone
+        if not found.parts:
+            return alone
+        if found.entry.verified is None and found.manifest.name != alone.name:
+            verify(self._store, self._settings, found.manifest, os.uname().nodename, lambda text: None)
+        return streamed(found.manifest, found.generation, found.last, found.age)
+
+    def _newest_alone(self, cluster_id: str) -> Backup | None:
+        """The newest usable backup, and the age of its data.
+
+        If the node that made the backup was terminated before it read the backup back, this node does so. Some backups may lack
+        data: those that were made without a quorum, or whose drill found other data than the ensemble had. Such a backup counts
+        as old as the last backup that is known to hold all data.
+        """
+        listed = catalogue.read(self._store, self._settings.backup.prefix)
+        found = None
+        for entry in reversed(listed.entries):
+            if entry.damaged is not None:
+                continue
+            try:
+                manifest = catalogue.load(self._store, self._settings.backup.prefix, entry.name)
+                if manifest.cluster_id != cluster_id:
+                    continue
+                if found is None and entry.verified is None:
+                    verify(self._store, self._settings, manifest, os.uname().nodename, lambda text: None)
+            except Damaged:
+                continue
+            found = found or of_manifest(manifest, None)
+            if catalogue.has_all(entry, manifest) and entry.differs is None:
+                return found._replace(age=listed.date - entry.as_of)
+        return found
+
+    def last(self, tell: Tell, keep: Callable[[], None]) -> None:
+        with progress.kept(keep):
+            self._copy(tell)
+
+    def backup(self, source: str) -> Backup:
+        wanted = source_of(source)
+        manifest = self._load(wanted)
+        if wanted.last is None:
+            return of_manifest(manifest, 0.0)
+        return streamed(manifest, self._stream(wanted, manifest).generation_of(wanted.last), wanted.last, 0.0)
+
+    def unpack(self, source: str, name: str, identity: Identity, server_id: int, tell: Tell, keep: Callable[[], None]) -> None:
+        settings, wanted = self._settings, source_of(source)
+        manifest: Manifest | None = None
+        try:
+            manifest = self._load(wanted)
+            archives = Archives(settings.node.data_dir, settings.node.data_log_dir, settings.node.conf_dir)
+            with files.unknown_on_error():
+                data, log = archives.clear(name)
+                expect_fit(manifest, settings)
+                expect_room(manifest, settings)
+                try:
+                    with progress.kept(keep), Files(Folders(data, log)) as unpacked:
+                        self._download(manifest, wanted, unpacked, tell)
+                        self._replay(manifest, wanted, unpacked, tell)
+                except BaseException as error:
+                    archives.clear(name)
+                    if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
+                        raise NoRoom(full(manifest, settings)) from error
+                    raise
+                Generation(identity, server_id, seeded=True).write(data)
+                found = self.backup(source)
+                archives.enter(Archive(name, found.identity, found.epoch, found.zxid))
+        except DamagedStream as damage:
+            if wanted.prefix == settings.backup.prefix:
+                replay.mark_damaged(self._store, damage)
+            raise
+        except Damaged as damage:
+            if wanted.prefix == settings.backup.prefix:  # this node must not write under another cluster's prefix
+                mark_damaged(self._store, settings, wanted.name, os.uname().nodename, damage)
+            raise
+
+    def _load(self, wanted: Source) -> Manifest:
+        return catalogue.load(self._store, wanted.prefix, wanted.name)
+
+    def _stream(self, wanted: Source, manifest: Manifest) -> Stream:
+        return replay.read(self._store, wanted.prefix, manifest.cluster_id)
+
+    def _download(self, manifest: Manifest, wanted: Source, unpacked: "Files", tell: Tell) -> None:
+        name, began = manifest.name, time.monotonic()
+        tell(f"restoring {name}: an archive of {mib(manifest.size)}, {mib(manifest.bytes)} in {len(manifest.files)} files")
+        with progress.shown(f"restoring {name}", manifest.bytes) as moved:
+
+            def store(path: str, piece: bytes) -> None:
+                unpacked.write(path, piece)
+                moved(len(piece))
+
+            with ahead(self._store.read(f"{wanted.backup}{ARCHIVE}")) as pieces:
+                archive.check(manifest, pieces, store, library=FAST)
+        tell(f"the backup {name} is whole: verified to 0x{manifest.last:x}, {figures(manifest, time.monotonic() - began)}")
+
+    def _replay(self, manifest: Manifest, wanted: Source, unpacked: "Files", tell: Tell) -> None:
+        """Write the stream's transactions after the backup as one more log."""
+        if wanted.last is None:
+            return
+        began, count = time.monotonic(), 0
+        stream = self._stream(wanted, manifest)
+        parts = stream.way(manifest.last, wanted.last)
+        if parts is None:
+            raise DamagedStream(f"the stream does not lead from the backup {manifest.name} to 0x{wanted.last:x}")
+        total = sum(part.last - part.after for part in parts)
+        with progress.shown("adding the stream", total, "transactions") as moved:
+            for piece in replay.as_log(stream.records(parts)):
+                unpacked.write(f"version-2/log.{parts[0].after + 1:x}", piece.data)
+                moved(piece.transactions)
+                count += piece.transactions
+        tell(f"the stream is whole: {count} transactions, up to 0x{wanted.last:x}, in {span(time.monotonic() - began)}")
+
+
+def streamed(manifest: Manifest, generation: int, last: int, age: float) -> Backup:
+    """A backup that the stream continues up to `last`."""
+    identity = Identity(manifest.cluster_id, generation)
+    return Backup(manifest.name, identity, max(manifest.epoch, last >> 32), last, age, streamed=True)
+
+
+def of_manifest(manifest: Manifest, age: float | None) -> Backup:
+    return Backup(manifest.name, Identity(manifest.cluster_id, manifest.generation), manifest.epoch, manifest.last, age)
+
+
+# --- room
+
+
+def expect_room(manifest: Manifest, settings: Settings, stream: int = 0) -> None:
+    """Raises NoRoom if the disks do not have enough free space, UnknownFact.
+
+    They need it for the backup's files, and for `stream` bytes of transactions after it.
+    """
+    with files.unknown_on_error():
+        for folder, needed in needs(manifest, settings, stream).items():
+            if files.room(folder) < needed:
+                raise NoRoom(full(manifest, settings, stream))
+
+
+def needs(manifest: Manifest, settings: Settings, stream: int = 0) -> dict[str, int]:
+    """How many bytes are needed on each disk. A disk is named by a folder on it. Raises OSError."""
+    node, found = settings.node, dict[int, tuple[str, int]]()
+    for folder, part, more in ((node.data_dir, "version-2/snapshot.", 0), (node.data_log_dir, "version-2/log.", stream)):
+        above = os.path.dirname(folder)
+        files.make_folder(above)
+        device = os.stat(above).st_dev
+        first, sum_so_far = found.get(device, (above, SPARE))
+        size = sum(file.size for file in manifest.files if file.path.startswith(part))
+        found[device] = first, sum_so_far + size + more
+    return dict(found.values())
+
+
+def full(manifest: Manifest, settings: Settings, stream: int = 0) -> str:
+    """The message for a full disk: how much space is missing on which disk, and what to do."""
+    needed = needs(manifest, settings, stream).items()
+    lines = [f"{mib(size)} in {folder}, where {mib(files.room(folder))} are free" for folder, size in needed]
+    return (
+        f"the backup {manifest.name} cannot be restored here: it needs {' and '.join(lines)}. The data on the disk is unchanged."
+        f" Enlarge the volume, or delete earlier data from {os.path.dirname(settings.node.data_dir)}/archive"
+    )

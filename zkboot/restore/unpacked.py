@@ -1,0 +1,99 @@
+"""Writes the files of a backup that is restored.
+
+No server runs on this node then, so the download, the unpacking and the writing each have a thread, and take the time of the
+slowest.
+"""
+
+import os
+from collections import deque
+from collections.abc import Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager
+from typing import NamedTuple
+
+from zkboot import files
+
+AHEAD = 8  # pieces of about 1 MiB that one thread may be ahead of the next
+SYNCED = 32 << 20  # bytes that are written before the disk must have them, so that little is left at the end
+
+
+@contextmanager
+def ahead(pieces: Iterator[bytes]) -> Iterator[Iterator[bytes]]:
+    """The same pieces, which a thread reads before they are needed."""
+    with ThreadPoolExecutor(1) as reader:
+
+        def read() -> Iterator[bytes]:
+            awaited = deque(reader.submit(next, pieces, b"") for _ in range(AHEAD))
+            while piece := awaited.popleft().result():
+                awaited.append(reader.submit(next, pieces, b""))
+                yield piece
+
+        try:
+            yield read()
+        finally:
+            reader.shutdown(cancel_futures=True)
+
+
+class Folders(NamedTuple):
+    """The folders for a backup's files: `data` is for snapshots, `log` is for logs."""
+
+    data: str
+    log: str
+
+
+class Files:
+    """Writes the files of a backup, one after the other. Each file is synced to the disk before the next one begins."""
+
+    def __init__(self, folders: Folders) -> None:
+        self._folders = folders
+        self._path = ""
+        self._descriptor = -1
+        self._unsynced = 0  # bytes
+        self._writer = ThreadPoolExecutor(1)
+        self._writing = deque[Future[None]]()
+        for folder in dict.fromkeys(folders):
+            files.make_folder(f"{folder}/version-2")
+
+    def __enter__(self) -> "Files":
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        try:
+            if kind is None:
+                self._finish()
+        finally:
+            self._writer.shutdown(cancel_futures=True)
+            if self._descriptor >= 0:
+                os.close(self._descriptor)
+
+    def write(self, path: str, piece: bytes) -> None:
+        """Append bytes to a file. The path is from a verified manifest, so it cannot lead out of the folder.
+
+        Raises OSError, perhaps that of an earlier piece.
+        """
+        if path != self._path:
+            self._finish()
+            folder = self._folders.log if path.startswith("version-2/log.") else self._folders.data
+            self._path, self._descriptor = path, files.create(f"{folder}/{path}")
+        if len(self._writing) == AHEAD:
+            self._writing.popleft().result()
+        self._writing.append(self._writer.submit(self._append, piece))
+
+    def _append(self, piece: bytes) -> None:
+        self._unsynced += len(piece)
+        while piece:
+            piece = piece[os.write(self._descriptor, piece) :]
+        if self._unsynced >= SYNCED:
+            os.fdatasync(self._descriptor)
+            self._unsynced = 0
+
+    def _finish(self) -> None:
+        """Close the present file, when all of it is on the disk."""
+        while self._writing:
+            self._writing.popleft().result()
+        if self._descriptor >= 0:
+            os.fsync(self._descriptor)
+            os.close(self._descriptor)
+            self._descriptor, self._unsynced = -1, 0
+            for folder in dict.fromkeys(self._folders):
+                files.sync_folder(f"{folder}/version-2")

@@ -1,0 +1,206 @@
+"""`zkboot restore`: finds the moment that the operator means, and checks that it can be restored here.
+
+If the cluster has a record, the restore then works like the other commands in `commands`. If it has none, in a new region or with
+a new bucket, the cluster is created from the backup.
+"""
+
+import os
+from typing import NamedTuple
+
+from zkboot.backup import catalogue
+from zkboot.backup.catalogue import Catalogue, Entry
+from zkboot.backup.manifest import Manifest
+from zkboot.backup.sequence import expect_fit
+from zkboot.backup.source import Source, source_of
+from zkboot.backup.store import Store
+from zkboot.backup.verify import Tell, load, verify
+from zkboot.errors import DONE, FAILED
+from zkboot.loop.repeat import bootstrap
+from zkboot.loop.turn import Say, Turn
+from zkboot.model import Record, State
+from zkboot.operator import commands
+from zkboot.operator.commands import Refused
+from zkboot.record import store as records
+from zkboot.restore import first_record, moment
+from zkboot.restore.moment import Point
+from zkboot.restore.unpack import expect_room
+from zkboot.restore.verify import verify_stream
+from zkboot.settings.loading import Settings
+from zkboot.text import instant_in_ms, mib, span
+from zkboot.world import World
+
+
+class Asked(NamedTuple):
+    """What the operator typed."""
+
+    name: str | None
+    before: Point | None  # None: the end
+    adopt: bool  # the backup of another cluster is allowed
+
+
+class Chosen(NamedTuple):
+    """The backup to be restored, and the moment to which the stream continues it."""
+
+    source: str
+    manifest: Manifest
+    last: int  # the last transaction
+    instant: float | None  # when that transaction was made, in seconds since 1970; None if that is unknown
+    gap: str  # why this is earlier than the moment that was asked for
+    age: float  # seconds by S3's clock
+    had_all: bool  # it is known to contain everything that was written by then
+    differed: bool  # in a drill, its tree differed from the ensemble's
+    recorded: bool  # the cluster has a record
+
+    @property
+    def told(self) -> str:
+        without = "" if self.had_all else ", made without a quorum: other nodes may have had newer data"
+        differed = "; in its drill, the data differed from the ensemble's" if self.differed else ""
+        stream = "" if self.last == self.manifest.last else " and the stream after it"
+        about = f"{span(self.age)} old, {mib(self.manifest.bytes)}, of cluster {self.manifest.cluster_id}"
+        return f"backup {self.manifest.name}{stream} ({about}{without}{differed})"
+
+    @property
+    def moment(self) -> str:
+        """The last transaction, and when it was made."""
+        return f"0x{self.last:x}" if self.instant is None else f"0x{self.last:x} of {instant_in_ms(self.instant)}"
+
+    @property
+    def effect(self) -> str:
+        gap = f". Nothing later can be restored, because {self.gap}" if self.gap else ""
+        if self.recorded:
+            return f"stops every member and goes back to transaction {self.moment}, {self.told}{gap}"
+        return f"finds no record of the cluster and creates it here at transaction {self.moment}, from {self.told}{gap}"
+
+
+def whose(world: World, store: Store, settings: Settings) -> str:
+    """The id of this cluster, or of the only cluster with backups here. Raises Refused."""
+    recorded = records.read(world.store, settings.cluster)
+    own = recorded[0].cluster_id if recorded else world.store.secret(settings.aws.witness)
+    if own is not None:
+        return own
+    listed = catalogue.read(store, settings.backup.prefix)
+    return pick(store, settings, listed, Asked(None, None, adopt=True), own, os.uname().nodename)[1].cluster_id
+
+
+def choose(world: World, store: Store, settings: Settings, asked: Asked, tell: Tell) -> Chosen:
+    """The moment to restore. Its backup is verified now if it never was, and it fits this cluster and this node's disks.
+
+    Raises Refused, UsageError, Unfit, NoRoom, Damaged, UnknownFact; nothing was changed.
+    """
+    by = os.uname().nodename
+    listed = catalogue.read(store, settings.backup.prefix)
+    recorded = records.read(world.store, settings.cluster)
+    point = asked.before or moment.END
+    if recorded and point == moment.END:
+        point = interrupted(recorded[0], world.metadata.me().instance_id)
+    own = recorded[0].cluster_id if recorded else world.store.secret(settings.aws.witness)
+    entry, manifest = pick(store, settings, listed, asked, own, by)
+    if manifest.cluster_id != own and not asked.adopt:
+        raise Refused(foreign(manifest, settings.cluster, own))
+    found = None if asked.name else moment.find(store, settings, point, manifest.cluster_id)
+    if found is not None:
+        entry, manifest = found.entry, found.manifest
+        if newer := passed_over(listed, entry, point):
+            tell(f"newer backups are damaged and not used: {', '.join(newer)}")
+    expect_fit(manifest, settings)
+    expect_room(manifest, settings)
+    if entry.verified is None:
+        tell(f"backup {manifest.name} was {'found damaged' if entry.damaged else 'never verified'}: it is verified now")
+        verify(store, settings, manifest, by, tell)
+    if found is not None:
+        found, stream = verify_stream(found)
+        expect_fit(manifest._replace(largest=max(manifest.largest, stream.longest)), settings)
+        expect_room(manifest, settings, stream.size)
+    instant, gap = (found.instant, found.gap) if found else (None, "")
+    source = Source(settings.backup.prefix, manifest.name)
+    known = {"differed": entry.differs is not None, "recorded": recorded is not None}
+    if found is None or not found.parts:
+        age, had_all = listed.date - entry.as_of, catalogue.has_all(entry, manifest)
+        return Chosen(str(source), manifest, manifest.last, instant, gap, age, had_all, **known)
+    source = source._replace(last=found.last)
+    return Chosen(str(source), manifest, found.last, instant, gap, found.age, True, **known)
+
+
+def interrupted(record: Record, me: str) -> Point:
+    """The moment of the restore that this node has begun and not finished; else the end.
+
+    The end may have moved since, but a command that is repeated must ask for the same.
+    """
+    own = [record.intent.source] if record.intent and record.intent.instance_id == me else []
+    if record.state is State.RESTORING and record.seed == me:
+        own.append(record.source)
+    last = next((last for source in own if (last := source_of(source).last) is not None), None)
+    return moment.END if last is None else Point(zxid=last + 1)
+
+
+def foreign(manifest: Manifest, cluster: str, own: str | None) -> str:
+    """Why the backup needs --adopt-cluster-id."""
+    of = f"backup {manifest.name} is of cluster {manifest.cluster} ({manifest.cluster_id})"
+    if own is not None:
+        return f"{of}, but this cluster is {own}: nothing was done. To restore its data here anyway, add --adopt-cluster-id"
+    return (
+        f"{of}, and no cluster {cluster} has existed here: nothing was done. To create it here from that backup, add "
+        "--adopt-cluster-id. If the backup's ensemble still serves elsewhere, the two will have different data from then on"
+    )
+
+
+def pick(store: Store, settings: Settings, listed: Catalogue, asked: Asked, own: str | None, by: str) -> tuple[Entry, Manifest]:
+    """The named backup, else the newest one of the cluster `own`, else that of the only other cluster with backups.
+
+    If several other clusters have backups, only the operator knows which is meant. Raises Refused.
+    """
+    where = f"s3://{settings.backup.bucket}/{settings.backup.prefix}"
+    if asked.name is not None:
+        entry = listed.named(asked.name)
+        return entry, load(store, settings, entry.name, by)
+    point = asked.before or moment.END
+    others: dict[str, tuple[Entry, Manifest]] = {}  # the newest of each cluster id
+    for entry in reversed(listed.entries):
+        if entry.damaged is not None or not point.may_follow(entry):
+            continue
+        manifest = load(store, settings, entry.name, by)
+        if point.follows(entry, manifest):
+            if manifest.cluster_id == own:
+                return entry, manifest
+            others.setdefault(manifest.cluster_id, (entry, manifest))
+    if not others:
+        raise Refused(
+            f"there is no backup under {where}{'' if point == moment.END else ' from before then'}; zkboot backups lists them"
+        )
+    if len(others) > 1:
+        ways = (f"`zkboot restore {entry.name} --adopt-cluster-id` for the newest of {of}" for of, (entry, _) in others.items())
+        raise Refused(
+            f"{where} has backups of clusters {' and '.join(others)}, and it is not known which of them to restore: "
+            f"nothing was done. Type {', or '.join(ways)}; `zkboot status` on a running cluster shows its id"
+        )
+    return next(iter(others.values()))
+
+
+def passed_over(listed: Catalogue, chosen: Entry, point: Point) -> list[str]:
+    """The damaged backups that are newer than the chosen one, newest first."""
+    wanted = (e for e in reversed(listed.entries) if point.may_follow(e))
+    return [e.name for e in wanted if e.name > chosen.name and e.damaged is not None]
+
+
+def restore(world: World, settings: Settings, say: Say, chosen: Chosen, live: bool) -> int:
+    """Restore the chosen backup. Raises Refused before anything was changed, and Halted if members do not stop in time."""
+    latest: list[Turn] = []
+
+    def tell(turn: Turn) -> None:
+        latest[:] = [turn]
+        say(turn)
+
+    if chosen.recorded:
+        code = commands.replace(world, settings, tell, "restore", live, chosen.source)
+    else:
+        first_record.begin(world, settings, chosen.source)
+        code = bootstrap(world, settings, tell)
+    if code != DONE:
+        return code
+    found = records.read(world.store, settings.cluster)
+    if found is None or found[0].source != chosen.source:
+        instead = "the ensemble continues with the newest data of its members"
+        say(latest[0]._replace(sentence=f"not restored: {chosen.told} could not be used, and {instead}"))
+        return FAILED
+    say(latest[0]._replace(sentence=f"restored at {chosen.moment} from {chosen.told}"))
+    return DONE

@@ -1,0 +1,71 @@
+"""The lines of zoo.cfg that switch TLS on ("Quorum TLS" and "Client TLS" in ZooKeeper's administrator's guide).
+
+The settings are checked against these keys, also in the quick check of each minute, so this module imports nothing slow.
+"""
+
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
+
+from zkboot.model import Level
+
+if TYPE_CHECKING:
+    from zkboot.settings.keys import Zookeeper
+
+X509 = "org.apache.zookeeper.server.auth.X509AuthenticationProvider"
+NETTY = "org.apache.zookeeper.server.NettyServerCnxnFactory"
+
+
+def lines(level: Level, folder: str, required: bool) -> Mapping[str, str]:
+    """The lines for a server with this TLS level. `folder` has its certificate files.
+
+    If `required` is true, the server refuses clients without a certificate.
+    """
+    if level is Level.PLAIN:
+        return {}
+    own, members, everybody = f"{folder}/node.pem", f"{folder}/members.pem", f"{folder}/everybody.pem"
+    return {
+        "sslQuorum": _truth(level >= Level.SPEAKS),
+        "portUnification": _truth(level < Level.ALONE),
+        "sslQuorumReloadCertFiles": "true",
+        "fips-mode": "false",  # in this mode, a server would not verify the names of other members
+        **_stores("ssl.quorum", own, members),
+        "ssl.quorum.allowReverseDnsLookup": "false",
+        # Closing a TLS connection may take long. A leader that waits for this does not serve meanwhile.
+        "leader.closeSocketAsync": "true",
+        "learner.closeSocketAsync": "true",
+        "serverCnxnFactory": NETTY,
+        "client.portUnification": "true",
+        "client.certReload": "true",
+        "authProvider.x509": X509,
+        "ssl.authProvider": "x509",
+        "ssl.clientAuth": "want",
+        "ssl.enabledProtocols": "TLSv1.3,TLSv1.2",
+        **_stores("ssl", own, everybody),
+        **({"enforce.auth.enabled": "true", "enforce.auth.schemes": "x509"} if required and level is Level.ALONE else {}),
+    }
+
+
+def _stores(prefix: str, own: str, trusted: str) -> Mapping[str, str]:
+    return {
+        f"{prefix}.keyStore.location": own,
+        f"{prefix}.keyStore.type": "PEM",
+        f"{prefix}.trustStore.location": trusted,
+        f"{prefix}.trustStore.type": "PEM",
+    }
+
+
+def _truth(value: bool) -> str:
+    return str(value).lower()
+
+
+WRITTEN = frozenset(lines(Level.ALONE, "", required=True))
+
+
+def by_hand(zookeeper: "Zookeeper") -> Iterator[tuple[str, str]]:
+    """The properties for TLS that the operator has set: the setting with the property, and the property's name."""
+    own = {name.lower(): name for name in WRITTEN}
+    given = [(f"zookeeper.extra.{name}", name) for name in zookeeper.extra]
+    given += [("zookeeper.jvm_flags", flag.removeprefix("-D").partition("=")[0]) for flag in zookeeper.jvm_flags]
+    for key, name in given:
+        if written := own.get(name.removeprefix("zookeeper.").lower()):
+            yield key, written

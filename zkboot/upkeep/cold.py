@@ -1,0 +1,70 @@
+"""Cold backups: this node's server is stopped while its files are copied, and is started again even if the backup fails."""
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from zkboot import files
+from zkboot.backup.verify import Tell
+from zkboot.errors import UnknownFact
+from zkboot.loop.lock import node_lock
+from zkboot.model import Quorum, Role
+from zkboot.policy.cluster_view import majority
+from zkboot.settings.loading import Settings
+from zkboot.steps import step
+from zkboot.upkeep.node import Node
+from zkboot.world import World
+from zkboot.zookeeper.pending import next_file
+
+
+def refusal(quorum: Quorum | None, server_id: int | None) -> str:
+    """Why this server must not be stopped now, or "". Without this server, the ensemble must keep its quorum and its leader."""
+    own = quorum.configuration.server(server_id) if quorum is not None and server_id is not None else None
+    if quorum is None or own is None or own.id not in quorum.serving:
+        return "this node does not serve in an ensemble with a quorum"
+    if own.id == quorum.leader:
+        return "this node is the leader: make the cold backup on another member"
+    voters = {server.id for server in quorum.configuration.voters}
+    left = len((voters & quorum.serving) - {own.id})
+    if own.role is not Role.OBSERVER and left < majority(len(voters)):
+        return f"only {left} of {len(voters)} voters would be left, which is not a quorum"
+    return ""
+
+
+@contextmanager
+def stopped(world: World, settings: Settings, look: Callable[[], Node], tell: Tell) -> Iterator[Node]:
+    """Stop the server until the context ends. Returns the node as it was seen right before.
+
+    The node's lock is held meanwhile, so that recovery does not start the server during the copy. If zkboot is killed here, the
+    lock becomes free, and recovery's next turn starts the server. Raises UnknownFact if the server must not be stopped now.
+    """
+    with node_lock(settings.node.state_dir, settings.timing.start_limit, tell, world.clock):
+        node = look()
+        why = refusal(node.quorum, node.server_id) or ("a reconfiguration is under way" if pending(settings) else "")
+        if why:
+            raise UnknownFact(f"no cold backup: {why}")
+        try:
+            tell(f"stopping server {node.server_id} for a cold backup; the other servers keep serving")
+            with step("stop server"):
+                world.server.stop()
+            yield node
+        finally:
+            start_again(world, settings, tell)
+
+
+def start_again(world: World, settings: Settings, tell: Tell) -> None:
+    """Start the server as it ran before: its configuration is still in place.
+
+    If there is a pending configuration, recovery starts the server instead. A start deletes a pending configuration, and only
+    recovery keeps a copy of it.
+    """
+    if pending(settings):
+        tell("a reconfiguration has begun during the backup: the next run of zkboot recover starts the server")
+        return
+    with step("start server"):
+        world.server.start()
+    tell("the server is started again")
+
+
+def pending(settings: Settings) -> bool:
+    with files.unknown_on_error():
+        return files.exists(next_file(settings.node.conf_dir))

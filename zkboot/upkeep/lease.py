@@ -1,0 +1,156 @@
+"""The lease for backups: only the node that holds it works on the backups.
+
+The lease is an object beside the cluster's record. It is changed only by compare-and-set, so that two nodes never hold it at the
+same time. Its holder renews it as long as the holder runs. So the lease of a dead node ends. All times are from the store's
+clock.
+"""
+
+import json
+import secrets
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Any
+
+from zkboot.errors import Stale, UnknownFact, ZkbootError
+from zkboot.steps import step
+from zkboot.world import Store, Stored
+
+SCHEMA = 1
+LASTS = 300.0  # seconds without a renewal
+RENEWED = 60.0  # seconds from one renewal to the next
+
+
+class LeaseTaken(ZkbootError):
+    """Another node holds the lease, and does the work instead of this node."""
+
+    exit_code = UnknownFact.exit_code
+
+
+def lease_key(cluster: str) -> str:
+    return f"control/{cluster}/backup.json"
+
+
+def free(stored: Stored | None, holder: str) -> bool:
+    """Whether this node may take the lease.
+
+    It may if no node holds the lease, if this node already holds it (its zkboot was killed), or if it was not renewed in time.
+    """
+    owner = "" if stored is None else _read(stored)[0]
+    return owner in ("", holder) or (stored is not None and stored.date - stored.modified > LASTS)
+
+
+class Lease:
+    """The lease, which this node holds until the context of `held` ends.
+
+    `upload` is the key of the last archive that any holder of the lease began to upload. An unfinished upload of this archive
+    belongs to this cluster, and can be aborted. Other unfinished uploads under the same prefix may still be in progress
+    elsewhere.
+    """
+
+    def __init__(self, store: Store, key: str, holder: str) -> None:
+        self._store = store
+        self._key = key
+        self._holder = holder
+        self.upload = ""
+        self._etag = ""
+        self._lock = threading.Lock()
+
+    def take(self) -> float:
+        """Take the lease. Returns the time of the store's clock. Raises LeaseTaken with the holder's name, UnknownFact."""
+        stored = self._store.get(self._key)
+        if not free(stored, self._holder):
+            assert stored is not None
+            ago = stored.date - stored.modified
+            raise LeaseTaken(
+                f"{_read(stored)[0]} is already working on the backups (confirmed {ago:.0f} s ago); this node did nothing"
+            )
+        self.upload = _read(stored)[1] if stored else ""
+        try:
+            self._write(self._holder, stored.etag if stored else None)
+        except Stale as error:
+            raise LeaseTaken("another node has just begun to work on the backups; this node did nothing") from error
+        found = self._store.get(self._key)
+        if found is None or found.etag != self._etag:
+            raise LeaseTaken("another node has just begun to work on the backups; this node did nothing")
+        return found.date
+
+    def begin(self, upload: str) -> None:
+        """Store that the upload of this archive begins now. Raises the same errors as `confirm`."""
+        self.upload = upload
+        self.confirm()
+
+    def confirm(self) -> None:
+        """Check that this node still holds the lease, and renew it for its full time.
+
+        Raises Stale if another node holds the lease now, UnknownFact.
+        """
+        with self._lock:
+            try:
+                self._write(self._holder, self._etag)
+            except Stale as error:
+                raise Stale(
+                    "another node has taken over the backups, because this node did not renew its lease in time; this node stops"
+                ) from error
+
+    def release(self) -> None:
+        with self._lock:
+            self._write("", self._etag)
+
+    def _write(self, holder: str, etag: str | None) -> None:
+        """Write the lease by compare-and-set.
+
+        If the answer to a successful write was lost, the next attempt is refused. This is no error: the lease has the right
+        content.
+        """
+        fields = {"schema": SCHEMA, "holder": holder, "upload": self.upload, "nonce": secrets.token_hex(8)}
+        body = json.dumps(fields).encode()
+        try:
+            self._etag = self._store.put(self._key, body, etag)
+        except (Stale, UnknownFact):
+            stored = self._store.get(self._key)
+            if stored is None or stored.body != body:
+                raise
+            self._etag = stored.etag
+
+
+@contextmanager
+def held(store: Store, cluster: str, holder: str) -> Iterator[tuple[Lease, float]]:
+    """Hold the lease until the context ends. Returns the lease, and the time of the store's clock when it was taken.
+
+    A thread renews the lease until the context ends. Then the lease is released.
+    """
+    lease = Lease(store, lease_key(cluster), holder)
+    with step("lease"):
+        date = lease.take()
+    ended = threading.Event()
+    renewal = threading.Thread(target=_renew, args=(lease, ended), daemon=True)
+    renewal.start()
+    try:
+        yield lease, date
+    finally:
+        ended.set()
+        renewal.join()
+        with suppress(Stale, UnknownFact):  # a lease that is not released ends by itself
+            lease.release()
+
+
+def _renew(lease: Lease, ended: threading.Event) -> None:
+    while not ended.wait(RENEWED):
+        try:
+            lease.confirm()
+        except Stale:
+            return  # the holder notices this when it confirms the lease before it commits
+        except UnknownFact:
+            continue
+
+
+def _read(stored: Stored) -> tuple[str, str]:
+    """The lease's holder, "" if no node holds it, and the archive whose upload began last."""
+    try:
+        document: Any = json.loads(stored.body)
+        return str(document["holder"]), str(document.get("upload", ""))
+    except (ValueError, LookupError, TypeError) as error:
+        raise UnknownFact(
+            f"the backup lease control/<cluster>/backup.json holds {stored.body[:40]!r}: delete this object"
+        ) from error

@@ -1,0 +1,231 @@
+"""Makes one backup: uploads the archive, then the manifest.
+
+Only the manifest makes a backup of the archive. If zkboot is killed before the manifest is written, there is no backup. The next
+node that holds the lease aborts the unfinished upload.
+"""
+
+import contextlib
+import os
+import time
+from collections.abc import Callable
+from typing import NamedTuple
+
+from zkboot import __version__, files
+from zkboot.backup import archive, catalogue, progress
+from zkboot.backup import manifest as manifests
+from zkboot.backup.catalogue import Catalogue
+from zkboot.backup.manifest import ARCHIVE, CURRENT, MANIFEST, Manifest
+from zkboot.backup.sequence import extended_types, largest
+from zkboot.backup.store import Store
+from zkboot.backup.survey import Source, Survey, survey
+from zkboot.backup.verify import Tell, figures, load, mark, verify
+from zkboot.errors import Damaged, Stale, UnknownFact
+from zkboot.settings.loading import Settings
+from zkboot.steps import step
+from zkboot.text import mib
+from zkboot.upkeep import cold, lease
+from zkboot.upkeep.node import Node, read_node
+from zkboot.world import World
+from zkboot.zookeeper import contents, zoo_cfg
+from zkboot.zookeeper.generation import Generation
+
+ATTEMPTS = 3  # to make a copy while the server changes no file of it
+COLD = "cold"  # a value of the setting backup.mode
+
+
+class Begun(NamedTuple):
+    """The facts when a backup began.
+
+    `listed` has the earlier backups and the store's clock, from which the backup's name is made. `monotonic` is the machine's
+    clock. `epoch` is the server's current epoch. A later epoch must not be used: if the epoch changed during the copy, the backup
+    would count as newer than servers that hold more data.
+    """
+
+    listed: Catalogue
+    monotonic: float
+    epoch: int
+
+
+def make(world: World, store: Store, settings: Settings, node: Node, held: lease.Lease, tell: Tell) -> Manifest | None:
+    """Make one backup and read it back. This node must hold the lease. Returns None if no new backup was necessary.
+
+    Raises Stale if the lease was lost, Damaged, UnknownFact. A failed copy leaves no objects.
+    """
+    if held.upload and store.abort_unfinished(held.upload):
+        tell("aborted the unfinished upload of an interrupted backup")
+    if settings.backup.mode == COLD and world.server.process().running:
+        made = stopped(world, store, settings, node, held, tell)
+    else:
+        made = hot(store, settings, node, held, tell)
+    if made is not None:
+        tell(f"backup {made.name}, up to 0x{made.last:x}: {figures(made, made.seconds)}")
+        verify(store, settings, made, node.me.instance_id, tell, known=True)
+    return made
+
+
+def hot(store: Store, settings: Settings, node: Node, held: lease.Lease, tell: Tell) -> Manifest | None:
+    """Make a backup while the server may keep running and writing."""
+    begun = begin(store, settings)
+    for attempt in range(1, ATTEMPTS + 1):
+        try:
+            with survey(source(settings), node.wanted) as found:
+                if already_backed_up(store, settings, node, begun, found, tell):
+                    return None
+                return copy(store, settings, node, found, begun, held, tell)
+        except Damaged as damage:
+            if attempt == ATTEMPTS:
+                raise
+            tell(f"copying again, because files changed during the copy or are damaged: {damage}")
+    raise AssertionError("the last attempt returns or raises")
+
+
+def stopped(world: World, store: Store, settings: Settings, node: Node, held: lease.Lease, tell: Tell) -> Manifest | None:
+    begun = begin(store, settings)
+    with survey(source(settings), node.wanted) as found:
+        if already_backed_up(store, settings, node, begun, found, tell):
+            return None
+    with (
+        cold.stopped(world, settings, lambda: read_node(world, settings), tell) as node,
+        survey(source(settings), found.last) as whole,
+    ):
+        return copy(store, settings, node, whole, begun, held, tell)
+
+
+def begin(store: Store, settings: Settings) -> Begun:
+    monotonic = time.monotonic()
+    return Begun(catalogue.read(store, settings.backup.prefix), monotonic, current_epoch(settings))
+
+
+def source(settings: Settings) -> Source:
+    with files.unknown_on_error():
+        zoo_cfg.expect_in_place(settings.node)
+    return Source(f"{settings.node.data_dir}/version-2", f"{settings.node.log_dir}/version-2", largest(settings))
+
+
+def new_name(listed: Catalogue) -> str:
+    """A name for a backup that begins now, by the store's clock. It is later than the names of all other backups."""
+    return manifests.name_of(max(listed.date, listed.latest.began + 1 if listed.latest else 0.0))
+
+
+def already_backed_up(store: Store, settings: Settings, node: Node, begun: Begun, found: Survey, tell: Tell) -> bool:
+    """Whether no new backup is necessary, because a whole backup already holds all data of this node.
+
+    If this node has all data of the ensemble, the backup is also marked as current. Without a quorum, an earlier backup may hold
+    more data than this node, or may be of a later generation. Then no backup is made, because the new backup would wrongly count
+    as the newest.
+
+    This function examines this cluster's newest verified backup, and the later backups that were not read back yet.
+    """
+    identity = node.identity
+    here = identity.generation, max(begun.epoch, found.last >> 32), found.last
+    for entry in reversed(begun.listed.entries):
+        if entry.damaged is not None:
+            continue
+        try:
+            other = load(store, settings, entry.name, node.me.instance_id)
+            if other.cluster_id != identity.cluster_id:
+                continue
+            same = other.generation == identity.generation and found.sequence.unchanged_since(other.last)
+            ahead = node.quorum is None and (other.generation, other.epoch, other.last) > here
+            if (same or ahead) and entry.verified is None:
+                verify(store, settings, other, node.me.instance_id, tell)
+        except Damaged as damage:
+            tell(f"backup {entry.name} is damaged and is ignored: {damage}")
+            continue
+        if same and entry.verified is None:  # reading the backup back took time, and clients may have written meanwhile
+            tell(f"no new backup is made: {entry.name} holds all data that this node had before that backup was verified")
+        elif same:
+            still_current(store, settings, node, other, tell)
+        elif ahead:
+            one, two = f"0x{other.last:x} of generation {other.generation}", f"0x{found.last:x} of generation {here[0]}"
+            tell(f"no new backup is made: {other.name} ({one}) is newer than this node's data ({two})")
+        if same or ahead or entry.verified is not None:
+            return same or ahead
+    return False
+
+
+def still_current(store: Store, settings: Settings, node: Node, newest: Manifest, tell: Tell) -> None:
+    if not node.has_all:
+        tell(f"no new backup is made: {newest.name} holds all of this node's data; other nodes may have newer data")
+        return
+    with step("mark current"):
+        mark(store, settings, newest.name, CURRENT, by=node.me.instance_id)
+    tell(f"nothing was written since backup {newest.name}: it is still current")
+
+
+def copy(store: Store, settings: Settings, node: Node, found: Survey, begun: Begun, held: lease.Lease, tell: Tell) -> Manifest:
+    """Upload the archive, then the manifest. Raises Damaged if a file changed meanwhile. After an error the upload is aborted."""
+    name, written = upload(store, settings, found, begun.listed, held, tell)
+    made = Manifest(
+        name=name,
+        cluster=settings.cluster,
+        cluster_id=node.identity.cluster_id,
+        generation=node.identity.generation,
+        server_id=node.server_id or 0,
+        instance_id=node.me.instance_id,
+        mode=settings.backup.mode,
+        had_quorum=node.has_all,
+        epoch=max(begun.epoch, written.last >> 32),
+        extended_types=extended_types(settings),
+        seconds=round(time.monotonic() - begun.monotonic, 3),
+        zkboot=__version__,
+        zookeeper=zookeeper_version(settings),
+        **written._asdict(),
+    )
+    finish(store, settings, made, held, lambda: expect_same(settings, node))
+    return made
+
+
+def upload(
+    store: Store, settings: Settings, found: Survey, listed: Catalogue, held: lease.Lease, tell: Tell
+) -> tuple[str, archive.Written]:
+    """Upload the archive of a new backup. Returns the backup's name. After an error the upload is aborted."""
+    name = new_name(listed)
+    size = sum(part.size for part in found.parts)
+    held.begin(f"{settings.backup.prefix}{name}{ARCHIVE}")
+    tell(f"copying {mib(size)} of {len(found.parts)} files to {held.upload}")
+    upload = store.upload(held.upload, size)
+    try:
+        with progress.shown(f"copying {name}", size) as moved:
+            written = archive.write(found, manifests.instant_of(name), largest(settings), upload.send, moved)
+        held.confirm()
+        upload.complete()
+    except BaseException:
+        with contextlib.suppress(UnknownFact):  # the next backup aborts this upload
+            upload.abort()
+        raise
+    return name, written
+
+
+def finish(store: Store, settings: Settings, made: Manifest, held: lease.Lease, check: Callable[[], None]) -> None:
+    """Write the manifest, which makes a backup of the archive. `check` is called right before that, and may raise an error."""
+    key = f"{settings.backup.prefix}{made.name}{MANIFEST}"
+    body = manifests.to_json(made)
+    manifests.of_json(body, key)  # raises an error if the manifest could not be read again later
+    held.confirm()
+    check()
+    with step("write manifest"):
+        store.put(key, body)
+
+
+def expect_same(settings: Settings, node: Node) -> None:
+    """Raises Stale if the data of this node was replaced by another cluster's or generation's while it was copied."""
+    with files.unknown_on_error():
+        generation = Generation.read(settings.node.data_dir)
+    if generation is None or generation.identity != node.identity:
+        raise Stale("this node's data was replaced during the copy; the backup is discarded")
+
+
+def current_epoch(settings: Settings) -> int:
+    """The server's current epoch; 0 if there is no file with it: then the epoch of its last transaction counts."""
+    with files.unknown_on_error():
+        text = files.read_text(f"{settings.node.data_dir}/version-2/{contents.CURRENT_EPOCH}") or ""
+    return int(text) if text.strip().isdecimal() else 0
+
+
+def zookeeper_version(settings: Settings) -> str:
+    """The version in the name of ZooKeeper's own jar; "" if it is unknown."""
+    with files.unknown_on_error():
+        names = files.listing(os.path.join(settings.node.zookeeper_home, "lib"))
+    versions = [name.removeprefix("zookeeper-").removesuffix(".jar") for name in names if name.startswith("zookeeper-")]
+    return next((version for version in versions if version[:1].isdecimal()), "")

@@ -1,0 +1,89 @@
+"""The facts about this node that a backup needs: to which cluster its data belongs, and whether the ensemble has a quorum."""
+
+from typing import NamedTuple
+
+from zkboot import files
+from zkboot.errors import UnknownFact
+from zkboot.loop import observe
+from zkboot.model import Configuration, Data, Disk, DiskState, Identity, Me, Quorum, Record, Unknown
+from zkboot.record import store as records
+from zkboot.settings.loading import Settings
+from zkboot.world import World
+from zkboot.zookeeper import configuration, contents
+from zkboot.zookeeper.generation import Generation
+
+
+class Node(NamedTuple):
+    """This node, when a backup begins.
+
+    `quorum` is None if no quorum was found. `wanted` is the zxid that a copy must reach. `alone` is whether this node is a quorum
+    by itself, even if its server is stopped: it is the last node of a group whose desired capacity is 0.
+    """
+
+    me: Me
+    identity: Identity
+    server_id: int | None
+    quorum: Quorum | None
+    wanted: int
+    alone: bool
+
+    @property
+    def has_all(self) -> bool:
+        """Whether a copy that reaches `wanted` holds all data that was acknowledged before. If not, other nodes may have more."""
+        return self.quorum is not None or self.alone
+
+
+def read_node(world: World, settings: Settings) -> Node:
+    """Find out the facts. Raises UnknownFact if this node has no data of the cluster that the record describes."""
+    me = world.metadata.me()
+    with files.unknown_on_error():
+        generation = Generation.read(settings.node.data_dir)
+        committed = configuration.committed(settings.node.conf_dir)
+    if generation is None:
+        raise UnknownFact(f"{settings.node.data_dir} holds no data of a cluster: there is nothing to back up")
+    found = records.read(world.store, settings.cluster)
+    record = found[0] if found else None
+    disk = Disk(
+        DiskState.DATA, identity=generation.identity, server_id=generation.server_id, data=Data(0, 0, contents.NOTHING, committed)
+    )
+    peers = world.server.ask(observe.candidates(me, disk, record, Unknown("not asked")))
+    seen, _ = observe.find_quorum(world, me, disk, record, peers)
+    if record is not None and not belongs(generation.identity, record, seen):
+        raise UnknownFact(
+            f"this node's data is of {generation.identity}, the cluster is in generation {record.generation}: no backup is made"
+        )
+    quorum = seen if isinstance(seen, Quorum) else None
+    wanted = reached(world, quorum) if quorum is not None else contents.NOTHING
+    alone = is_alone(generation.identity, generation.server_id, record, committed)
+    return Node(me, generation.identity, generation.server_id, quorum, wanted, alone)
+
+
+def is_alone(identity: Identity, server_id: int | None, record: Record | None, committed: Configuration | None) -> bool:
+    """Whether this server is the only voter of the last generation.
+
+    Then no write is acknowledged without this server, and no other configuration can be committed without it.
+    """
+    if record is None or committed is None or identity != Identity(record.cluster_id, record.generation):
+        return False
+    return server_id is not None and [voter.id for voter in committed.voters] == [server_id]
+
+
+def belongs(identity: Identity, record: Record, quorum: Quorum | None | Unknown) -> bool:
+    """Whether the data belongs to the record's cluster and generation.
+
+    If there is no quorum, data of an earlier generation counts, too: it may be the last data that exists, and an operator may
+    need it.
+    """
+    later = record.generation - identity.generation
+    return identity.cluster_id == record.cluster_id and (later == 0 or (later > 0 and quorum is None))
+
+
+def reached(world: World, quorum: Quorum) -> int:
+    """The highest zxid that a serving member has applied. No write that was acknowledged before has a higher zxid.
+
+    If there was no write in the leader's epoch, the leader's zxid is only the epoch, with the counter 0. Then NOTHING is
+    returned: the members that serve with this leader have all earlier writes.
+    """
+    peers = world.server.ask(frozenset(server.address for server in quorum.configuration.servers))
+    highest = max((peer.zxid for peer in peers.values() if peer is not None), default=contents.NOTHING)
+    return highest if highest & 0xFFFFFFFF else contents.NOTHING

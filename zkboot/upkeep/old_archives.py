@@ -1,0 +1,63 @@
+"""Deletes a node's archives of old data (`zookeeper.archives`) once a newer backup is verified, so that they never fill the disk.
+
+A backup has all data of an older archive of the same generation. An archive of an earlier generation may have data that the next
+generation lost and that is in no backup. So it is kept for a while (see KEPT_FOR), because an operator may need it. An archive of
+another cluster is never deleted by zkboot: only an operator removes it.
+"""
+
+import os
+
+from zkboot import files
+from zkboot.backup.catalogue import Catalogue
+from zkboot.backup.store import Store
+from zkboot.backup.verify import Tell, load
+from zkboot.errors import UnknownFact
+from zkboot.loop.lock import node_lock
+from zkboot.model import Archive, Backup
+from zkboot.restore.unpack import of_manifest
+from zkboot.settings.loading import Settings
+from zkboot.steps import step
+from zkboot.upkeep.node import read_node
+from zkboot.world import World
+from zkboot.zookeeper.archives import Archives
+
+KEPT_FOR = 7 * 86_400.0  # seconds
+
+
+def delete_outdated(world: World, store: Store, settings: Settings, listed: Catalogue, tell: Tell) -> None:
+    """Delete the archives that are outdated by the newest verified backup of `listed`.
+
+    This needs a quorum and the node's lock, so that recovery does not use an archive meanwhile. Raises Busy, UnknownFact.
+    """
+    newest = listed.newest_verified
+    archives = Archives(settings.node.data_dir, settings.node.data_log_dir, settings.node.conf_dir)
+    with files.unknown_on_error():
+        archives.remove_given_up()  # finish a deletion that was interrupted
+        if newest is None or not archives.whole():
+            return
+        backup = of_manifest(load(store, settings, newest.name, os.uname().nodename), listed.date - newest.as_of)
+
+        def old() -> list[Archive]:
+            return [archive for archive in archives.whole() if outdated(archive, listed.date - archives.made(archive), backup)]
+
+        if not old():
+            return
+        # If recovery does not succeed, perhaps because the disk is full, it holds the lock for a whole recover_interval.
+        with node_lock(settings.node.state_dir, 2 * settings.timing.recover_interval, tell, world.clock):
+            if read_node(world, settings).quorum is None:
+                raise UnknownFact("no quorum was found")
+            for archive in old():
+                with step("give up archive"):
+                    archives.give_up(archive)
+                archives.remove_given_up()
+                tell(f"deleted the archive {archive.name}, up to 0x{archive.zxid:x}: backup {backup.name} is newer, and verified")
+
+
+def outdated(archive: Archive, age: float, backup: Backup) -> bool:
+    """Whether the backup outdates the archive. `age` is the archive's age in seconds."""
+    whose, now = archive.identity, backup.identity
+    if whose == now:
+        newer = backup.age is not None and backup.age < age
+        return newer and (backup.epoch, backup.zxid) >= (archive.current_epoch, archive.zxid)
+    earlier = whose is not None and whose.cluster_id == now.cluster_id and whose.generation < now.generation
+    return earlier and age > KEPT_FOR

@@ -1,0 +1,145 @@
+"""The output of `zkboot backups` and `zkboot prune --dry-run`, as text and as JSON."""
+
+import json
+from typing import NamedTuple
+
+from zkboot import parallel
+from zkboot.backup import catalogue
+from zkboot.backup.catalogue import Catalogue, Entry
+from zkboot.backup.manifest import Manifest
+from zkboot.backup.retention import Plan
+from zkboot.backup.store import Store
+from zkboot.errors import Damaged, NewerSchema
+from zkboot.model import Unknown
+from zkboot.restore.reach import Reach
+from zkboot.text import instant, mib, span
+
+READERS = 8  # how many manifests are read at the same time
+HEADER = ("backup", "age", "up to", "size", "archive", "mode", "verified", "")
+
+
+class Listed(NamedTuple):
+    """The backups, oldest first, each with its manifest, or with the reason why the manifest cannot be read.
+
+    `date` is the time of the store's clock.
+    """
+
+    rows: tuple[tuple[Entry, Manifest | str], ...]
+    date: float
+    stream: Reach | Unknown | None = None  # after the newest verified backup that is complete
+
+    @property
+    def unreadable(self) -> bool:
+        return any(isinstance(manifest, str) for _, manifest in self.rows)
+
+    @property
+    def complete(self) -> Catalogue:
+        """The backups that are known to hold all data, and so neither imports nor those made without a quorum.
+
+        The stream goes on from the newest of them.
+        """
+        entries = (entry for entry, found in self.rows if isinstance(found, Manifest) and catalogue.has_all(entry, found))
+        return Catalogue(tuple(entries), self.date)
+
+
+def read(store: Store, prefix: str) -> Listed:
+    """All backups under a prefix with their manifests. Raises UnknownFact if the store does not answer."""
+    return of_catalogue(store, prefix, catalogue.read(store, prefix))
+
+
+def of_catalogue(store: Store, prefix: str, listed: Catalogue) -> Listed:
+    """These backups with their manifests. Raises UnknownFact if the store does not answer."""
+
+    def load(entry: Entry) -> Manifest | str:
+        try:
+            return catalogue.load(store, prefix, entry.name)
+        except (Damaged, NewerSchema) as error:
+            return str(error)
+
+    return Listed(tuple(zip(listed.entries, parallel.read(load, listed.entries, READERS), strict=True)), listed.date)
+
+
+def as_text(listed: Listed) -> str:
+    """The backups as a text table, the newest last."""
+    if not listed.rows:
+        return "there is no backup; zkboot backup makes one"
+    rows = [HEADER, *(_cells(entry, manifest, listed.date) for entry, manifest in listed.rows)]
+    widths = [max(len(row[column]) for row in rows) for column in range(len(HEADER))]
+    lines = ["  ".join(f"{cell:{width}}" for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows]
+    if isinstance(listed.stream, Unknown):
+        lines.append(f"the stream is unknown: {listed.stream.why}")
+    elif listed.stream is not None:
+        lines.append(listed.stream.line())
+    return "\n".join(lines)
+
+
+def as_json(listed: Listed) -> str:
+    """The backups as JSON, one object per line. Sizes are in bytes, ages in seconds.
+
+    The newest verified one that is complete also tells how far the stream goes on from it.
+    """
+    objects = {entry.name: _object(entry, manifest, listed.date) for entry, manifest in listed.rows}
+    if isinstance(stream := listed.stream, Reach) and (newest := listed.complete.newest_verified):
+        objects[newest.name]["stream"] = {"zxid": f"0x{stream.last:x}", "age": stream.age, "gap": stream.gap or None}
+    return "\n".join(json.dumps(found, sort_keys=True) for found in objects.values())
+
+
+def plan_as_text(planned: Plan) -> str:
+    """The plan of a prune as text, oldest backup first."""
+    lines = {name: f"{name}  kept: {why}" for name, why in planned.kept.items()}
+    lines |= {name: f"{name}  deleted: no rule keeps it" for name in planned.delete}
+    lines |= {name: f"{name}  deleted: incomplete, it has no manifest" for name in planned.left}
+    told = [lines[name] for name in sorted(lines)] or ["there is no backup"]
+    return "\n".join([*told, *([f"stream  deleted: {len(planned.segments)} old segments"] if planned.segments else [])])
+
+
+def plan_as_json(planned: Plan) -> str:
+    """The plan of a prune as JSON, one object per line, oldest backup first.
+
+    `kept` is the reason why a backup is kept, and null for a backup that is deleted.
+    """
+    fates = dict.fromkeys((*planned.delete, *planned.left)) | dict(planned.kept)
+    return "\n".join(json.dumps({"name": name, "kept": fates[name]}) for name in sorted(fates))
+
+
+def _cells(entry: Entry, manifest: Manifest | str, date: float) -> tuple[str, ...]:
+    age = span(date - entry.began)
+    verified = "DAMAGED" if entry.damaged else instant(entry.verified) if entry.verified else "no"
+    if isinstance(manifest, str):
+        return entry.name, age, "?", "?", "?", "?", verified, manifest
+    remarks = [f"current as of {instant(entry.current)}"] if entry.current else []
+    if entry.drilled:
+        remarks.append(f"drilled {instant(entry.drilled)}")
+    if entry.differs:
+        remarks.append(f"DIFFERED in the drill of {instant(entry.differs)}")
+    if not manifest.had_quorum:
+        remarks.append("made without a quorum")
+    sizes = mib(manifest.bytes), mib(manifest.size)
+    return entry.name, age, f"0x{manifest.last:x}", *sizes, manifest.mode, verified, "; ".join(remarks)
+
+
+def _object(entry: Entry, manifest: Manifest | str, date: float) -> dict[str, object]:
+    marks = {
+        "name": entry.name,
+        "time": instant(entry.began),
+        "age": round(date - entry.began),
+        "verified": instant(entry.verified) if entry.verified else None,
+        "damaged": instant(entry.damaged) if entry.damaged else None,
+        "drilled": instant(entry.drilled) if entry.drilled else None,
+        "differs": instant(entry.differs) if entry.differs else None,
+        "current": instant(entry.current) if entry.current else None,
+    }
+    if isinstance(manifest, str):
+        return marks | {"error": manifest}
+    return marks | {
+        "cluster": manifest.cluster,
+        "cluster_id": manifest.cluster_id,
+        "generation": manifest.generation,
+        "epoch": manifest.epoch,
+        "zxid": f"0x{manifest.last:x}",
+        "size": manifest.bytes,
+        "archive_size": manifest.size,
+        "sha256": manifest.sha256,
+        "mode": manifest.mode,
+        "had_quorum": manifest.had_quorum,
+    }

@@ -1,0 +1,302 @@
+"""The tasks of `zkboot backup`, `zkboot prune` and the timers on one node. `upkeep.schedule` has the decisions."""
+
+import os
+from collections.abc import Callable
+
+from zkboot import files
+from zkboot.backup import age_file, catalogue
+from zkboot.backup.catalogue import Catalogue, Entry
+from zkboot.backup.manifest import Manifest
+from zkboot.backup.store import Store
+from zkboot.backup.verify import Tell, load, verify
+from zkboot.errors import Stale, UnknownFact, ZkbootError
+from zkboot.restore import drill, reach, scratch
+from zkboot.restore.reach import Reach
+from zkboot.settings import sizing
+from zkboot.settings.loading import Settings
+from zkboot.stream import keep
+from zkboot.stream.segments import prefix_of
+from zkboot.text import span
+from zkboot.upkeep import copies, lease, old_archives, prune, schedule, table
+from zkboot.upkeep.making import make
+from zkboot.upkeep.node import Node, read_node
+from zkboot.upkeep.table import Listed
+from zkboot.world import World
+from zkboot.zookeeper.generation import Generation
+
+
+def scheduled(world: World, store: Store, settings: Settings, tell: Tell, second: Store | None = None) -> None:
+    """Do the scheduled work on backups. The backup timer calls this on every node.
+
+    First, archives that are older than a verified backup are deleted. Then, if a backup is due and it is this node's turn, the
+    node makes the backup, copies it to the second bucket, and deletes old backups. Raises UnknownFact if it is unknown whether
+    this node should do this, and the errors of `make`.
+    """
+    interval = settings.backup.interval
+    if not interval:
+        with files.unknown_on_error():
+            age_file.forget(settings.node.state_dir)
+        tell("no backup: backup.interval is 0, which switches scheduled backups off")
+        return
+    listed = own_backups(store, settings)
+    copied = copies_of(listed, second, settings, tell)
+    gap = gap_in_any(store, second, settings, listed, copied, tell)
+    remember(settings, copied, gap)
+    attempt(
+        "archives of earlier data are not deleted",
+        lambda: old_archives.delete_outdated(world, store, settings, listed, tell),
+        tell,
+    )
+    terminating = world.metadata.terminating()
+    kept = terminating and is_kept(world, settings, listed.date)
+    overdue = due(store, settings, listed, min(interval, schedule.KEPT_INTERVAL) if kept else interval)
+    if gap and (after_gap := schedule.due_after_gap(listed)) > overdue:
+        overdue = after_gap
+        tell(f"{gap}: a new backup goes on from there")
+    if overdue < 0 and not schedule.unverified(listed) and not copy_is_late(listed, copied):
+        tell(f"no backup is due: the next one in {span(-overdue)}")
+        return
+    if terminating and not kept:
+        tell("this node makes no backup: Auto Scaling is terminating this instance")
+        return
+    node = read_node(world, settings)
+    if node.quorum is None and not kept:
+        raise UnknownFact("this node makes no backup: no quorum was found; to back up this node's data anyway, run zkboot backup")
+    refusal = schedule.refusal(node.quorum, node.server_id, max(overdue, 0.0)) if node.quorum is not None and not kept else ""
+    if refusal:
+        tell(f"this node makes no backup now: {refusal}")
+        return
+    made = None
+    with lease.held(world.store, settings.cluster, node.me.instance_id) as (held, _):
+        if overdue >= 0:
+            made = make(world, store, settings, node, held, tell)
+        elif schedule.unverified(listed) and listed.newest is not None:
+            newest = load(store, settings, listed.newest.name, node.me.instance_id)
+            verify(store, settings, newest, node.me.instance_id, tell)
+        copy_over(store, second, settings, node, held, tell)
+        attempt("old backups are not deleted", lambda: delete_old(world, store, settings, held, tell), tell)
+        if second is not None:
+            attempt(
+                "old copies are not deleted",
+                lambda: delete_old(world, second, settings, held, tell, table.read(store, settings.backup.prefix)),
+                tell,
+            )
+    remember(settings, copies_of(own_backups(store, settings), second, settings, tell), "" if made else gap)
+
+
+def is_kept(world: World, settings: Settings, date: float) -> bool:
+    """Whether this instance cannot leave the ensemble, although Auto Scaling is terminating it. Also True if this is unknown.
+
+    This is so if its termination has waited for longer than a node needs to leave. In the end AWS will terminate the instance
+    with its data, which may be the last data that exists.
+    """
+    try:
+        wait = world.group.wait(settings.aws.termination_hook)
+    except UnknownFact:
+        return True
+    return wait is not None and date - wait.began > schedule.TIMER_PERIOD
+
+
+def due(store: Store, settings: Settings, listed: Catalogue, interval: float) -> float:
+    """For how many seconds a backup has been due; below 0 if no backup is due yet.
+
+    The value also grows if there is no backup at all, or none of the present generation. So if a node cannot make the backup,
+    other nodes take over.
+    """
+    found = schedule.due(listed, interval)
+    if listed.newest is None:
+        with files.unknown_on_error():
+            known = age_file.read(settings.node.state_dir)
+        return max(listed.date - known.as_of, 0.0) if known else found
+    return max(found, 0.0) if superseded(store, settings, listed) else found
+
+
+def was_verified(entry: Entry) -> bool:
+    return entry.verified is not None
+
+
+def was_drilled(entry: Entry) -> bool:
+    return entry.drilled is not None or entry.differs is not None
+
+
+def own_backups(
+    store: Store,
+    settings: Settings,
+    counts: Callable[[Entry, Manifest], bool] = catalogue.has_all,
+    enough: Callable[[Entry], bool] = was_verified,
+) -> Catalogue:
+    """The backups that decide when the next one is due, and how old the backed-up data are.
+
+    Left out are backups of another cluster under the same prefix (the cluster's name was used before, or two clusters share the
+    prefix), and backups that do not count by `counts`, such as a backup that was made without a quorum. Only the newest backups
+    are checked, back to the newest one that counts and is `enough`. Older backups stay in the list unchecked.
+    """
+    listed = catalogue.read(store, settings.backup.prefix)
+    with files.unknown_on_error():
+        generation = Generation.read(settings.node.data_dir)
+    entries = list(listed.entries)
+    for entry in reversed(listed.entries):
+        if entry.damaged is not None:
+            continue
+        manifest = load(store, settings, entry.name, os.uname().nodename)
+        foreign = generation is not None and manifest.cluster_id != generation.identity.cluster_id
+        if foreign or not counts(entry, manifest):
+            entries.remove(entry)
+        elif enough(entry):
+            break
+    return listed._replace(entries=tuple(entries))
+
+
+def superseded(store: Store, settings: Settings, listed: Catalogue) -> bool:
+    """Whether the newest backup is of an earlier generation than this node's data.
+
+    zkboot never restores such a backup by itself, so a new backup is needed at once.
+    """
+    with files.unknown_on_error():
+        generation = Generation.read(settings.node.data_dir)
+    if generation is None or listed.newest is None:
+        return False
+    manifest, identity = load(store, settings, listed.newest.name, os.uname().nodename), generation.identity
+    return manifest.cluster_id == identity.cluster_id and manifest.generation < identity.generation
+
+
+def make_now(world: World, store: Store, settings: Settings, tell: Tell, second: Store | None = None) -> None:
+    """Make the backup that an operator asked for: of this node's data, now, even without a quorum."""
+    node = read_node(world, settings)
+    if not node.has_all:
+        tell("no quorum was found: this backup holds only this node's data, and other nodes may have newer data")
+    with lease.held(world.store, settings.cluster, node.me.instance_id) as (held, _):
+        made = make(world, store, settings, node, held, tell)
+        copy_over(store, second, settings, node, held, tell)
+    listed = own_backups(store, settings)
+    copied = copies_of(listed, second, settings, tell)
+    remember(settings, copied, "" if made else gap_in_any(store, second, settings, listed, copied, tell))
+
+
+def drill_scheduled(world: World, store: Store, settings: Settings, tell: Tell) -> None:
+    """Make a scheduled drill of the newest backup, if a drill is due and it is this node's turn.
+
+    The timer for drills calls this on every node. Raises UnknownFact if it is unknown whether this node should make the drill,
+    and the errors of `drill`.
+    """
+    scratch.Scratch(settings, sizing.SMALLEST_HEAP).remove()
+    interval = settings.backup.drill_interval
+    if not interval:
+        tell("no drill: backup.drill_interval is 0, which switches scheduled drills off")
+        return
+    listed = own_backups(store, settings, enough=was_drilled)  # without imports: each of them was drilled, too
+    overdue = schedule.drill_due(listed, interval)
+    if listed.newest is None or overdue < 0:
+        tell(f"no drill is due: the next one in {span(-overdue)}" if listed.newest else "no drill: there is no backup yet")
+        return
+    node = read_node(world, settings)
+    if node.quorum is None:
+        raise UnknownFact("this node makes no drill: no quorum was found; to make one anyway, run zkboot verify --drill")
+    refusal = schedule.refusal(node.quorum, node.server_id, overdue)
+    if refusal:
+        tell(f"this node makes no drill now: {refusal}")
+        return
+    with lease.held(world.store, settings.cluster, node.me.instance_id):
+        manifest = load(store, settings, listed.newest.name, node.me.instance_id)
+        drill.drill(store, settings, manifest, node.me.instance_id, tell)
+
+
+def prune_now(world: World, store: Store, settings: Settings, tell: Tell) -> None:
+    """Delete old backups now, because an operator asked for it."""
+    with lease.held(world.store, settings.cluster, world.metadata.me().instance_id) as (held, _):
+        if not delete_old(world, store, settings, held, tell):
+            tell("nothing to delete: the retention rules keep every backup")
+
+
+def delete_old(
+    world: World, store: Store, settings: Settings, held: lease.Lease, tell: Tell, first: Listed | None = None
+) -> bool:
+    """Delete old backups. Returns whether there was anything to delete.
+
+    For copies in the second bucket, `first` has the backups of the first bucket.
+    """
+    planned = prune.plan(world, store, settings, first)
+    prune.prune(store, settings, planned, held.confirm, tell)
+    attempt("the stream is not merged", lambda: merge_stream(store, settings, held, tell), tell)
+    return bool(planned.delete or planned.left or planned.segments)
+
+
+def merge_stream(store: Store, settings: Settings, held: lease.Lease, tell: Tell) -> None:
+    with files.unknown_on_error():
+        generation = Generation.read(settings.node.data_dir)
+    if generation is not None:
+        keep.merge(store, prefix_of(settings.backup.prefix), generation.identity.cluster_id, held.confirm, tell)
+
+
+def copy_over(first: Store, second: Store | None, settings: Settings, node: Node, held: lease.Lease, tell: Tell) -> None:
+    if second is None:
+        return
+    what = f"copying to {settings.backup.copy_bucket} failed and is tried again later"
+    attempt(what, lambda: copies.copy_missing(first, second, settings, node.me.instance_id, held.confirm, tell), tell)
+
+
+def any_copy(entry: Entry, manifest: Manifest) -> bool:
+    """Count every copy.
+
+    Only the first bucket has the marks that say whether a backup is current, so `has_all` cannot judge copies.
+    """
+    return True
+
+
+def copies_of(listed: Catalogue, second: Store | None, settings: Settings, tell: Tell) -> Catalogue | None:
+    """This cluster's copies in the second bucket. Without a second bucket, these are the backups themselves.
+
+    None if the copies cannot be read. Then `tell` gets the reason.
+    """
+    if second is None:
+        return listed
+    copied: list[Catalogue] = []
+    attempt("the copies cannot be checked", lambda: copied.append(own_backups(second, settings, any_copy)), tell)
+    return copied[0].as_current_as(listed.entries) if copied else None
+
+
+def copy_is_late(listed: Catalogue, copied: Catalogue | None) -> bool:
+    """Whether a copy is overdue: the node that made the backup did not copy it."""
+    lacking = copies.missing(listed, copied) if copied is not None else ()
+    return any(listed.date - (entry.verified or 0.0) > schedule.TIMER_PERIOD for entry in lacking)
+
+
+def attempt(what: str, work: Callable[[], object], tell: Tell) -> None:
+    """Do work whose failure must not stop the backup itself. If it fails, `tell` gets the reason, and a later run tries again."""
+    try:
+        work()
+    except Stale:
+        raise
+    except ZkbootError as error:
+        tell(f"{what}: {error}")
+
+
+def gap_in_any(
+    store: Store, second: Store | None, settings: Settings, listed: Catalogue, copied: Catalogue | None, tell: Tell
+) -> str | None:
+    """The same as `gap_after`, for the stream in the first bucket and for that in the second one."""
+    gap = gap_after(store, settings, listed, tell)
+    if not gap and second is not None and copied is not None and (there := gap_after(second, settings, copied, tell)):
+        return f"in {settings.backup.copy_bucket}, {there}"
+    return gap
+
+
+def gap_after(store: Store, settings: Settings, listed: Catalogue, tell: Tell) -> str | None:
+    """Why the stream does not go on from the newest verified backup; "" if it does, None if that is unknown or it is off."""
+    found: list[Reach | None] = []
+    attempt("the stream cannot be checked", lambda: found.append(reach.of_backups(store, settings, listed)), tell)
+    return found[0].gap if found and found[0] else None
+
+
+def remember(settings: Settings, listed: Catalogue | None, gap: str | None) -> None:
+    """Store the age of the newest verified backup on this node, because the store is not asked each minute.
+
+    If the backups are unknown, the earlier value stays, and its age grows. `gap` is that of the stream after the backup.
+    """
+    if listed is None:
+        return
+    newest = listed.newest_verified
+    as_of = newest.as_of if newest else listed.date
+    found = age_file.NewestBackup(newest.name if newest else None, as_of, listed.date, gap)
+    with files.unknown_on_error():
+        age_file.write(settings.node.state_dir, found)

@@ -1,0 +1,79 @@
+"""Reads and writes a node's files for TLS, in the folder `tls/` beside zoo.cfg. The server reads them again when they change.
+
+The quick check of each minute reads how long the certificates are valid, so this module imports nothing slow. Each function may
+raise OSError.
+"""
+
+import json
+import math
+import os
+from typing import NamedTuple
+
+from zkboot import files
+from zkboot.model import Level
+
+SCHEMA = 1
+
+
+class Held(NamedTuple):
+    """The facts about the files that are known without reading a certificate."""
+
+    level: Level | None  # the TLS level for which the server was last prepared; None before the first time
+    ends: float = 0.0  # seconds since 1970: when the node's certificate ends; 0 without one
+    made_for: str = ""  # a hash of the authority and the names in the certificate: if it changes, a new certificate is made
+    renew_by: float = math.inf  # seconds since 1970: when an operator must have renewed the authorities
+
+
+class Contents(NamedTuple):
+    """The PEM texts of the files.
+
+    `node` is the node's key and certificate. `members` are the authorities that the server trusts for connections of members,
+    `everybody` are the authorities that it trusts for all connections.
+    """
+
+    node: str
+    members: str
+    everybody: str
+
+
+def place(conf_dir: str) -> str:
+    return f"{conf_dir}/tls"
+
+
+def read(conf_dir: str) -> Held | None:
+    """The facts about this node's files; None if it never had any."""
+    text = files.read_text(f"{place(conf_dir)}/held.json")
+    if text is None:
+        return None
+    found = json.loads(text)
+    level = found["level"]
+    return Held(None if level is None else Level(level), found["ends"], found["made_for"], found.get("renew_by", math.inf))
+
+
+def days(conf_dir: str, now: float) -> float | None:
+    """The number of days until the certificate ends or the authorities must be renewed; None if the server does not use TLS."""
+    held = read(conf_dir)
+    return round((min(held.ends, held.renew_by) - now) / 86_400, 1) if held and held.level else None
+
+
+def write(conf_dir: str, held: Held, contents: Contents | None = None) -> None:
+    """Write the files. Each file is written whole or not at all, and only if it changes, because the server watches the files.
+
+    The trusted authorities are written before the node's certificate, because a new authority must be trusted before certificates
+    from it are used. `held` is written last, because it says that the other files are complete.
+    """
+    folder = place(conf_dir)
+    files.make_folder(folder)
+    if contents is not None:
+        for name, text in (
+            ("everybody.pem", contents.everybody),
+            ("members.pem", contents.members),
+            ("node.pem", contents.node),
+        ):
+            if files.read_text(f"{folder}/{name}") != text:
+                files.write(f"{folder}/{name}", text)
+            elif name == "node.pem":
+                # A server loads this file and members.pem in two threads. If both changed at once, it may still use the former
+                # certificate. A new time of the file makes it load both again.
+                os.utime(f"{folder}/{name}")
+    files.write(f"{folder}/held.json", json.dumps({"schema": SCHEMA, **held._asdict()}, indent=1) + "\n")
