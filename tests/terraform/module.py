@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 import hcl2
 
 from tests.cache import CACHE
+from tests.lab import isolation
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 MODULE = CHECKOUT / "terraform"
@@ -28,6 +29,11 @@ class Stack(NamedTuple):
 
     folder: Path
     environment: Mapping[str, str]
+
+    def init(self, folder: str = ".") -> subprocess.CompletedProcess[str]:
+        """Run `terraform init`, which may download the provider."""
+        command = ["terraform", "init", "-backend=false", "-input=false"]
+        return isolation.download(command, cwd=self.folder / folder, env=dict(self.environment))
 
     def run(self, *arguments: str, folder: str = ".") -> subprocess.CompletedProcess[str]:
         """Run Terraform in this folder of the module."""
@@ -52,7 +58,7 @@ def copied(root: Path, folder: str = ".") -> Stack:
     for name in NEEDED:
         shutil.copytree(CHECKOUT / name, root / name, ignore=shutil.ignore_patterns(".terraform*", "*.tfstate*", "*.tfvars"))
     stack = Stack(root / "terraform" / folder, environment())
-    done = stack.run("init", "-backend=false", "-input=false")
+    done = stack.init()
     if done.returncode != 0 and not NO_PROVIDER.search(done.stderr):
         raise AssertionError(f"terraform init failed ({done.returncode}):\n{done.stderr}")
     if done.returncode != 0:

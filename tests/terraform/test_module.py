@@ -39,7 +39,7 @@ def test_terraform_test(stack: Stack, name: str) -> None:
 )
 def test_the_example_is_valid_and_plans(stack: Stack, example: str) -> None:
     folder = f"examples/{example}"
-    initialised = stack.run("init", "-backend=false", "-input=false", folder=folder)
+    initialised = stack.init(folder)
     assert initialised.returncode == 0, initialised.stderr
     for command in ("validate", "test"):
         done = stack.run(command, folder=folder)
