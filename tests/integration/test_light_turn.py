@@ -33,9 +33,6 @@ DEAR = {
     "dataclasses",
     "inspect",
     "subprocess",
-    "http",
-    "urllib",
-    "ssl",
 }
 
 
