@@ -71,8 +71,8 @@ class GroupApi(Protocol):
     def complete(self, hook: str, instance_id: str = "") -> bool:
         """Complete the lifecycle hook of this instance, or of that one (CONTINUE). Returns False if the hook was not waiting."""
 
-    def abandon(self, hook: str) -> bool:
-        """Complete the launch hook of this instance with ABANDON, so that Auto Scaling terminates it. Returns as `complete`."""
+    def abandon(self, hook: str, instance_id: str = "") -> bool:
+        """As `complete`, but with ABANDON: Auto Scaling gives the launch up, and terminates the instance."""
 
     def heartbeat(self, hook: str) -> None:
         """Extend the time of the lifecycle hook."""
@@ -250,7 +250,7 @@ class BackupsApi(Protocol):
         """What exists under this cluster's backup prefix, in words; "" for nothing."""
 
     def newest(self, cluster_id: str) -> Backup | None:
-        """The cluster's newest backup that is verified and not damaged. If no node has verified it yet, that is done here."""
+        """The newest state of the cluster that the bucket can restore. This only reads: `unpack` verifies it."""
 
     def last(self, tell: Callable[[str], None], keep: Callable[[], None]) -> None:
         """Back up this node's disk after its server was stopped for good. `keep` is called meanwhile. Raises ZkbootError."""

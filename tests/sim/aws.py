@@ -107,6 +107,7 @@ class Fleet:
         self.reuse = False  # new instances get the addresses of terminated instances
         self.new_images = False  # the launch template changes every 30 seconds
         self.template = ""
+        self.launch_timeout = 0.0  # seconds for which an instance that died during its launch stays in the group
         self.remembers = 120.0  # seconds for which EC2 still lists a terminated instance
         self.delay: Callable[[], float] = lambda: 0.0  # seconds until EC2 knows a new instance
         self.shuts_down: Callable[[], float] = lambda: 0.0  # seconds of a shutdown until EC2 says `terminated`
@@ -130,7 +131,10 @@ class Fleet:
             lifecycle = machine.lifecycle
             if not lifecycle:
                 continue
-            if machine.state == "terminated":
+            # Auto Scaling checks no instance's health during its launch.
+            if machine.state == "terminated" and (
+                lifecycle != "Pending:Wait" or self._now() >= machine.ended + self.launch_timeout
+            ):
                 machine.lifecycle = ""
                 continue
             if lifecycle == "Pending":
@@ -191,5 +195,6 @@ class Fleet:
         waited = machine.lifecycle == "Pending:Wait"
         if waited:
             machine.lifecycle = "Terminating:Proceed"
+        if waited and machine.state != "terminated":
             self.terminate(machine)
         return waited

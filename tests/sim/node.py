@@ -172,9 +172,9 @@ class Link:
         self._answer(f"complete {hook}")
         return completed
 
-    def abandon(self, hook: str) -> bool:
+    def abandon(self, hook: str, instance_id: str = "") -> bool:
         self.asked(f"abandon {hook}")
-        abandoned = self._sim.fleet.abandon(self._node.id)
+        abandoned = self._sim.fleet.abandon(instance_id or self._node.id)
         if self._node.gone:
             raise Killed
         return abandoned

@@ -54,3 +54,11 @@ def test_a_report_that_was_deleted_while_its_instance_lives_is_written_again(dir
     missing = next(n for n in nodes if not directed.serves(n))
     directed.sim.bucket.delete(records.report_key("c", missing.id))
     directed.wait(lambda: missing.id in reported(directed), "it reports again")
+
+
+def test_an_instance_that_dies_during_its_launch_is_replaced_at_once(directed: Director) -> None:
+    """It is the seed, so nobody leads."""
+    directed.sim.fleet.launch_timeout, directed.sim.fleet.remembers = 3600.0, 3600.0
+    directed.sim.fleet.terminate(directed.creating("before fence").node.machine)
+    directed.ends_well()
+    assert len(living(directed)) == 3

@@ -26,6 +26,17 @@ def end_their_hooks(world: World, settings: Settings, view: ClusterView) -> None
                 world.group.complete(settings.aws.termination_hook, instance.id)
 
 
+def end_dead_launches(world: World, settings: Settings, view: ClusterView) -> None:
+    """Let Auto Scaling replace the instances of this node's group that were terminated during their launch.
+
+    It would count each until the launch hook's time is over. Every node does this, because nobody may lead. Raises UnknownFact.
+    """
+    for i in view.group.instances.values() if view.group else ():
+        if (i.state, i.lifecycle) == ("terminated", "Pending:Wait") and (i.id in view.observers) == view.observes:
+            with step("forget"):
+                world.group.abandon(settings.aws.launch_hook, i.id)
+
+
 def delete_old_reports(world: World, settings: Settings, view: ClusterView) -> None:
     """Delete the reports that no longer matter, of instances that EC2 no longer knows.
 

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from zkboot.actions import act
 from zkboot.actions.context import ActionContext
-from zkboot.actions.old_reports import delete_old_reports, end_their_hooks
+from zkboot.actions.old_reports import delete_old_reports, end_dead_launches, end_their_hooks
 from zkboot.actions.writing import put_report, report_membership, what_to_report
 from zkboot.errors import DONE, HALTED, WAITING, Halted, SettingsError, Stale, ZkbootError
 from zkboot.host import systemd
@@ -182,6 +182,8 @@ def carry_out(world: World, settings: Settings, notes: Notes, found: Seen, decis
         forgotten = learn(lambda: delete_old_reports(world, settings, view))
         if isinstance(forgotten, Unknown):
             sentence = f"{sentence}; old reports of terminated instances were not deleted: {forgotten.why}"
+    if isinstance(replaced := learn(lambda: end_dead_launches(world, settings, view)), Unknown):
+        sentence = f"{sentence}; Auto Scaling still waits for terminated instances: {replaced.why}"
     named = learn(lambda: keep_names(world, view))
     if isinstance(named, Unknown):
         notes.state["healthy"] = False  # so that the next turn tries again
