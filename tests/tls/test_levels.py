@@ -8,7 +8,7 @@ from itertools import product
 from zkboot.model import Level
 from zkboot.settings.keys import Zookeeper
 from zkboot.tls.levels import for_new_member, speaks
-from zkboot.tls.wish import wished
+from zkboot.tls.wish import why_off, wished
 
 SIZE = 4  # three members, and a replacement beside them
 
@@ -54,3 +54,9 @@ def test_without_the_setting_an_ensemble_keeps_what_it_has() -> None:
     for levels in reached():
         assert wished(unset, levels) is wished(by_hand, levels) is (Level.ALONE if any(levels) else Level.PLAIN)
         assert for_new_member(wished(unset, levels), levels) >= min(levels), "nothing becomes less safe by itself"
+
+
+def test_tls_never_stays_off_without_a_reason() -> None:
+    assert "because the settings have fips-mode" in why_off(Zookeeper(extra={"fips-mode": True}), ())
+    assert "began without it" in why_off(Zookeeper(), [Level.PLAIN])
+    assert not why_off(Zookeeper(), ()) and not why_off(Zookeeper(tls="off"), [Level.PLAIN])

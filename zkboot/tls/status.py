@@ -31,6 +31,7 @@ class TlsStatus(NamedTuple):
     levels: Mapping[int, int]
     wish: str
     certificate_days: float | None
+    why_off: str = ""  # see `wish.why_off`
 
     @property
     def refreshes(self) -> int:
@@ -38,7 +39,9 @@ class TlsStatus(NamedTuple):
         return max((abs(WANTED_LEVEL[self.wish] - level) for level in self.levels.values()), default=0)
 
     def lines(self) -> Iterator[str]:
-        """The lines. There are none if TLS is off and no server uses it."""
+        """The lines. There are none if the settings switch TLS off and no server uses it."""
+        if self.why_off:
+            yield self.why_off
         if not any(self.levels.values()) and not self.refreshes:
             return
         for level in Level:

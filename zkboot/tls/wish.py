@@ -29,3 +29,12 @@ def wished(zookeeper: "Zookeeper", known: Collection[int]) -> Level:
 def named(zookeeper: "Zookeeper", known: Collection[int]) -> str:
     """The setting, or what it stands for where it is not given: `on` or `off`."""
     return zookeeper.tls or ("on" if wished(zookeeper, known) else "off")
+
+
+def why_off(zookeeper: "Zookeeper", known: Collection[int]) -> str:
+    """Why TLS is off although the settings do not say so; "" if it is on, or was switched off. `known` is as for `wished`."""
+    if zookeeper.tls or wished(zookeeper, known):
+        return ""
+    if own := ", ".join(sorted({name for _, name in by_hand(zookeeper)})):
+        return f'zkboot\'s TLS is off, because the settings have {own}: to use it, remove that and set zookeeper.tls = "on"'
+    return 'TLS is off, because this ensemble began without it: set zookeeper.tls = "on", or "off" to keep plain text'
