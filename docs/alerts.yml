@@ -3,7 +3,11 @@ groups:
   - name: zkboot
     rules:
       - alert: no-quorum
-        expr: max by (cluster) (zkboot_quorum) < 1 or absent(zkboot_quorum)
+        # A cluster whose instances are all gone has no metrics. It is missed for a day.
+        expr: |
+          max by (cluster) (zkboot_quorum) < 1
+          or (max by (cluster) (max_over_time(zkboot_quorum[1d])) unless max by (cluster) (zkboot_quorum))
+          or absent_over_time(zkboot_quorum[1d])
         for: 3m
         annotations: {summary: "{{ $labels.cluster }} has no leader: clients can neither read nor write"}
       - alert: no-tolerance
@@ -32,4 +36,4 @@ groups:
         annotations: {summary: "a certificate of {{ $labels.cluster }} ends in {{ $value }} days"}
       - alert: no-figures
         expr: time() - zkboot_figures_timestamp_seconds > 600
-        annotations: {summary: "zkboot says nothing on {{ $labels.instance }} of {{ $labels.cluster }}: look at sudo journalctl -u zkboot-recover"}
+        annotations: {summary: "zkboot writes no metrics on {{ $labels.instance }} of {{ $labels.cluster }}: look at sudo journalctl -u zkboot-recover"}

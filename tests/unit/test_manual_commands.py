@@ -1,14 +1,17 @@
 """Every command that the manual shows can be typed: it has these flags, targets and outputs."""
 
+import json
 import re
 import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
 import botocore.session
+import jmespath
 import pytest
 from botocore import xform_name
 from botocore.exceptions import UnknownServiceError
+from botocore.utils import ArgumentGenerator
 
 from zkboot.cli.help import COMMANDS
 from zkboot.cli.parser import parse
@@ -21,6 +24,7 @@ pages = pytest.mark.parametrize("page", PAGES, ids=lambda path: str(path.relativ
 OTHERS = {"zookeeper.service", "zookeeper.jsa", "zookeeper.fsynctime", "zookeeper.avg_fsynctime"}
 # Options of the AWS CLI itself, not of an operation.
 OF_THE_CLI = {"region", "query", "output", "profile", "no-cli-pager"}
+SESSION = botocore.session.Session()
 
 
 def shown(page: Path) -> Iterator[str]:
@@ -55,14 +59,13 @@ def test_each_target_of_make_exists(page: Path) -> None:
 
 
 @pages
-def test_each_call_of_aws_has_an_operation_with_these_options(page: Path) -> None:
-    session = botocore.session.Session()
+def test_each_call_of_aws_has_an_operation_with_these_options_and_a_query_that_fits(page: Path) -> None:
     for arguments in map(shlex.split, typed(page, "aws")):
         service, operation = (*arguments, "", "")[:2]
-        if service in ("s3", "configure") or not operation or operation.startswith("-"):
+        if service in ("s3", "configure", "login", "sso") or not operation or operation.startswith("-"):
             continue
         try:
-            model = session.get_service_model(service.removesuffix("api"))
+            model = SESSION.get_service_model(service.removesuffix("api"))
         except UnknownServiceError:
             pytest.fail(f"there is no service {service}: {arguments}")
         operations = {xform_name(name, "-"): name for name in model.operation_names}
@@ -71,6 +74,11 @@ def test_each_call_of_aws_has_an_operation_with_these_options(page: Path) -> Non
         members = {xform_name(name, "-") for name in shape.members} if shape else set()
         options = {word[2:].removeprefix("no-") for word in arguments if word.startswith("--")} - OF_THE_CLI
         assert options <= members, arguments
+        if "--query" in arguments:
+            output = model.operation_model(operations[operation]).output_shape
+            answer = json.loads(json.dumps(ArgumentGenerator(use_member_names=True).generate_skeleton(output), default=str))
+            query = arguments[arguments.index("--query") + 1]
+            assert jmespath.search(query, answer) or "[?" in query, arguments  # a filter finds nothing in this answer
 
 
 @pages
