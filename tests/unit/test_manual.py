@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 CHECKOUT = Path(__file__).parents[2]
-QUOTING = {"operations.md": "## Sentences that last", "backup-and-recovery.md": "## Special cases"}
+QUOTING = {"operations.md": "## Log messages that last", "backup-and-recovery.md": "## Special cases"}
 
 
 @cache
