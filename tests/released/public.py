@@ -1,10 +1,10 @@
 """Collects everything that docs/compatibility.md calls public, from the code of this checkout.
 
-`make release` writes it to tests/released/VERSION.json. `test_public.py` compares these files with the code.
+`test_public.py` compares it with public.json, the list of what was released. At a release, `python -m tests.released.public` adds
+what is new to that list. The Python names in the list are those of 0.1.0 to 0.7.0, and none is added.
 """
 
 import argparse
-import ast
 import json
 import re
 import sys
@@ -14,13 +14,15 @@ from typing import Any, get_args, get_type_hints
 
 import hcl2
 
-from zkboot import __version__, errors
+from zkboot import errors
 from zkboot.cli import parser
 from zkboot.legacy.names import JSON_KEYS
 from zkboot.model import Decision, Observation
 from zkboot.monitoring.metrics import METRICS
 
 ROOT = Path(__file__).resolve().parents[2]
+LIST = Path(__file__).with_name("public.json")
+RELEASED = json.loads(LIST.read_text())
 
 
 def public() -> dict[str, Any]:
@@ -33,10 +35,11 @@ def public() -> dict[str, Any]:
         "terraform variables": variables(terraform),
         "terraform outputs": {name: commands_of(body) for name, body in terraform["output"].items()},
         "packer variables": variables(blocks("packer")),
-        "units": sorted(path.name for path in (ROOT / "packer/files").iterdir() if path.suffix in (".service", ".timer")),
+        "units": sorted(
+            path.name for path in (ROOT / "packer/files").iterdir() if path.suffix in (".service", ".timer", ".path")
+        ),
         "metrics": sorted(METRICS),
         "json keys": sorted({*keys(Observation), *keys(Decision), *JSON_KEYS}),
-        "names": names(),
     }
 
 
@@ -75,34 +78,21 @@ def keys(kind: Any) -> Iterator[str]:
         yield from keys(part)
 
 
-def names() -> dict[str, list[str]]:
-    """The names that each module defines."""
-    found = {}
-    for path in sorted(ROOT.glob("zkboot/**/*.py")):
-        module = ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__")
-        found[module] = sorted(set(defined(path)))
-    return found
-
-
-def defined(path: Path) -> Iterator[str]:
-    for node in ast.parse(path.read_text(encoding="utf-8")).body:
-        if isinstance(node, ast.ClassDef | ast.FunctionDef):
-            these = [node.name]
-        elif isinstance(node, ast.Assign | ast.AnnAssign):
-            targets = node.targets if isinstance(node, ast.Assign) else [node.target]
-            these = [part.id for target in targets for part in ast.walk(target) if isinstance(part, ast.Name)]
-        else:
-            continue
-        yield from (name for name in these if not name.startswith("_"))
+def lost(old: Any, new: Any, *path: str) -> Iterator[str]:
+    """What `old` has and `new` lacks or has otherwise. New keys and list items are no loss."""
+    if isinstance(old, dict):
+        for key in old:
+            yield from lost(old[key], new[key], *path, key) if key in new else [" ".join((*path, key))]
+    elif isinstance(old, list):
+        yield from (" ".join((*path, item)) for item in old if item not in new)
+    elif old != new:
+        yield f"{' '.join(path)}: {old!r}, now {new!r}"
 
 
 if __name__ == "__main__":
-    file = Path(__file__).with_name(f"{__version__}.json")
-    text = json.dumps(public(), indent=1, sort_keys=True)
-    text = re.sub(r"\[[^][{}]+\]", lambda found: re.sub(r"\s+", " ", found[0]), text) + "\n"  # a list is one line
-    if file.exists() and file.read_text() != text:
-        sys.exit(
-            f"{file.name} lists what was public in that release, and the code differs: raise __version__ in zkboot/__init__.py"
-        )
-    file.write_text(text)
-    print(file.relative_to(ROOT))
+    today = public() | {"names": RELEASED["names"]}
+    if missing := list(lost(RELEASED, today)):
+        sys.exit(f"The code lacks what was released: {'; '.join(missing)}")
+    text = json.dumps(today, indent=1, sort_keys=True)
+    innermost = r'\[[^][{}]+\]|\{\s+"(default|required)": .*(\s+"type": .*)?\s+\}'  # each becomes one line
+    LIST.write_text(re.sub(innermost, lambda found: re.sub(r"\s+", " ", found[0]), text) + "\n")
