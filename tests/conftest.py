@@ -87,6 +87,10 @@ class ToldAtOnce:
 
 @pytest.hookimpl(trylast=True)  # after pytest has registered its terminal plugin
 def pytest_configure(config: pytest.Config) -> None:
+    from tests.lab.isolation import isolate
+
+    if not hasattr(config, "workerinput"):  # workers start later, in the same namespace
+        isolate()
     terminal = config.pluginmanager.get_plugin("terminalreporter")
     if terminal is not None and not hasattr(config, "workerinput"):
         config.pluginmanager.register(ToldAtOnce(terminal))

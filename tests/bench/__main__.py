@@ -17,6 +17,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from tests.bench import backups, ensembles, machine, majority, month, production, stream, tls, turns
 from tests.bench.figures import Figure, Figures, Step, as_json, heading, row
 from tests.demo import interrupts
+from tests.lab.isolation import isolate
 
 
 class Measurement(NamedTuple):
@@ -66,6 +67,7 @@ MEASUREMENTS = {
 
 def main() -> int:
     options = parse()
+    isolate()
     # kazoo warns of every lost connection, and these measurements lose connections on purpose.
     logging.getLogger("kazoo").setLevel(logging.CRITICAL)
     interrupts.catch()

@@ -8,6 +8,7 @@ from tests.chaos import report
 from tests.chaos.cells import FAULTS, MOMENTS, WHO, every_cell
 from tests.chaos.outcome import RESULTS
 from tests.chaos.play import Lab, play
+from tests.lab.isolation import isolate
 from tests.lab.machines import CHECKOUT
 from tests.report import played
 from tests.report.code import digest
@@ -32,6 +33,7 @@ def main() -> int:
     parser = played.parser("python -m tests.chaos", ABOUT, NAMES)
     parser.add_argument("--report", action="store_true", help="play nothing: draw what was played")
     options = parser.parse_args()
+    isolate()
     console = played.console()
     cells = [] if options.report else played.chosen(parser, every_cell(), options.only)
     if options.again:

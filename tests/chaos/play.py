@@ -17,6 +17,7 @@ from tests.lab.errors import NotPossibleHere, told_of
 from tests.lab.group import Group
 from tests.lab.ledger import Ledger, Report
 from tests.lab.network import Namespaces
+from tests.lab.settings import WITH_TLS
 from tests.scenarios.stage import Stage
 from tests.scenarios.story import LONG, Orders, is_well, record
 from tests.stream.test_lost import stored
@@ -29,7 +30,6 @@ SHOWN = 30  # acknowledged writes before everything else, and after it
 SENTENCES = 60  # the most sentences that are kept of each cell
 BEHIND = 3.0  # seconds; writes in this time before a majority's disks are lost may be on no other disk
 UNSENT = 10.2  # seconds; writes in this time before all disks are lost may not be in the bucket
-SETTINGS = {"backup": {"stream": "on"}, "ensemble": {"auto_restore": 3600}}  # as in production
 BACKUPS = (10.0, 20.0)  # seconds from a boot to the first check whether a backup is due, and between checks
 LINE = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ) (.*)")
 DULL = re.compile(r"healthy|serving|not serving|no backup|zkboot: |\S+: (no connection|Connection refused)")
@@ -56,7 +56,7 @@ class Lab:
                 region = self.stage.region(Namespaces())
             except NotPossibleHere:
                 region = self.stage.region()
-            self._zk = region.group(SIZE, environment=Orders(), settings=SETTINGS, backups=BACKUPS)
+            self._zk = region.group(SIZE, environment=Orders(), settings=WITH_TLS, backups=BACKUPS)
             self.whole_again()
         return self._zk
 

@@ -11,9 +11,12 @@ from rich.console import Console
 from rich.table import Table
 
 from tests.crash.choice import IN_EACH_STORY, ONCE
-from tests.crash.play import Outcome, every_case, new_stage, play
+from tests.crash.play import Outcome, every_case, play
 from tests.crash.stories import STORIES, left_out
+from tests.lab.isolation import isolate
+from tests.lab.settings import WITH_TLS
 from tests.report import played
+from tests.scenarios.stage import Stage
 
 ABOUT = """\
 Kill zkboot, or cut its machine's power, right before and right after each of its steps, on real
@@ -39,6 +42,7 @@ def main() -> int:
     choice.add_argument("--once", action="store_true", help="each step once, in the first story that has it")
     choice.add_argument("--stories", action="store_true", help="each step once in each story")
     options = parser.parse_args()
+    isolate()
     console = played.console()
     if missing := left_out():
         console.print(f"steps in no story of tests/crash/stories.py: {', '.join(sorted(missing))}")
@@ -46,7 +50,7 @@ def main() -> int:
     cases = played.chosen(parser, ONCE if options.once else IN_EACH_STORY if options.stories else every_case(), options.only)
     if options.again:
         RESULTS.forget(cases)
-    stage = new_stage()
+    stage = Stage(WITH_TLS)
     try:
         played.play_all(console, RESULTS, cases, lambda case: play(stage, case))
     except played.Stopped:

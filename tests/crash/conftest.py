@@ -4,12 +4,12 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.crash.play import new_stage
+from tests.lab.settings import WITH_TLS
 from tests.scenarios.stage import Stage
 
 
 @pytest.fixture(scope="module")
 def stage() -> Iterator[Stage]:
-    stage = new_stage()
+    stage = Stage(WITH_TLS)
     yield stage
     stage.close()

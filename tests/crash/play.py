@@ -67,11 +67,6 @@ def every_case() -> list[Case]:
     ]
 
 
-def new_stage() -> Stage:
-    """Return a stage on which zkboot restores backups by itself."""
-    return Stage({"ensemble": {"auto_restore": 86_400}})
-
-
 def play(stage: Stage, case: Case) -> Outcome:
     """Play a case. After a problem, the result names it, the region is closed, and its machines' folders are kept."""
     began = time.time()

@@ -4,9 +4,8 @@ import json
 import time
 
 from tests.crash.scene import Scene
-from tests.lab.machines import Machine
-from tests.lab.settings import TLS, merged
-from tests.scenarios.story import between_turns, every_write_kept, have_it_look, launched
+from tests.lab.settings import merged
+from tests.scenarios.story import between_turns, every_write_kept, have_it_look
 from tests.scenarios.test_authority import authorities, presents
 from tests.scenarios.test_tls import client_file, levels
 from zkboot.tls.levels import WANTED_LEVEL
@@ -18,7 +17,7 @@ TO_TLS, TO_PLAIN_TEXT = ("on",) * 3, ("off",) * 3  # each refresh changes the le
 
 def a_certificate_is_renewed(scene: Scene) -> None:
     """Renew the certificate of a member whose certificate ends tomorrow. In the end, its server must use the new one."""
-    member = a_member_with_a_certificate(scene)
+    member = scene.zk.followers()[0]
     folder = member.root / "etc/zookeeper/tls"
     before, signer = (folder / "node.pem").read_text(), authorities(scene.zk).of(MEMBERS)[0]
     scene.arm(member)
@@ -36,33 +35,11 @@ def a_certificate_is_renewed(scene: Scene) -> None:
     scene.until(renewed, "its server uses a new certificate")
 
 
-def a_member_with_a_certificate(scene: Scene) -> Machine:
-    """Return a follower with TLS. If the ensemble uses plain text, replace a follower by one that understands both."""
-    zk = scene.zk
-    if TLS == "off":
-        former, new = zk.plan.settings, launched(zk)
-        zk.new_version(merged(former, {"zookeeper": {"tls": "on"}}))
-        scene.region.lose(zk.followers()[0])
-        member: Machine = scene.until(new, "another is launched")[0]
-        scene.until_serving(3)
-        zk.new_version(former)
-        return member
-    return zk.followers()[0]
-
-
 def tls_is_switched_on_and_off(scene: Scene) -> None:
-    """Refresh the machines until they use TLS alone, and back until they use plain text. At TLS alone, require certificates.
-
-    The story ends with the level that it began with.
-    """
-    if TLS == "off":
-        refresh(scene, *TO_TLS)
-        require_certificates(scene)
-        refresh(scene, *TO_PLAIN_TEXT)
-    else:
-        require_certificates(scene)
-        refresh(scene, *TO_PLAIN_TEXT)
-        refresh(scene, *TO_TLS)
+    """Require certificates for a while. Then refresh the machines to plain text, and back to TLS alone."""
+    require_certificates(scene)
+    refresh(scene, *TO_PLAIN_TEXT)
+    refresh(scene, *TO_TLS)
 
 
 def require_certificates(scene: Scene) -> None:

@@ -7,6 +7,7 @@ import argparse
 import sys
 
 from tests.demo import interrupts
+from tests.lab.isolation import isolate
 
 INTERRUPTED = 130
 STOPPED = "stopped: the region, its machines and all that ran on them; nothing else was touched"
@@ -16,6 +17,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.demo", description="An ensemble that builds and heals itself.")
     parser.add_argument("--keep", action="store_true", help="leave the region running at the end, until Ctrl-C")
     options = parser.parse_args()
+    isolate()
     interrupts.catch()
     try:
         # The lab's imports take a second. A Ctrl-C during them ends the demo as at any other moment.

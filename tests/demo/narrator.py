@@ -1,5 +1,6 @@
 """The output of the demo. A terminal gets colours and a moving last line; everything else gets plain text."""
 
+import re
 import sys
 import time
 from collections.abc import Iterable
@@ -11,10 +12,15 @@ from rich.progress import BarColumn, Progress, SpinnerColumn, TextColumn, TimeEl
 from rich.table import Table
 from rich.text import Text
 
-from tests.demo.witness import short
-
+INSTANCE = re.compile(r"\bi-[0-9a-f]{17}\b")
+SHORT = len("i-0123")
 PLAIN_WIDTH = 120  # columns, if there is no terminal
 MACHINES = ("cyan", "magenta", "yellow", "green", "blue", "bright_red", "bright_cyan", "bright_magenta")
+
+
+def short(text: str) -> str:
+    """Shorten the instance ids in a text. The lab's command line accepts the short ids."""
+    return INSTANCE.sub(lambda match: match[0][:SHORT], text)
 
 
 class Narrator:

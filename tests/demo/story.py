@@ -11,22 +11,21 @@ from typing import NamedTuple
 
 from tests.backup.bucket import VERIFIED, names
 from tests.demo import interrupts
-from tests.demo.narrator import Narrator
-from tests.demo.witness import SHORT, STAMP, Witness
+from tests.demo.narrator import SHORT, Narrator
+from tests.demo.witness import STAMP, Witness
 from tests.lab import ensemble
 from tests.lab.errors import LabError
 from tests.lab.group import Group
 from tests.lab.ledger import Ledger, Report
 from tests.lab.machines import CHECKOUT, Machine
 from tests.lab.region import Region
-from tests.lab.settings import FASTER
+from tests.lab.settings import FASTER, WITH_TLS
 from tests.scenarios.story import record
 from zkboot.settings.keys import Timing, Zookeeper
 from zkboot.stream import segments
 
 DEADLINE = 300.0  # seconds until each state must be reached; an idle machine needs a few
 CHAPTERS = 10
-SETTINGS = {"backup": {"stream": "on"}, "ensemble": {"auto_restore": 3600}}  # as in production
 BACKUPS = (10.0, 20.0)  # seconds from a boot to the first check whether a backup is due, and between checks
 MAY_BE_LOST = 10.0  # seconds of writes, if all disks are lost at once
 MISTAKE = "/configs/limits"  # is deleted by mistake
@@ -87,7 +86,7 @@ class Story:
     def run(self, keep: bool) -> bool:
         self.introduce()
         self.begin("Three empty machines become an ensemble")
-        zk = self.zk = self.region.group(size=3, forked=False, settings=SETTINGS, backups=BACKUPS)
+        zk = self.zk = self.region.group(size=3, forked=False, settings=WITH_TLS, backups=BACKUPS)
         self.ledger = Ledger(zk, file=self.region.path / "ledger")
         with self.event("3 empty machines become an ensemble"):
             self.until_serving(3)
@@ -252,10 +251,10 @@ class Story:
             (f"{lab} logs {name}", "what it has said"),
             (f"{lab} terminate {name}", "see it replaced, here"),
             (f"{lab} scale 5", "see the ensemble grow, here"),
-            (f'{python} -c "{client}"', "a client"),
+            (f'{lab} run {python} -c "{client}"', "a client"),
         ):
             self.narrator.command(command, what)
-        self.narrator.plain(f"A connect string: {hosts}")
+        self.narrator.plain(f"The connect string, for clients that `run` starts: {hosts}")
         self.narrator.plain("Ctrl-C here stops everything that this demo started.\n", "bold")
         try:
             while True:

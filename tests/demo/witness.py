@@ -4,13 +4,12 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from tests.demo.narrator import SHORT  # noqa: F401
 from tests.lab.machines import Machine
 from tests.lab.region import Region
 
 LOGS = ("cloud-init-output.log", "recover.log")
 STAMP = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ (.*)")
-INSTANCE = re.compile(r"\bi-[0-9a-f]{17}\b")
-SHORT = len("i-0123")
 
 # These sentences are left out: waiting is normal, and the demo itself looks for health and the timers. After a lost race, zkboot
 # tries again at once. A turn ends when its machine is shut down.
@@ -71,8 +70,3 @@ class Witness:
             if not LEFT_OUT.match(text) and (machine.instance_id, text) not in self._said:
                 self._said.add((machine.instance_id, text))
                 yield Sentence(machine.instance_id, text, quoted=True)
-
-
-def short(text: str) -> str:
-    """Shorten the instance ids in a text. The lab's command line accepts the short ids."""
-    return INSTANCE.sub(lambda match: match[0][:SHORT], text)

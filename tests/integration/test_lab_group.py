@@ -2,6 +2,7 @@
 
 import os
 import signal
+import socket
 import subprocess
 import sys
 import textwrap
@@ -12,11 +13,13 @@ import pytest
 
 from tests.lab import processes
 from tests.lab.group import Group
+from tests.lab.isolation import isolated
 from tests.lab.machines import CHECKOUT, Machine
+from tests.lab.network import Loopback, Namespaces, Network
 from tests.lab.region import BUCKET, Region
 
-# Prints its arguments. `recover` goes on running for a while, so that a test can freeze or kill it.
-TALKS = ("/bin/sh", "-c", 'echo "$0 in boot $ZKBOOT_LAB_BOOT"; [ "$0" != recover ] || exec sleep 60')
+# Prints its arguments. `recover` and `stream` go on running for a while, so that a test can freeze or kill them.
+TALKS = ("/bin/sh", "-c", 'echo "$0 in boot $ZKBOOT_LAB_BOOT"; case $0 in recover | stream) exec sleep 60 ;; esac')
 
 
 @pytest.fixture
@@ -27,7 +30,10 @@ def region() -> Iterator[Region]:
 
 def talking(region: Region, size: int, **options: object) -> Group:
     group = region.group(size, command=TALKS, **options)
-    region.wait_until(lambda: len(group.living) == size and all(m.said("^recover") for m in group.living), "all have booted")
+    region.wait_until(
+        lambda: len(group.living) == size and all(m.said("^recover") and m.said("^stream") for m in group.living),
+        "all have booted",
+    )
     return group
 
 
@@ -106,7 +112,8 @@ def test_scale_in_takes_the_oldest_of_the_fullest_zone_and_waits_for_it(region: 
 
 
 def test_an_instance_ended_behind_the_groups_back_is_replaced_at_its_address(region: Region) -> None:
-    group = talking(region, 3)
+    region.autoscaling.reuse_addresses = True
+    group = talking(region, 3, hooks=False)
     dead = group.living[1]
     region.client("ec2").terminate_instances(InstanceIds=[dead.instance_id])
     region.wait_until(lambda: len(group.machines) == 4 and len(group.living) == 3, "a replacement is launched")
@@ -120,13 +127,33 @@ def test_an_instance_ended_behind_the_groups_back_is_replaced_at_its_address(reg
     assert any("EC2 health check" in activity["Cause"] for activity in activities)
 
 
-def test_addresses_are_not_reused_when_told_so(region: Region) -> None:
-    region.autoscaling.reuse_addresses = False
+@pytest.mark.skipif(not isolated(), reason="SKIPPED, NOT PROVED: this user may not make a network namespace")
+@pytest.mark.parametrize("network", [Loopback, Namespaces])
+def test_a_dead_address_is_silent_and_the_successor_has_another(network: type[Network]) -> None:
+    with Region(network()) as region:
+        group = talking(region, 1, hooks=False)
+        (dead,) = group.living
+        dead.power_cut()
+        dead.power_on()
+        with pytest.raises(ConnectionRefusedError):
+            socket.create_connection((dead.address, 2181), 60)
+        region.lose(dead)
+        (successor,) = region.wait_until(lambda: group.living, "a replacement is launched")
+        assert successor.address != dead.address
+        with pytest.raises(TimeoutError):
+            socket.create_connection((dead.address, 2181), 0.2)
+
+
+def test_an_instance_that_dies_during_its_launch_is_replaced_only_when_its_hook_ends(region: Region) -> None:
     group = talking(region, 1)
-    dead = group.living[0]
+    (dead,) = group.living
     region.lose(dead)
-    region.wait_until(lambda: group.living and group.living[0] is not dead, "a replacement is launched")
-    assert group.living[0].address != dead.address
+    region.wait_until(lambda: region.ec2_state(dead) == "terminated", "it has ended")
+    group.scale(2)  # this launch comes with the next look, after the health checks
+    region.wait_until(lambda: group.living, "the group grows")
+    assert states(region, group) == ["Pending:Wait"] * 2
+    let_in(region, dead, "ABANDON")
+    region.wait_until(lambda: len(group.living) == 2, "it is replaced")
 
 
 def test_an_abandoned_launch_is_replaced_and_a_silent_one_times_out(region: Region) -> None:
@@ -185,7 +212,7 @@ def test_frozen_and_killed_zkboot(region: Region) -> None:
     machine.freeze_zkboot()
     assert {processes.stat(pid)[0] for pid in machine.zkboot_pids()} == {"T"}, "a frozen process is stopped"
     machine.thaw_zkboot()
-    assert machine.kill_zkboot() == 1
+    assert machine.kill_zkboot() == 2
     region.wait_until(lambda: "recover ended with -9" in machine.log(), "init notices")
     region.wait_until(lambda: machine.log().count("recover in boot") == 2, "the next tick runs it again")
 

@@ -70,14 +70,14 @@ def test_other_steps_pass(tmp_path: Path) -> None:
     assert run(STEPS, tmp_path, "before:reconfigure:kill").stdout == "claimed\non\n"
 
 
-def test_zkboots_clock_is_moved(tmp_path: Path) -> None:
+def test_zkboots_clock_is_moved_also_if_it_was_imported_before(tmp_path: Path) -> None:
     program = """
 import os, sys, time
 os.environ.update(ZKBOOT_LAB_CLOCK_OFFSET="600", ZKBOOT_LAB_BOOT="boot-1")
 sys.argv = ["zkboot", "version"]
 from tests.lab import node
-node.main()
 from zkboot.host.clock import NodeClock
+node.main()
 print(round(NodeClock().now() - time.time()), NodeClock().boot_id())
 """
     assert run(program, tmp_path).stdout.splitlines()[-1] == "600 boot-1"

@@ -42,17 +42,17 @@ def refreshes(region: Region, **asked: Any) -> list[dict[str, Any]]:
 
 
 def test_a_successor_is_in_service_before_its_predecessor_is_taken(region: Region) -> None:
-    group = in_service(region, 2)
+    group = in_service(region, 3)
     old = group.living
     group.new_version()
     group.refresh()
-    for count in (1, 2):
-        region.wait_until(lambda count=count: len(group.machines) == 2 + count, "a successor is launched")
-        assert sum(region.lifecycle(machine) == "InService" for machine in old) == 3 - count
+    for count in (1, 2, 3):
+        region.wait_until(lambda count=count: len(group.machines) == 3 + count, "a successor is launched")
+        assert sum(region.lifecycle(machine) == "InService" for machine in old) == 4 - count
         let_in(region, list(group.machines.values())[-1:])
     region.wait_until(lambda: group.last_refresh()["Status"] == "Successful", "the refresh is over")
     assert {region.lifecycle(machine) for machine in old} == {"Terminating:Wait"}
-    assert len({machine.zone for machine in group.living if machine not in old}) == 2
+    assert len({machine.zone for machine in group.living if machine not in old}) == 2, "the unkind choice leaves a zone out"
     group.refresh()
     assert group.last_refresh()["InstancesToUpdate"] == 0, "instances of the wanted version are skipped"
     second, first = (refresh["InstanceRefreshId"] for refresh in refreshes(region))

@@ -2,6 +2,7 @@
 
 import argparse
 import json
+import os
 import shlex
 import subprocess
 import sys
@@ -12,7 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from tests.lab import processes
+from tests.lab import isolation, processes
 from tests.lab.errors import LabError
 
 LAB = Path(__file__).resolve().parents[2] / ".lab"
@@ -22,7 +23,8 @@ machines              the machines and how they are (also without a command)
 scale N               set the group's desired capacity (--group NAME where there are several)
 logs I                what machine I said (I is an instance id or the beginning of one)
 zkboot I ARGUMENTS    type `zkboot ARGUMENTS` on machine I
-env I                 the environment of machine I, for a shell: eval "$(python -m tests.lab env I)"
+run COMMAND           run a client or a shell in the region's network, which cannot be reached from outside
+env I                 the environment of machine I, for such a shell: eval "$(python -m tests.lab env I)"
 terminate I           EC2 TerminateInstances, without Auto Scaling
 take I                TerminateInstanceInAutoScalingGroup: the termination hook is waited for
 kill I                KILL to its ZooKeeper server; freeze I, thaw I: STOP and CONT
@@ -35,14 +37,16 @@ def main() -> int:
     parser = argparse.ArgumentParser(
         prog="python -m tests.lab", description=__doc__, epilog=HELP, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--region", default="", help="which one of several running regions (127.77)")
+    parser.add_argument("--region", default="", help="which one of several running regions (the name of its folder in .lab/)")
     parser.add_argument("--group", default="", help="for scale")
     parser.add_argument("command", nargs="?", default="machines")
     parser.add_argument("arguments", nargs=argparse.REMAINDER)
     options = parser.parse_args()
     try:
-        return run(options.command, options.arguments, state_of(options.region), options.group)
-    except LabError as error:
+        state = state_of(options.region)
+        isolation.join(state["pid"])
+        return run(options.command, options.arguments, state, options.group)
+    except (LabError, OSError) as error:
         print(error, file=sys.stderr)
         return 1
 
@@ -52,6 +56,8 @@ def run(command: str, arguments: list[str], state: dict[str, Any], group: str) -
         print(ask(state, "scale", {"group": group, "size": arguments[0]}))
     elif command in ACTIONS and arguments:
         show([ask(state, command, {"machine": arguments[0]})])
+    elif command == "run" and arguments:
+        os.execvp(arguments[0], arguments)
     elif command == "machines":
         show(ask(state, "machines", {}))
     elif command in ("logs", "zkboot", "env") and arguments:
@@ -83,10 +89,7 @@ def on_machine(command: str, machine: dict[str, Any], arguments: list[str]) -> i
 
 def state_of(wanted: str) -> dict[str, Any]:
     """Return the state file of the running region, or of the region that the operator named."""
-    states = list(read_states())
-    # A region in its own network can be reached only by name, from inside that network.
-    asked = [wanted] if wanted else [state["name"] for state in states if state["name"].startswith("127.")]
-    living = [state for state in states if processes.alive(state["pid"]) and state["name"] in asked]
+    living = [state for state in read_states() if processes.alive(state["pid"]) and state["name"].startswith(wanted)]
     if len(living) != 1:
         names = ", ".join(state["name"] for state in living)
         raise LabError(

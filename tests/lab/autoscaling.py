@@ -3,16 +3,18 @@
 It steers moto's own groups and instances, so that every API gives the same answers.
 The rules come from the EC2 Auto Scaling User Guide, if the guide states them:
 - Launch: the instance is Pending, with a launch hook Pending:Wait and, once all hooks are completed, Pending:Proceed, then
-  InService. It is launched in the zone with the fewest instances (of several, the first by name), at the lowest free address of
-  the zone's subnet.
+  InService. It is launched in the zone with the fewest instances (of several, the first by name), at an address that no
+  instance had before. With `reuse_addresses` it gets the lowest free one.
 - Termination: the instance is Terminating, with a termination hook Terminating:Wait and Terminating:Proceed. Then it is shut
   down. It leaves the group once EC2 says `terminated`. A terminating instance no longer counts, so its replacement starts at
   once.
 - A hook waits for its heartbeat timeout. Each heartbeat starts the timeout again, for at most 100 timeouts or 48 hours, whichever
   is less. Then the hook's default result counts. ABANDON at a launch terminates the instance without the termination hook.
   ABANDON at a termination only skips the other hooks.
-- If EC2 says that an instance is stopped or terminated (AWS checks about once a minute), or if the instance was set unhealthy,
-  Auto Scaling terminates and replaces it. The termination hook also waits for an instance that is already terminated, in vain.
+- Health is checked only for instances in service ("Health checks for instances in an Auto Scaling group"). An instance that
+  dies in Pending:Wait counts as capacity until its hook ends. The grace period is taken to be over. A data volume is not checked.
+- If an instance in service is stopped or terminated, fails EC2's status checks, or was set unhealthy, Auto Scaling terminates
+  and replaces it. The termination hook also waits for an instance that is already terminated, in vain.
 - Scale-in: Auto Scaling chooses the zone with the most instances, and in this zone an instance by the group's termination
   policies. With one launch template, AWS's default policy picks the oldest instance closest to its billing hour. Protected
   instances are never picked.
@@ -78,7 +80,7 @@ class AutoScaling:
         self.power_on = power_on
         self.power_off = power_off
         self.tell = tell
-        self.reuse_addresses = True
+        self.reuse_addresses = False
         self.full_zones: set[str] = set()
         self.lost_zones: set[str] = set()
         self.lock = threading.RLock()
@@ -87,6 +89,7 @@ class AutoScaling:
         self.refreshes: list[Refresh] = []  # newest first
         self._versions: dict[str, int] = {}  # instance id -> the version of the launch template that it was launched from
         self._waits: dict[str, dict[str, Wait]] = {}  # instance id -> hook name -> wait
+        self._impaired: set[str] = set()  # the instances that fail EC2's status checks
         self._used: set[str] = set()  # every address that an instance ever had
         self._not_before: dict[
             tuple[str, str], float
@@ -190,8 +193,7 @@ class AutoScaling:
     def fail(self, instance_id: str) -> None:
         """Make EC2's status checks fail for this instance. EC2 still calls the instance running."""
         with self.lock:
-            if state := self.state_of(instance_id):
-                self._end(state, FAILED_HEALTH_CHECK)
+            self._impaired.add(instance_id)
         self.poke()
 
     def interrupt(self, instance_id: str, notice: float) -> None:
@@ -288,12 +290,11 @@ class AutoScaling:
             return
         if time.time() >= self.interruptions.get(state.instance.id, math.inf):
             state.instance.terminate()
-        if state.instance.state in FAILED:
+        if state.lifecycle_state != "InService":
+            return
+        if state.instance.state in FAILED or state.instance.id in self._impaired:
             state.health_status = "Unhealthy"
-            self._end(
-                state,
-                FAILED_HEALTH_CHECK,
-            )
+            self._end(state, FAILED_HEALTH_CHECK)
         elif state.health_status == "Unhealthy":
             self._end(state, "an instance was taken out of service in response to a user health-check.")
 
@@ -395,16 +396,14 @@ class AutoScaling:
     def _subnet_for(self, group: FakeAutoScalingGroup) -> Any:
         """Return the subnet whose zone has the fewest instances that stay."""
         subnets = [group.ec2_backend.get_subnet(name.strip()) for name in (group.vpc_zone_identifier or "").split(",")]
-        staying = staying_in(group)
-        going = [state for refresh in self.refreshes_of(group)[:1] for state in refresh.going(staying)]
-        count = Counter(state.availability_zone for state in staying if state not in going)
+        count = Counter(state.availability_zone for state in staying_in(group))
         subnets = [subnet for subnet in subnets if subnet.availability_zone not in self.lost_zones]
         return min(subnets, key=lambda subnet: (count[subnet.availability_zone], subnet.availability_zone))
 
     def _address_in(self, subnet: Any) -> str:
-        taken = set() if self.reuse_addresses else set(self._used)
         hosts = (str(subnet.cidr.network_address + offset) for offset in range(FIRST_HOST, subnet.cidr.num_addresses - 1))
-        address = next(host for host in hosts if host not in taken and host not in subnet._subnet_ips)
+        free = [host for host in hosts if host not in subnet._subnet_ips]
+        address = next((host for host in free if self.reuse_addresses or host not in self._used), free[0])
         self._used.add(address)
         return address
 

@@ -23,27 +23,7 @@ SERVICES = {  # each AWS service, with one of its calls that lists by pages, if 
     "autoscaling": "describe_auto_scaling_groups",
     "ssm": "",
 }
-MODULES = (
-    "_strptime",
-    "encodings.idna",
-    "jinja2",
-    "kazoo.client",
-    "tests.lab.node",
-    "zkboot.__main__",
-    "zkboot.aws.backups",
-    "zkboot.aws.group",
-    "zkboot.aws.s3",
-    "zkboot.aws.segments",
-    "zkboot.restore.unpack",
-    "zkboot.cli.commands",
-    "zkboot.monitoring.figures",
-    "zkboot.loop.quick_check",
-    "zkboot.monitoring.metrics",
-    "zkboot.cli.output",
-    "zkboot.loop.repeat",
-    "zkboot.stream.ship",
-    "zkboot.zookeeper.server",
-)
+MODULES = ("_strptime", "encodings.idna", "jinja2", "kazoo.client", "tests.lab.node")
 LONGEST = 65536  # bytes, of a command line
 
 
@@ -53,11 +33,16 @@ def socket_of(init: int) -> str:
 
 
 def preload() -> None:
-    """Import the modules of a turn, and load AWS's descriptions of the services that a turn calls."""
+    """Import zkboot's modules, and load AWS's descriptions of the services that a turn calls."""
+    import pkgutil
+
     import boto3.session
     import botocore.session
 
-    for module in MODULES:
+    import zkboot
+
+    own = (module.name for module in pkgutil.walk_packages(zkboot.__path__, "zkboot.") if ".legacy" not in module.name)
+    for module in (*MODULES, *own):
         import_module(module)
     from zkboot.aws.session import _loader
 

@@ -2,11 +2,11 @@
 
 import hashlib
 import shutil
-import subprocess
 from pathlib import Path
 
 from tests.cache import CACHE
 from tests.lab.errors import NotPossibleHere
+from tests.lab.isolation import download
 from tests.lab.settings import zookeeper_home
 
 VERSION = "3.9.5"
@@ -38,6 +38,7 @@ def _fetched(name: str) -> Path:
             raise NotPossibleHere(f"Maven fetches ZooKeeper {VERSION}, and there is no mvn on the PATH")
         artifact = [f"-Dartifact=org.apache.zookeeper:{name}:{VERSION}", "-Dtransitive=false"]
         plugin = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:get"
-        subprocess.run(["mvn", "--quiet", "--batch-mode", f"-Dmaven.repo.local={repository}", *artifact, plugin], check=True)
+        done = download(["mvn", "--quiet", "--batch-mode", f"-Dmaven.repo.local={repository}", *artifact, plugin])
+        assert done.returncode == 0, done.stdout + done.stderr
     assert hashlib.sha256(jar.read_bytes()).hexdigest() == PINS[name], f"{jar} is not the one that is pinned: remove it"
     return jar

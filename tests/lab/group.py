@@ -9,7 +9,7 @@ from moto.autoscaling.models import FakeAutoScalingGroup, autoscaling_backends
 from tests.lab import ensemble
 from tests.lab.iam import ACCOUNT
 from tests.lab.machines import Machine
-from zkboot.policy.cluster_view import target
+from zkboot.policy.terms import target
 from zkboot.settings.keys import Ensemble
 
 if TYPE_CHECKING:

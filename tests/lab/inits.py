@@ -4,7 +4,6 @@ That process has already imported the needed modules, because imports take most 
 tests.lab.inits SOCKET`, and ends with the region.
 """
 
-import ctypes
 import json
 import os
 import signal
@@ -20,8 +19,8 @@ from typing import BinaryIO, NoReturn
 
 from tests.lab import forked, processes
 from tests.lab.errors import LabError
+from tests.lab.isolation import CLONE_NEWNET, libc
 from tests.lab.machine import boot
-from tests.lab.network import CLONE_NEWNET
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 LOG = "inits.log"
@@ -141,8 +140,8 @@ def become(root: str, apart: bool, files: Sequence[int]) -> NoReturn:
 
 
 def when_plugged(root: str, apart: bool) -> None:
-    if apart and ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET):
-        raise OSError(ctypes.get_errno(), "unshare(2)")
+    if apart:
+        libc("unshare", CLONE_NEWNET)
     if not apart or os.read(0, 1):
         boot(root)
 

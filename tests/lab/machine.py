@@ -26,6 +26,7 @@ from tests.lab import forked, processes
 
 PR_SET_CHILD_SUBREAPER = 36  # prctl(2)
 STOP_SECONDS = 20.0  # seconds between TERM and KILL in an orderly shutdown
+RESTART = 5.0  # seconds between two starts of `stream`, at least
 LOOK_EVERY = 0.1  # seconds; SIGCHLD reports the end of a process at once
 
 
@@ -42,7 +43,7 @@ class Init:
         self.script = ""  # the script of the first boot, until it starts
         self.running: dict[int, str] = {}  # process id -> name of the job
         self.asked: dict[int, socket.socket] = {}  # process id -> the connection that waits for the exit code
-        self.next_recover = 0.0  # monotonic
+        self.next_recover = self.next_stream = 0.0  # monotonic
         self.next_backup = time.monotonic() + self.spec["first_backup"]
         self.server = 0
         self.watched: tuple[float, ...] = ()  # when the files changed that the image's zkboot-watch.path names
@@ -119,7 +120,8 @@ class Init:
         elif "recover" not in at_work and time.monotonic() >= self.next_recover:
             self.next_recover = time.monotonic() + self.spec["recover_interval"]
             self.start_zkboot(["recover", "--quiet"], "recover")
-        elif self.spec["stream"] and "stream" not in at_work:
+        elif self.spec["stream"] and "stream" not in at_work and time.monotonic() >= self.next_stream:
+            self.next_stream = time.monotonic() + RESTART
             self.start_zkboot(["stream"], "stream")
         elif "backup" not in at_work and time.monotonic() >= self.next_backup:
             self.next_backup = time.monotonic() + self.spec["backup_interval"]
@@ -149,7 +151,7 @@ class Init:
             (os.POSIX_SPAWN_OPEN, 1, str(self.root / log), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644),
             (os.POSIX_SPAWN_DUP2, 1, 2),
         ]
-        pid = os.posix_spawn(command[0], command, self.environment(), file_actions=actions, setsid=True)
+        pid = os.posix_spawn(command[0], command, self.environment(), file_actions=actions, setpgroup=0)
         self.running[pid] = what
 
     def environment(self) -> dict[str, str]:

@@ -17,6 +17,7 @@ from tests.lab import ensemble, forked, processes
 from tests.lab.errors import LabError, NotPossibleHere
 from tests.lab.network import Network
 from tests.lab.user_data import runcmd, zkboot_toml
+from zkboot.settings.keys import Backup
 
 if TYPE_CHECKING:
     from tests.lab.inits import Inits
@@ -75,7 +76,12 @@ class Machine:
         (self.root / "etc/zkboot.toml").write_text(zkboot_toml(site.settings))
         (self.root / "bin").mkdir(exist_ok=True)
         zkboot = [sys.executable, "-IS", forked.__file__] if site.forked else self.command
-        for name, script in (("zkboot", f'exec {shlex.join(zkboot)} "$@"'), ("systemctl", "exit 1  # no systemd here")):
+        scripts = {
+            "zkboot": f'exec {shlex.join(zkboot)} "$@"',
+            "systemctl": "exit 1  # no systemd here",
+            "sync": "exit 0  # it would write the caches of the whole host",
+        }
+        for name, script in scripts.items():
             (self.root / "bin" / name).write_text(f"#!/bin/sh\n{script}\n")
             (self.root / "bin" / name).chmod(0o755)
         (self.root / "environment.json").write_text("{}")
@@ -86,7 +92,7 @@ class Machine:
             "recover_interval": site.recover_interval,
             "first_backup": site.backups[0],
             "backup_interval": site.backups[1],
-            "stream": site.settings.get("backup", {}).get("stream") == "on",
+            "stream": site.settings.get("backup", {}).get("stream", Backup().stream) == "on",
             "run_dir": node["run_dir"],
             "conf_dir": node["conf_dir"],
             "environment": self.environment,
@@ -123,6 +129,7 @@ class Machine:
     def power_cut(self) -> None:
         """Kill every process at once, without a warning."""
         if self._init is not None:
+            self._unplug()
             if self.on:
                 processes.cut(self._init.pid, str(self.root))
             processes.kill_all(self._init.pid, str(self.root))
@@ -139,8 +146,13 @@ class Machine:
             processes.kill_all(self._init.pid, str(self.root))
             self._switched_off()
 
+    def _unplug(self) -> None:
+        if not self._init.stdin.closed:  # otherwise it is off already, and its address may belong to a successor
+            self.network.unplug(self._init.pid, self.address)
+
     def _switched_off(self) -> None:
         assert self._init is not None and self._init.stdin is not None
+        self._unplug()
         self._init.wait()
         self._init.stdin.close()
 
@@ -370,4 +382,4 @@ class Machine:
 
     def answer(self) -> ensemble.Answer | None:
         """Return the server's answer to `srvr`, or None if it does not serve."""
-        return ensemble.ask(self.address, port=self.client_port)
+        return ensemble.ask(self.address, port=self.client_port) if self.on else None

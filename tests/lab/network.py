@@ -1,21 +1,25 @@
 """The network of a region's machines: loopback, or a network namespace for each machine.
 
-Namespaces need root and can be partitioned.
+As in EC2, a machine that is off is silent: packets to it vanish, and nothing refuses a connection.
 """
 
-import ctypes
 import os
+import re
 import socket
-import subprocess
+import threading
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import IO, Protocol
 
 from tests.lab.errors import NotPossibleHere
+from tests.lab.isolation import CLONE_NEWNET, VOID, host_network, ip, isolated, libc
 
-CLONE_NEWNET = 0x40000000  # unshare(2)
 NOBODY = "02:00:00:00:00:01"  # no interface has this hardware address: packets to it are lost without an error
+GATEWAY = "02:00:00:00:00:02"  # the hardware address of the bridge
 IMDS_PORT = 1338
+# After three ARP requests without an answer, Linux would tell the sender that the host is unreachable.
+ENDLESS_ARP = "ntable change name arp_cache dev {} mcast_probes 1000000"
 
 
 class Running(Protocol):
@@ -41,14 +45,14 @@ class Network(Protocol):
 
     def close(self) -> None: ...
 
-    def folder(self, prefix: str) -> str:
-        """Return the name of the region's folder."""
-
     def metadata(self, address: str) -> tuple[str, int]:
         """Return host and port for the metadata service of the machine with this address (port 0: any)."""
 
     def plug(self, init: Running, address: str) -> None:
         """Connect a machine whose init has started, and let the init continue."""
+
+    def unplug(self, init: int, address: str) -> None:
+        """Make a machine silent until it is plugged again. Its peers do not learn that its processes end."""
 
     def typed(self, init: int, command: Sequence[str]) -> list[str]:
         """Return the command that runs `command` on this machine."""
@@ -62,33 +66,46 @@ class Network(Protocol):
 class Loopback:
     """Loopback addresses, from 127.77.0.0/16 up. Each running region has its own range. Needs no root.
 
-    Loopback cannot be partitioned, because every connection there comes from 127.0.0.1.
+    Loopback cannot be partitioned, because every connection there comes from 127.0.0.1. For the same reason, peers see the end of
+    the connections that an unplugged machine has opened itself. Silence needs tests.lab.isolation.
     """
 
     apart = False
     CANDIDATES = range(77, 127)
 
+    def __init__(self) -> None:
+        self._silent: set[str] = set()
+        self._lock = threading.Lock()
+
     def prefixes(self) -> Iterator[str]:
-        busy = listening()
+        busy = listening() | silenced()
         yield from (f"127.{second}" for second in self.CANDIDATES if second not in busy)
 
     def close(self) -> None:
-        """Do nothing: `prefixes` has set nothing up."""
-
-    def folder(self, prefix: str) -> str:
-        return prefix
+        self._silence(False, *self._silent)
 
     def metadata(self, address: str) -> tuple[str, int]:
         return address, IMDS_PORT
 
     def plug(self, init: Running, address: str) -> None:
-        """Do nothing: loopback is always connected."""
+        self._silence(False, address)
+
+    def unplug(self, init: int, address: str) -> None:
+        self._silence(True, address)
+
+    def _silence(self, silent: bool, *addresses: str) -> None:
+        with self._lock:
+            changed = {address for address in addresses if (address in self._silent) != silent}
+            if changed and isolated():
+                verb = "add" if silent else "delete"
+                ip(*(f"rule {verb} {way} {address} {VOID}" for address in changed for way in ("to", "from")))
+                self._silent ^= changed
 
     def typed(self, init: int, command: Sequence[str]) -> list[str]:
         return list(command)
 
     def cut(self, init: int, others: Sequence[str]) -> None:
-        raise NotPossibleHere("machines on loopback cannot be partitioned: Region(Namespaces()), as root")
+        raise NotPossibleHere("machines on loopback cannot be partitioned: use Region(Namespaces())")
 
     mend = cut
 
@@ -104,23 +121,23 @@ class Namespaces:
     PREFIX = "10.77"
 
     def __init__(self) -> None:
-        self._outside = -1
+        self._before = self._outside = -1
 
     def prefixes(self) -> Iterator[str]:
-        self._outside = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
-        libc = ctypes.CDLL(None, use_errno=True)
-        if libc.unshare(CLONE_NEWNET):
-            raise NotPossibleHere(f"a network namespace needs root: unshare(2) says {os.strerror(ctypes.get_errno())}")
+        before = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
+        if not os.geteuid():
+            self._outside = os.open(host_network(), os.O_RDONLY)
+        libc("unshare", CLONE_NEWNET)
+        self._before = before
         ip("link set lo up", "link add lab type bridge", f"address add {self.PREFIX}.0.2/16 dev lab", "link set lab up")
+        # Without its own hardware address, the bridge takes that of a port, and loses it with that machine.
+        ip(f"link set lab address {GATEWAY}", ENDLESS_ARP.format("lab"))
         yield self.PREFIX
 
     def close(self) -> None:
-        if self._outside >= 0:
-            ctypes.CDLL(None).setns(self._outside, CLONE_NEWNET)
-            os.close(self._outside)
-
-    def folder(self, prefix: str) -> str:
-        return f"{prefix}-{os.getpid()}"
+        if self._before >= 0:
+            libc("setns", self._before, CLONE_NEWNET)
+            os.close(self._before)
 
     def metadata(self, address: str) -> tuple[str, int]:
         return f"{self.PREFIX}.0.2", 0
@@ -130,12 +147,18 @@ class Namespaces:
         while os.readlink(f"/proc/{init.pid}/ns/net") == os.readlink("/proc/thread-self/ns/net"):
             os.sched_yield()
         self.wire(init.pid, address)
+        ip(ENDLESS_ARP.format("eth0"), prefix=self.typed(init.pid, ()))
         init.stdin.write(b"\n")
         init.stdin.flush()
 
+    def unplug(self, init: int, address: str) -> None:
+        with suppress(NotPossibleHere):  # the interface may have ended with the machine's processes
+            ip(f"link set m{init} nomaster")
+
     def wire(self, init: int, address: str) -> None:
-        """Connect a machine to the region's bridge."""
-        ip(f"link add m{init} type veth peer name eth0 netns {init}", f"link set m{init} master lab up")
+        """Connect a machine to the region's bridge. It has the same hardware address after a reboot."""
+        hardware = f"02:00:{socket.inet_aton(address).hex(':')}"
+        ip(f"link add m{init} type veth peer name eth0 address {hardware} netns {init}", f"link set m{init} master lab up")
         ip("link set lo up", f"address add {address}/16 dev eth0", "link set eth0 up", prefix=self.typed(init, ()))
 
     def typed(self, init: int, command: Sequence[str]) -> list[str]:
@@ -148,16 +171,9 @@ class Namespaces:
         ip(*(f"neigh del {other} dev eth0" for other in others), prefix=self.typed(init, ()))
 
 
-def ip(*commands: str, prefix: Sequence[str] = ()) -> None:
-    """Run several `ip` commands in one process. Raises NotPossibleHere with the error of ip(8)."""
-    try:
-        done = subprocess.run(
-            [*prefix, "ip", "-batch", "-"], input="\n".join(commands), capture_output=True, text=True, check=False
-        )
-    except FileNotFoundError:
-        raise NotPossibleHere("network namespaces need iproute2 and util-linux (ip, nsenter, unshare)") from None
-    if done.returncode:
-        raise NotPossibleHere(f"ip {'; '.join(commands)}: {done.stderr.strip()}")
+def silenced() -> set[int]:
+    """Return the second bytes of the loopback addresses that are silent. A region that was killed leaves some."""
+    return set(map(int, re.findall(r" 127\.(\d+)\.", ip("rule list")))) if isolated() else set()
 
 
 def listening() -> set[int]:

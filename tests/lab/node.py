@@ -14,6 +14,7 @@ import os
 import select
 import signal
 import sys
+import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -22,16 +23,11 @@ from tests.lab.processes import stat
 
 def main() -> int | None:
     """Run zkboot's own main function on this machine."""
-    import zkboot.host.clock
+    from zkboot.host.clock import NodeClock
 
-    class MachineClock(zkboot.host.clock.NodeClock):
-        def now(self) -> float:
-            return super().now() + float(os.environ.get("ZKBOOT_LAB_CLOCK_OFFSET", "0"))
-
-        def boot_id(self) -> str:
-            return os.environ["ZKBOOT_LAB_BOOT"]
-
-    zkboot.host.clock.NodeClock = MachineClock
+    # The class itself is changed: in a fork, zkboot's modules have imported it already.
+    NodeClock.now = lambda _: time.time() + float(os.environ.get("ZKBOOT_LAB_CLOCK_OFFSET", "0"))
+    NodeClock.boot_id = lambda _: os.environ["ZKBOOT_LAB_BOOT"]
     if "ZKBOOT_LAB_JOURNAL" in os.environ:
         import zkboot.monitoring.figures
 

@@ -6,8 +6,8 @@ ten instances is one more). Once the new instance is in service, Auto Scaling te
 launch template: the oldest in the zone with the most instances. Instances of the wanted version are skipped. At a checkpoint,
 nothing is replaced during the delay. A cancelled refresh launches no more instances. By default it ends only when no instance is
 being launched or terminated ("CancelInstanceRefresh" in the API reference).
-The guide does not say in which zone a new instance is launched. Here it is the zone with the fewest instances of the wanted
-version.
+The guide does not say in which zone a new instance is launched. Here the launch does not know which instance will go, which is
+the unkind choice: three instances in three zones end in two zones.
 """
 
 import time

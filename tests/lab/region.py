@@ -94,10 +94,9 @@ class Region:
         self._stack.callback(self.network.close)
         self._prefix, self.gateway = first_free(self.network, self._control)
         self._stack.callback(self.gateway.close)
-        self.path = LAB / self.network.folder(self._prefix)
+        self.path = LAB / f"{self._prefix}-{os.getpid()}"
         shutil.rmtree(self.path, ignore_errors=True)
         self.path.mkdir()
-        # The gateway still holds its address then, so no other region can take the folder's name.
         self._stack.callback(shutil.rmtree, self.path, ignore_errors=True)
         self.endpoint = self.gateway.url
         self.inits = Inits(self.path)
@@ -536,16 +535,12 @@ def first_free(network: Network, control: Callable[[str, Mapping[str, Any]], Any
 
 
 def sweep() -> None:
-    """End the remains of killed regions: processes with the lab's mark whose region has ended.
-
-    Their folders are removed too, except folders of loopback regions: the next region on loopback takes over the same folder
-    name.
-    """
+    """End the remains of killed regions: their folders, and the processes with their mark."""
     for pid in processes.every():
         owner = processes.variable(pid, "ZKBOOT_LAB_REGION")
         root = processes.variable(pid, processes.MARK)
         if owner and root.startswith(str(LAB)) and not processes.alive(int(owner)):
             processes.send([pid], signal.SIGKILL)
-    for folder in LAB.glob("10.77-*"):
+    for folder in LAB.glob("1*-*"):
         if not processes.alive(int(folder.name.partition("-")[2])):
             shutil.rmtree(folder, ignore_errors=True)

@@ -7,6 +7,7 @@ from typing import Any
 from xml.etree import ElementTree
 
 from tests.cache import CACHE
+from zkboot.settings.keys import Zookeeper
 
 POM = Path(__file__).parents[2] / "packer/zookeeper/pom.xml"
 
@@ -23,8 +24,11 @@ FASTER = {
         "bootstrap_timeout": 300,
     },
 }
-# Without TLS a server starts in half the time. `make chaos ZKBOOT_LAB_TLS=on` uses TLS everywhere.
-TLS = os.environ.get("ZKBOOT_LAB_TLS", "off")
+# Without TLS a server starts in half the time, so a group has it only with these settings.
+WITH_TLS = {"zookeeper": {"tls": Zookeeper().tls}}
+# For a story about the choice that is left to an operator, and for one about what a backup alone holds.
+NO_AUTO_RESTORE = {"ensemble": {"auto_restore": 0}}
+NO_STREAM = {"backup": {"stream": "off"}}
 # For a story that an extra election or an abandoned server start would change. Both can happen on a busy machine.
 PATIENT = {"zookeeper": {"sync_limit": 20}, "timing": {"start_limit": 120, "ask_timeout": 5}}
 SMALL_JVM = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:CICompilerCount=1", "-XX:-UsePerfData")
@@ -64,10 +68,8 @@ def settings(cluster: str, aws: Mapping[str, Any], root: Path, changes: Mapping[
             "service": "process",
             "zookeeper_home": str(zookeeper_home()),
         },
-        "zookeeper": {**FASTER["zookeeper"], **small_server(), "tls": TLS},
+        "zookeeper": {**FASTER["zookeeper"], **small_server(), "tls": "off"},
         "timing": dict(FASTER["timing"]),
-        "ensemble": {"auto_restore": 0},  # many stories look at the choice that is left to an operator
-        "backup": {"stream": "off"},  # only stories about the stream need one more process on each machine
     }
     return merged(tables, changes)
 

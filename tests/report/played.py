@@ -16,7 +16,6 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from tests.cache import CACHE
 from tests.demo import interrupts
-from tests.lab.settings import TLS
 from tests.report.code import digest
 
 WIDTH = 160  # columns, if there is no terminal
@@ -59,8 +58,8 @@ C = TypeVar("C", bound=Case)
 
 
 def kept_in(name: str) -> Path:
-    """Return the file in the cache for the results of these runs. Runs with TLS have a file of their own."""
-    return CACHE / f"{name}{'' if TLS == 'off' else '-tls'}.jsonl"
+    """Return the file in the cache for the results of these runs."""
+    return CACHE / f"{name}.jsonl"
 
 
 class Results(Generic[Played]):

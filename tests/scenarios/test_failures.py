@@ -102,7 +102,7 @@ def test_an_instance_is_terminated_and_replaced(zk: Group, reused: bool) -> None
     assert (replacement.address == dead.address) is reused
     assert replacement.said(rf"joined as server \d, replacing {dead_id} \({dead.instance_id} is terminated\)")
     created_once(zk, generation)
-    zk.region.autoscaling.reuse_addresses = True
+    zk.region.autoscaling.reuse_addresses = False
 
 
 @pytest.mark.slow

@@ -51,7 +51,6 @@ def test_a_partitioned_minority_returns_after_the_reseed(stage: Stage) -> None:
             LONG,
         )
         ledger.wait_writing(LONG)
-        region.autoscaling.reuse_addresses = False  # the addresses of the lost machines are already cut off
         three = launched(zk, 3)
         region.no_capacity()
         new = zk.wait_until(three, "three are launched in place of the lost")
