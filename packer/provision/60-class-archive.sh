@@ -4,5 +4,8 @@
 . "$IMAGE/provision/common.sh"
 
 step "running servers, with zkboot's own arguments"
-PYTHONPATH=$IMAGE PYTHONDONTWRITEBYTECODE=1 /opt/zkboot/bin/python "$IMAGE/provision/class-archive.py" /opt/zookeeper/zookeeper.jsa
-chmod 0644 /opt/zookeeper/zookeeper.jsa
+archive=/opt/zookeeper/zookeeper.jsa
+PYTHONPATH=$IMAGE PYTHONDONTWRITEBYTECODE=1 timeout 15m /opt/zkboot/bin/python "$IMAGE/provision/class-archive.py" "$archive" || {
+    rm --force "$archive"
+    echo "WARNING: this image has no class archive. Its servers work without one, but start more slowly."
+}

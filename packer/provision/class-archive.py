@@ -23,4 +23,7 @@ with tempfile.TemporaryDirectory() as name:
         node=Node(conf_dir=name, run_dir=name, service="process"),
         zookeeper=Zookeeper(shared_archive=""),
     )
-    shutil.copyfile(class_archive.train(folder, jvm.arguments(settings, MEMORY)), sys.argv[1])
+    try:
+        shutil.copyfile(class_archive.train(folder, jvm.arguments(settings, MEMORY)), sys.argv[1])
+    except class_archive.ArchiveError as error:
+        sys.exit(str(error))

@@ -32,6 +32,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 START_DEADLINE = 60  # seconds within which a server must answer `srvr`
+ANSWER_DEADLINE = 10  # seconds; on a slow machine the first TLS handshake takes several
 STOP_DEADLINE = 60  # seconds within which it must end after SIGTERM
 
 SETTINGS = """\
@@ -90,7 +91,7 @@ def main(arguments: list[str]) -> int:
             return 2
     try:
         print(class_archive(home))
-    except ArchiveError as error:
+    except (ArchiveError, OSError) as error:
         print(f"packer/zookeeper: no class-data archive: {error}", file=sys.stderr)
         return 1
     return 0
@@ -145,7 +146,7 @@ def train(folder: Path, arguments: list[str]) -> Path:
     # Only G1 also archives the JVM's own objects. A server with another collector can read them, too.
     flags = ["-Xshare:dump", "-XX:+UseG1GC", f"-XX:SharedClassListFile={listed}", f"-XX:SharedArchiveFile={archive}"]
     dumped = subprocess.run([java(), *flags, "-cp", jars], capture_output=True, text=True, check=False)
-    if not archive.exists():
+    if dumped.returncode or not archive.exists():
         raise ArchiveError(f"the JVM wrote no archive; it says:\n{(dumped.stdout + dumped.stderr)[-2000:]}")
     return archive
 
@@ -240,7 +241,7 @@ def wait_until_serving(server: subprocess.Popen[bytes], port: int, log: Path, tl
 def ask(port: int, request: bytes, tls: Certificates | None) -> bytes:
     """The first part of the server's answer; empty if there is none. With `tls` the connection uses TLS."""
     try:
-        plain = socket.create_connection(("127.0.0.1", port), timeout=2)
+        plain = socket.create_connection(("127.0.0.1", port), timeout=ANSWER_DEADLINE)
         with plain, by_tls(plain, tls) if tls else plain as connection:
             connection.sendall(request)
             return connection.recv(4096)
