@@ -73,7 +73,7 @@ variable "root_gib" {
 }
 
 variable "kms_key_id" {
-  description = "The key that encrypts the image (id, ARN or alias); \"\" is the account's default key for EBS. A key of your own must let the service-linked role of Auto Scaling use it, or no instance is launched from the image."
+  description = "The key that encrypts the image and the builder's volume (id, ARN or alias); \"\" is the account's default key for EBS. A key of your own must let the service-linked role of Auto Scaling use it, or no instance is launched from the image."
   type        = string
   default     = ""
 
@@ -182,6 +182,12 @@ variable "revision" {
     condition     = can(regex("^[0-9A-Za-z._+-]{1,80}$", var.revision))
     error_message = "The revision must be 1 to 80 of letters, digits and . _ + -."
   }
+}
+
+variable "check" {
+  description = "Only for `make aws-check`: the value of the tag zkboot:check. `make aws-clean` removes everything with this tag."
+  type        = string
+  default     = ""
 }
 
 variable "zookeeper_tarball" {

@@ -30,7 +30,8 @@ locals {
     rm /tmp/amazon-ssm-agent.deb
   END
 
-  tags = merge(var.tags, {
+  run_tags = merge(var.tags, { for key in ["zkboot:check"] : key => var.check if var.check != "" }, { Name = "zkboot image builder" })
+  tags = merge(local.run_tags, {
     Name                = local.name
     "zkboot:version"    = local.zkboot_version
     "zkboot:revision"   = var.revision
@@ -61,13 +62,14 @@ source "amazon-ebs" "zookeeper" {
 
   # The builder. A shutdown terminates it, also after a failed build.
   instance_type               = local.instance_type
+  enable_unlimited_credits    = can(regex("^t(2|3a?|4g)\\.", local.instance_type)) # else a new t3.small has 0.4 vCPUs
   shutdown_behavior           = "terminate"
   subnet_id                   = var.subnet_id
   associate_public_ip_address = var.connection == "public_ip" ? true : null
   iam_instance_profile        = var.instance_profile
   user_data                   = var.connection == "session_manager" || var.session_manager ? local.session_manager_agent : null
-  run_tags                    = merge(var.tags, { Name = "zkboot image builder" })
-  run_volume_tags             = merge(var.tags, { Name = "zkboot image builder" })
+  run_tags                    = local.run_tags
+  run_volume_tags             = local.run_tags
   metadata_options {
     http_endpoint               = "enabled"
     http_tokens                 = "required"
@@ -77,6 +79,8 @@ source "amazon-ebs" "zookeeper" {
     device_name           = local.source.root
     volume_type           = "gp3"
     volume_size           = var.root_gib
+    encrypted             = true
+    kms_key_id            = var.kms_key_id
     delete_on_termination = true
   }
 

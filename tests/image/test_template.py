@@ -65,6 +65,7 @@ REFUSED = {
 }
 # Every value of these variables is valid.
 FREE = {
+    "check",
     "copy_kms_key_ids",
     "instance_profile",
     "session_manager",
