@@ -1,10 +1,11 @@
 """What zkboot assumes about AWS, and only AWS can answer. Each assumption is looked at, and its verdict is in the report.
 
-docs/proof.md lists the same sentences.
+README.md lists the same sentences.
 """
 
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
+from itertools import chain
 from typing import NamedTuple
 
 from botocore.exceptions import BotoCoreError, ClientError
@@ -127,6 +128,15 @@ def figures(scene: Scene) -> tuple[str, bool]:
     return f"{count} values of Quorum", count > 0
 
 
+def successor_first(scene: Scene) -> tuple[str, bool]:
+    return f"never fewer than {scene.fewest} of 3 in service", scene.fewest >= 3
+
+
+def spread(scene: Scene) -> tuple[str, bool]:
+    zones = sorted(instance.zone for instance in scene.instances())
+    return ", ".join(zones), len(set(zones)) == len(zones)
+
+
 FRESH = (
     Assumption("second-plan", "A second `terraform plan` changes nothing.", second_plan),
     Assumption(
@@ -143,9 +153,14 @@ FRESH = (
 AT_THE_END = (
     Assumption("rights", "The policy that Terraform attaches is enough: no call of a member is refused.", rights),
     Assumption("journals", "The journal of each member arrives in the log group.", journals),
-    Assumption("figures", "CloudWatch makes metrics of the figures in the journals.", figures),
+    Assumption("figures", "CloudWatch extracts the metrics from the journals.", figures),
 )
-SUCCESSOR_FIRST = "An instance refresh takes no member before its successor serves."
+AFTER = {  # the story of this name
+    "change": (
+        Assumption("successor-first", "An instance refresh takes no member before its successor serves.", successor_first),
+        Assumption("zones", "After an instance refresh, three members are still in three zones.", spread),
+    ),
+}
 DESTROYED = "`terraform destroy` leaves nothing but the image and the parameters in Systems Manager."
 
 
@@ -159,16 +174,9 @@ def look(assumptions: tuple[Assumption, ...], scene: Scene) -> Iterator[Finding]
         yield Finding(name, expected, found, holds)
 
 
-def successor_first(fewest: int) -> Finding:
-    return Finding("successor-first", SUCCESSOR_FIRST, f"never fewer than {fewest} of 3 in service", fewest >= 3)
-
-
 def not_seen(findings: list[Finding], why: str) -> list[Finding]:
     """Return a finding for each assumption that has none."""
-    every = {one.name: one.expected for one in (*FRESH, *AT_THE_END)} | {
-        "successor-first": SUCCESSOR_FIRST,
-        "destroyed": DESTROYED,
-    }
+    every = {one.name: one.expected for one in chain(FRESH, *AFTER.values(), AT_THE_END)} | {"destroyed": DESTROYED}
     seen = {finding.name for finding in findings}
     return [Finding(name, expected, why, None) for name, expected in every.items() if name not in seen]
 

@@ -8,8 +8,10 @@ from typing import Any, NamedTuple
 import boto3
 from botocore.exceptions import BotoCoreError, ClientError, EndpointConnectionError, NoCredentialsError, NoRegionError
 
+from tests.aws_check import credentials
 from tests.aws_check.errors import CheckError
-from tests.aws_check.estimate import VCPUS
+from tests.aws_check.estimate import VCPUS, duration
+from tests.aws_check.stories import Story
 
 STANDARD_VCPUS = ("ec2", "L-1216C47A")
 VPCS = ("vpc", "L-F678F1CE")
@@ -21,9 +23,9 @@ ACTIONS = (
     *("s3:CreateBucket", "s3:DeleteBucket", "s3:PutBucketVersioning", "logs:CreateLogGroup", "logs:DeleteLogGroup"),
     *("ssm:SendCommand", "ssm:GetCommandInvocation", "ssm:DeleteParameters"),
 )
-NO_CREDENTIALS = (
-    "There are no AWS credentials here: run `aws configure` or `aws sso login`, or set AWS_PROFILE. Nothing was made."
-)
+NO_CREDENTIALS = "There are no AWS credentials here: run `aws login` or `aws sso login`, or set AWS_PROFILE. Nothing was made."
+EXPIRED = "Your AWS credentials have expired: log in again (`aws login`, `aws sso login`). Nothing was made."
+SPARE_MINUTES = 10  # the credentials must outlast the estimate by so much
 NO_REGION = "No AWS region is chosen: set AWS_REGION, for example AWS_REGION=eu-central-1. Nothing was made."
 
 
@@ -63,6 +65,8 @@ def account() -> Account:
         session.client("ec2").describe_availability_zones()
     except NoCredentialsError:
         raise CheckError(NO_CREDENTIALS) from None
+    except RuntimeError:  # botocore has no class for an AWS_CREDENTIAL_EXPIRATION that is over
+        raise CheckError(EXPIRED) from None
     except (EndpointConnectionError, NoRegionError, ValueError):
         raise CheckError(
             f"AWS does not answer in the region {region}: correct AWS_REGION, or check that this machine is online. "
@@ -78,8 +82,8 @@ def account() -> Account:
 def refusal(error: ClientError, region: str) -> str:
     """Say what to do if AWS refuses even the first questions."""
     code = error.response["Error"]["Code"]
-    if code in ("ExpiredToken", "ExpiredTokenException", "RequestExpired"):
-        return "Your AWS credentials have expired: log in again (`aws sso login`). Nothing was made."
+    if credentials.expired(error):
+        return EXPIRED
     if code in ("InvalidClientTokenId", "SignatureDoesNotMatch", "UnrecognizedClientException"):
         return f"AWS does not accept your credentials ({code}): correct them, or AWS_PROFILE. Nothing was made."
     if code in ("AuthFailure", "OptInRequired"):
@@ -88,15 +92,54 @@ def refusal(error: ClientError, region: str) -> str:
 
 
 def denied(who: Account) -> list[str] | None:
-    """Return the actions that the caller's policies deny, or None if AWS does not tell this caller."""
+    """Return the actions that the caller's policies deny, or None if AWS cannot tell.
+
+    IAM's simulator denies everything under a service control policy with a condition, such as one that limits the regions.
+    It also denies what depends on facts that it was not given, such as MFA or tags. Neither proves that the real call fails.
+    """
     iam = boto3.client("iam")
+    region = {"ContextKeyName": "aws:RequestedRegion", "ContextKeyType": "string", "ContextKeyValues": [who.region]}
+    of_iam = [action for action in ACTIONS if action.startswith("iam:")]
     try:
         arn = iam.get_role(RoleName=who.arn.split("/")[1])["Role"]["Arn"] if ":assumed-role/" in who.arn else who.arn
-        pages = iam.get_paginator("simulate_principal_policy").paginate(PolicySourceArn=arn, ActionNames=list(ACTIONS))
-        results = [result for page in pages for result in page["EvaluationResults"]]
+        simulate = iam.get_paginator("simulate_principal_policy").paginate
+        # IAM's own calls go to another region.
+        pages = [
+            *simulate(PolicySourceArn=arn, ActionNames=[one for one in ACTIONS if one not in of_iam], ContextEntries=[region]),
+            *simulate(PolicySourceArn=arn, ActionNames=of_iam),
+        ]
     except (BotoCoreError, ClientError):
         return None
-    return [result["EvalActionName"] for result in results if result["EvalDecision"] != "allowed"]
+    refused = [result for page in pages for result in page["EvaluationResults"] if result["EvalDecision"] != "allowed"]
+    certain = [
+        result["EvalActionName"]
+        for result in refused
+        if result.get("OrganizationsDecisionDetail", {}).get("AllowedByOrganizations", True)
+        and not result.get("MissingContextValues")
+    ]
+    return None if refused and not certain else certain
+
+
+def time_enough(lasting: float | None, stories: list[Story], build: bool) -> None:
+    """Raises CheckError if credentials that last so many minutes could expire before everything is removed again."""
+
+    def needed(chosen: list[Story]) -> int:
+        return duration((story.minutes for story in chosen), build) + SPARE_MINUTES
+
+    if lasting is None or needed(stories) <= lasting:
+        return
+    fewer = list(stories)
+    while fewer and (needed(fewer) > lasting or fewer[-1].name == "grow"):  # grow needs shrink
+        fewer.pop()
+    lines = [
+        f"The check needs up to {needed(stories)} minutes. Your temporary credentials may expire within {lasting:.0f} minutes, "
+        "and the check could then not remove what it made. Choose one:",
+        "  Use a profile that renews its credentials: `aws login` or `aws sso login`, and AWS_PROFILE.",
+        *([f"  Play fewer stories: ONLY={','.join(story.name for story in fewer)}"] if fewer else []),
+        f"  If your credentials last longer, say until when: {credentials.EXPIRATION}=YYYY-MM-DDThh:mm:ssZ",
+        "Nothing was made.",
+    ]
+    raise CheckError("\n".join(lines))
 
 
 def room() -> Room:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from tests.aws_check import assumptions, before
+from tests.aws_check import assumptions, before, credentials
 from tests.aws_check.assumptions import Finding
 from tests.aws_check.errors import CheckError
 from tests.aws_check.estimate import estimate
@@ -32,6 +32,8 @@ class Asked(NamedTuple):
     instance_type: str
     packer: list[str]
     yes: bool
+    tags: dict[str, str]
+    boundary: str | None
 
 
 def check(asked: Asked) -> bool:
@@ -42,6 +44,7 @@ def check(asked: Asked) -> bool:
     missing = before.denied(who)
     if found := list(before.problems(who, missing, before.room())):
         raise CheckError("\n".join([*found, "Nothing was made."]))
+    before.time_enough(credentials.minutes_left(), stories, build=not asked.ami)
     before.tools(build=not asked.ami)
     cost = estimate(asked.instance_type, (story.minutes for story in stories), not asked.ami)
     emulated = who.place()["endpoint"]
@@ -52,7 +55,7 @@ def check(asked: Asked) -> bool:
     price = "It costs nothing here." if emulated else cost.sentence()
     print(f"{price} At the end everything is removed, also after Ctrl-C.")
     if missing is None:
-        print("AWS does not tell you your own rights (iam:SimulatePrincipalPolicy): if one is missing, the check ends there.")
+        print("IAM's policy simulator cannot confirm your permissions: if one is missing, the check ends there.")
     if not agreed("Begin?", asked.yes):
         raise CheckError("Nothing was made.")
     name = f"check-{datetime.now(UTC):%Y%m%d}-{secrets.token_hex(3)}"
@@ -63,8 +66,13 @@ def check(asked: Asked) -> bool:
 def agreed(question: str, yes: bool) -> bool:
     """Ask. Without a terminal there is nobody to ask, so the answer is no."""
     if yes or not sys.stdin.isatty():
+        if not yes:
+            print(f"{question} No, because there is no terminal to ask at. YES=1 answers yes.")
         return yes
-    return input(f"{question} [y/N] ").strip().lower() in ("y", "yes")
+    try:
+        return input(f"{question} [y/N] ").strip().lower() in ("y", "yes")
+    except EOFError:
+        return False
 
 
 def offer_removal(who: before.Account, yes: bool) -> None:
@@ -139,12 +147,13 @@ class Check:
 
     def play(self, stories: list[Story]) -> None:
         self.begin("The image")
+        self.stack.choose(instance_type=self.asked.instance_type, tags=self.asked.tags, permissions_boundary=self.asked.boundary)
         ami = self.asked.ami or self.stack.build_image(*self.asked.packer)
         self.report = self.report._replace(image=ami)
         self.narrator.reached(ami)
         self.begin(EMPTY)
         began = self.narrator.seconds
-        outputs = self.stack.apply(ami=ami, instance_type=self.asked.instance_type)
+        outputs = self.stack.apply(ami=ami)
         scene = Scene(self.stack, outputs, self.narrator.moves)
         scene.start_client()
         scene.until_serving(3)
@@ -161,8 +170,7 @@ class Check:
         for story in stories:
             self.begin(story.title.capitalize())
             self.told(self.one(story, scene))
-            if story.name == "change":
-                self.found([assumptions.successor_first(scene.fewest)])
+            self.found(assumptions.look(assumptions.AFTER.get(story.name, ()), scene))
 
     def one(self, story: Story, scene: Scene) -> Played:
         story.prepare(scene)

@@ -31,8 +31,13 @@ class Estimate(NamedTuple):
         return f"{max(self.dollars or 0, 0.1):.1f} US dollars"
 
 
+def duration(story_minutes: Iterable[int], build: bool) -> int:
+    """Return the minutes from the beginning until everything is removed."""
+    return APPLY_MINUTES + sum(story_minutes) + DESTROY_MINUTES + (IMAGE_MINUTES if build else 0)
+
+
 def estimate(instance_type: str, story_minutes: Iterable[int], build: bool) -> Estimate:
-    minutes = APPLY_MINUTES + sum(story_minutes) + DESTROY_MINUTES + (IMAGE_MINUTES if build else 0)
+    minutes = duration(story_minutes, build)
     if instance_type not in INSTANCE:
         return Estimate(minutes, None)
     hourly = INSTANCES * (INSTANCE[instance_type] + PUBLIC_ADDRESS + GIB * GIB_HOUR) + REQUESTS_AND_FIGURES

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 import boto3
 from botocore.exceptions import ClientError
 
+from tests.aws_check import credentials
 from tests.aws_check.errors import CheckError
 
 TAG = "zkboot:check"
@@ -21,7 +22,8 @@ ORDER = (
     *("security-group-rule", "security-group", "subnet", "internet-gateway", "route-table", "vpc"),
     *("bucket", "log-group", "role", "alarm", "parameter"),
 )
-GONE = ["terminated", "shutting-down"]
+ALIVE = ["pending", "running", "stopping", "stopped"]
+FORBIDDEN = ("AccessDenied", "AccessDeniedException", "UnauthorizedOperation", "OperationNotPermitted")  # waiting does not help
 
 
 class Item(NamedTuple):
@@ -55,13 +57,16 @@ class Region:
         return sorted(found, key=lambda item: (item.name, ORDER.index(item.kind) if item.kind in ORDER else 0, item.id))
 
     def _in_ec2(self) -> Iterator[Item]:
-        """EC2 still shows terminated instances for an hour."""
+        """EC2 still lists the tags of instances that are terminated, and even of those that it has forgotten."""
         pages = self._pages("ec2", "describe_tags", Filters=[{"Name": "key", "Values": [TAG]}])
-        tags = [tag for page in pages for tag in page["Tags"]]
-        ended = [{"Name": "instance-state-name", "Values": GONE}, {"Name": "tag-key", "Values": [TAG]}]
-        pages = self._pages("ec2", "describe_instances", Filters=ended)
-        gone = {instance["InstanceId"] for page in pages for part in page["Reservations"] for instance in part["Instances"]}
-        yield from (Item(tag["Value"], tag["ResourceType"], tag["ResourceId"]) for tag in tags if tag["ResourceId"] not in gone)
+        items = [Item(tag["Value"], tag["ResourceType"], tag["ResourceId"]) for page in pages for tag in page["Tags"]]
+        alive = self._instances(ALIVE)
+        yield from (item for item in items if item.kind != "instance" or item.id in alive)
+
+    def _instances(self, states: list[str]) -> set[str]:
+        chosen = [{"Name": "instance-state-name", "Values": states}, {"Name": "tag-key", "Values": [TAG]}]
+        pages = self._pages("ec2", "describe_instances", Filters=chosen)
+        return {instance["InstanceId"] for page in pages for part in page["Reservations"] for instance in part["Instances"]}
 
     def _groups(self) -> Iterator[Item]:
         for page in self._pages("autoscaling", "describe_tags", Filters=[{"Name": "key", "Values": [TAG]}]):
@@ -106,30 +111,38 @@ class Region:
     # Removing
 
     def remove(self, items: Iterable[Item], tell: Callable[[str], None]) -> None:
-        """Remove these items. AWS refuses to delete what others still use, so it is tried again. Raises CheckError."""
-        left = list(items)
-        if instances := [item.id for item in left if item.kind == "instance"]:
-            for group in [item for item in left if item.kind == "auto-scaling-group"]:
-                self._remove(group)  # first, so that it launches no others
-            self.ec2.terminate_instances(InstanceIds=instances)
-            self.ec2.get_waiter("instance_terminated").wait(InstanceIds=instances)
+        """Remove these items. One that cannot be removed does not stop the others. Raises CheckError at the end."""
+        items = list(items)
         deadline = time.monotonic() + PATIENCE
-        while left:
-            refused: dict[Item, str] = {}
+        machines = [item for item in items if item.kind in ("auto-scaling-group", "instance")]
+        refused = self._remove_all(machines, tell, deadline)
+        # Until they have ended, instances write into the bucket and make parameters.
+        while self._instances(["shutting-down"]) & {item.id for item in machines} and time.monotonic() < deadline:
+            time.sleep(LOOK_EVERY)
+        refused |= self._remove_all([item for item in items if item not in machines], tell, deadline)
+        if refused:
+            raise CheckError("This was not removed:\n" + "\n".join(f"{item.line()}: {why}" for item, why in refused.items()))
+
+    def _remove_all(self, left: list[Item], tell: Callable[[str], None], deadline: float) -> dict[Item, str]:
+        """Return what stays, and why. AWS refuses to delete what others still use, so that is tried again."""
+        refused: dict[Item, str] = {}
+        while True:
+            in_use: dict[Item, str] = {}
             for item in left:
                 try:
                     self._remove(item)
                     tell(f"removed {item.line()}")
+                except CheckError as error:
+                    refused[item] = str(error)
                 except ClientError as error:
-                    if not gone(error):
+                    if credentials.expired(error) or error.response["Error"]["Code"] in FORBIDDEN:
                         refused[item] = str(error)
-            left = list(refused)
-            if left and time.monotonic() > deadline:
-                raise CheckError(
-                    "AWS still refuses to delete this:\n" + "\n".join(f"{item.line()}: {refused[item]}" for item in left)
-                )
-            if left:
-                time.sleep(LOOK_EVERY)
+                    elif not gone(error):
+                        in_use[item] = str(error)
+            left = list(in_use)
+            if not left or time.monotonic() > deadline:
+                return refused | in_use
+            time.sleep(LOOK_EVERY)
 
     def _remove(self, item: Item) -> None:
         ec2 = self.ec2
@@ -155,9 +168,7 @@ class Region:
             "parameter": lambda: self.ssm.delete_parameter(Name=item.id),
         }
         if item.kind not in removals:
-            raise CheckError(
-                f"{item.line()} has the tag {TAG}, but no check makes such a thing: remove the tag, or delete it yourself."
-            )
+            raise CheckError(f"it has the tag {TAG}, but no check makes such a thing: remove the tag, or delete it yourself.")
         removals[item.kind]()
 
     def _remove_group(self, group: str) -> None:
@@ -196,6 +207,8 @@ class Region:
             self.iam.delete_instance_profile(InstanceProfileName=name)
         for policy in self.iam.list_role_policies(RoleName=role)["PolicyNames"]:
             self.iam.delete_role_policy(RoleName=role, PolicyName=policy)
+        for policy in self.iam.list_attached_role_policies(RoleName=role)["AttachedPolicies"]:  # by the account's automation
+            self.iam.detach_role_policy(RoleName=role, PolicyArn=policy["PolicyArn"])
         self.iam.delete_role(RoleName=role)
 
 

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 import boto3
 from botocore.exceptions import BotoCoreError, ClientError
 
+from tests.aws_check import credentials
 from tests.aws_check.errors import CheckError
 from tests.aws_check.shell import CommandFailed, Shell
 from tests.aws_check.stack import Stack
@@ -30,6 +31,7 @@ class Instance(NamedTuple):
     id: str
     address: str
     state: str  # InService, Pending:Wait, ...
+    zone: str = ""
 
 
 class Told(NamedTuple):
@@ -105,7 +107,12 @@ class Scene:
         pages = self.ec2.get_paginator("describe_instances").paginate(Filters=listed)
         found = [instance for page in pages for part in page["Reservations"] for instance in part["Instances"]]
         return [
-            Instance(instance["InstanceId"], instance.get("PrivateIpAddress", ""), states[instance["InstanceId"]])
+            Instance(
+                instance["InstanceId"],
+                instance.get("PrivateIpAddress", ""),
+                states[instance["InstanceId"]],
+                instance["Placement"]["AvailabilityZone"],
+            )
             for instance in found
             if instance["State"]["Name"] != "terminated"
         ]
@@ -147,6 +154,8 @@ class Scene:
                     return found
                 why = None
             except (CommandFailed, BotoCoreError, ClientError) as error:
+                if credentials.expired(error):
+                    raise CheckError(f"Your AWS credentials have expired: log in again. ({error})") from None
                 why = error
             time.sleep(LOOK_EVERY)
         raise CheckError(f"Not reached within {DEADLINE / 60:g} minutes: {what}.{f' The last look failed: {why}' if why else ''}")

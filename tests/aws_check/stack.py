@@ -17,8 +17,11 @@ CHECKOUT = Path(__file__).resolve().parents[2]
 CHECKS = CHECKOUT / "build/aws-check"
 NEEDED = ("terraform", "cloudinit", "tests/aws_check/stack")  # the copy can still be destroyed after the checkout has changed
 LEFT_OUT = shutil.ignore_patterns(".terraform*", "*.tfstate*", "*.tfvars", "tests")
+BUILD = CHECKOUT / "packer/build"
 MANIFEST = CHECKOUT / "build/ami.json"
 FACTS = "check.json"
+VARIABLES = "check.auto.tfvars.json"
+NETWORK = "aws_route_table_association.this"  # with all that it depends on
 WAITING = ": Still "  # Terraform says so every ten seconds
 LAST_LINES = 30
 LOOK_EVERY = 1.0  # seconds
@@ -66,17 +69,23 @@ class Stack:
         return str(self.facts["endpoint"])
 
     def build_image(self, *arguments: str) -> str:
-        """Let Packer build the image, and return its id. build/ami.json stays as it was, because other stacks may read it."""
+        """Let Packer build the image in the check's own network, and return its id.
+
+        build/ami.json stays as it was, because other stacks may read it.
+        """
+        chosen = self.choose()
+        # Packer prefers every argument to its environment, and later arguments to earlier ones. So `arguments` can change the
+        # defaults, but not what makes sure that the image is removed again.
+        defaults = {
+            "PKR_VAR_subnet_id": self._apply(f"-target={NETWORK}")["subnet"],
+            "PKR_VAR_instance_type": chosen["instance_type"],
+            "PKR_VAR_tags": json.dumps(chosen["tags"], ensure_ascii=False),
+        }
+        fixed = (f"check={self.name}", "name_prefix=check-zkboot", f"region={self.region}", "copy_regions=[]", "users=[]")
+        command = [str(BUILD), "-var=session_manager=true", *arguments, *(f"-var={variable}" for variable in fixed)]
         kept = MANIFEST.read_bytes() if MANIFEST.exists() else None
-        own = (
-            "session_manager=true",
-            f'tags={{"zkboot:check"="{self.name}"}}',
-            "name_prefix=check-zkboot",
-            f"region={self.region}",
-        )
-        variables = [part for variable in own for part in ("-var", variable)]
         try:
-            self._run([str(CHECKOUT / "packer/build"), *variables, *arguments], CHECKOUT)
+            self._run(command, CHECKOUT, defaults=defaults)
             told = json.loads(MANIFEST.read_text())
         finally:
             if kept is None:
@@ -86,14 +95,22 @@ class Stack:
         (made,) = [build for build in told["builds"] if build["packer_run_uuid"] == told["last_run_uuid"]]
         return dict(part.split(":") for part in made["artifact_id"].split(","))[self.region]
 
+    def choose(self, **variables: Any) -> dict[str, Any]:
+        """Set these variables of the stack besides the earlier ones, and return all."""
+        file = self._root / VARIABLES
+        chosen = {**(json.loads(file.read_text()) if file.exists() else {}), "name": self.name, **variables}
+        file.write_text(json.dumps(chosen, indent=1))
+        return chosen
+
     def apply(self, **variables: Any) -> dict[str, str]:
         """Apply the stack with these variables besides the earlier ones, and return its outputs."""
-        file = self._root / "check.auto.tfvars.json"
-        earlier = json.loads(file.read_text()) if file.exists() else {}
-        file.write_text(json.dumps({**earlier, "name": self.name, **variables}, indent=1))
+        self.choose(**variables)
+        return self._apply()
+
+    def _apply(self, *arguments: str) -> dict[str, str]:
         if not (self._root / ".terraform.lock.hcl").exists():
             self._terraform("init", "-input=false")
-        self._terraform("apply", "-input=false", "-auto-approve")
+        self._terraform("apply", "-input=false", "-auto-approve", *arguments)
         outputs = json.loads(self._terraform("output", "-json"))
         return {name: str(output["value"]) for name, output in outputs.items()}
 
@@ -104,7 +121,8 @@ class Stack:
         return "; ".join(lines)
 
     def destroy(self) -> None:
-        if (self._root / "terraform.tfstate").exists():
+        """Without an image Terraform cannot plan. Only the network exists then, and it is removed by its tag."""
+        if (self._root / "terraform.tfstate").exists() and "ami" in self.choose():
             self._terraform("destroy", "-input=false", "-auto-approve")
 
     def forget(self) -> None:
@@ -114,9 +132,9 @@ class Stack:
     def _terraform(self, *arguments: str, accepted: tuple[int, ...] = (0,)) -> str:
         return self._run(["terraform", *arguments], self._root, accepted)
 
-    def _run(self, command: list[str], where: Path, accepted: tuple[int, ...] = (0,)) -> str:
+    def _run(self, command: list[str], where: Path, accepted: tuple[int, ...] = (0,), defaults: Mapping[str, str] = {}) -> str:
         """Run a command and return its output, which the log has too. Ctrl-C ends it in order. Raises CheckError."""
-        environment = {**os.environ, **QUIET, "AWS_REGION": self.region}
+        environment = {**defaults, **os.environ, **QUIET, "AWS_REGION": self.region}
         with open(self.log, "a+", encoding="utf-8", errors="replace") as log:
             log.write(f"\n$ {' '.join(command)}\n")
             log.flush()
@@ -146,9 +164,8 @@ class Stack:
             said = log.read()
         if process.returncode not in accepted:
             last = "\n".join([line for line in said.splitlines() if WAITING not in line][-LAST_LINES:])
-            raise CheckError(
-                f"{Path(command[0]).name} {command[1]} failed ({process.returncode}):\n{last}\nAll it said: {self.log}"
-            )
+            what = "packer build" if command[0] == str(BUILD) else " ".join(command[:2])
+            raise CheckError(f"{what} failed ({process.returncode}):\n{last}\nAll it said: {self.log}")
         return said
 
 

@@ -43,6 +43,15 @@ def terminate(scene: Scene) -> None:
     scene.until_serving(3, ids(lost))
 
 
+def early(scene: Scene) -> None:
+    """AWS does not document what becomes of an instance that ends during its launch hook. A successor must come."""
+    lost = scene.followers()[:1]
+    end(scene, lost)
+    new = scene.until(lambda: [one for one in scene.instances() if one.state == "Pending:Wait"], "a successor boots")
+    end(scene, new)
+    scene.until_serving(3, ids(lost + new))
+
+
 def grow(scene: Scene) -> None:
     scale(scene, 5)
 
@@ -120,6 +129,7 @@ def ids(instances: list[Instance]) -> list[str]:
 STORIES = (
     Story("kill", "the leader is killed", 1, kill),
     Story("terminate", "an instance is terminated and replaced", 4, terminate),
+    Story("early", "a successor is terminated while it boots", 6, early),
     Story("grow", "the group goes from 3 to 5", 3, grow),
     Story("shrink", "the group goes from 5 to 3", 3, shrink),
     Story("reboot", "2 of 3 are rebooted at once", 3, reboot),

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import socket
 import subprocess
 import time
@@ -18,7 +19,7 @@ from tests.aws_check import assumptions, before, client, estimate, scene, stack,
 from tests.aws_check.before import Account, Room
 from tests.aws_check.client import longest_gap, missing
 from tests.aws_check.errors import CheckError
-from tests.aws_check.leftovers import TAG, Region
+from tests.aws_check.leftovers import TAG, Item, Region
 from tests.aws_check.report import Played, Report
 from tests.aws_check.scene import Instance, Scene, Told, healed
 from tests.aws_check.shell import CommandFailed, Shell
@@ -169,7 +170,7 @@ def test_stories_are_chosen_by_name() -> None:
 
 
 def test_the_report_tells_stories_and_wrong_assumptions_first(tmp_path: Path) -> None:
-    wrong = assumptions.successor_first(2)
+    wrong = assumptions.destroyed([Item(NAME, "vpc", "vpc-1")])
     report = Report(
         NAME, HERE, "t3.small", "ami-1", [Played("the leader is killed", 12.3, 1.25, 0)], [assumptions.destroyed([]), wrong], []
     )
@@ -181,9 +182,9 @@ def test_the_report_tells_stories_and_wrong_assumptions_first(tmp_path: Path) ->
 
 
 def test_the_report_says_what_was_not_looked_at(tmp_path: Path) -> None:
-    findings = assumptions.not_seen([assumptions.successor_first(3)], "the check ended before")
+    findings = assumptions.not_seen([assumptions.destroyed([])], "the check ended before")
     page = Report(NAME, HERE, "t3.small", "ami-1", [], findings, ["It was interrupted."]).write(tmp_path).read_text()
-    assert "0 of 11 assumptions are as expected, and 11 were not looked at." in page
+    assert f"0 of {len(findings)} assumptions are as expected, and {len(findings)} were not looked at." in page
     assert "| not looked at | A second `terraform plan` changes nothing. | the check ended before |" in page
 
 
@@ -194,10 +195,15 @@ def test_a_lost_write_fails_the_check_unless_the_disks_were_lost(may_lose: bool,
 
 
 def test_the_docs_list_each_assumption() -> None:
-    page = (Path(__file__).parents[2] / "docs/proof.md").read_text()
-    listed = [one.expected for one in (*assumptions.FRESH, *assumptions.AT_THE_END)]
-    for expected in (*listed, assumptions.SUCCESSOR_FIRST, assumptions.DESTROYED):
-        assert expected in page
+    listed = re.findall(r"(?m)^- (.*)", Path(__file__).with_name("README.md").read_text())
+    assert listed == [finding.expected for finding in assumptions.not_seen([], "")]
+
+
+@pytest.mark.parametrize(("fewest", "zones", "verdicts"), [(3, "aab", [True, False]), (2, "abc", [False, True])])
+def test_an_instance_refresh_is_judged(fewest: int, zones: str, verdicts: list[bool]) -> None:
+    group = [one._replace(zone=zone) for one, zone in zip(GROUP, zones, strict=True)]
+    here = cast(Scene, SimpleNamespace(fewest=fewest, instances=lambda: group))
+    assert [finding.holds for finding in assumptions.look(assumptions.AFTER["change"], here)] == verdicts
 
 
 def test_what_a_failed_command_said_stays(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -26,8 +26,21 @@ variable "name" {
 }
 
 variable "ami" {
-  description = "The image of the members and of the client."
+  description = "The image of the members and of the client. It is null while only the network is applied, for the image's builder."
   type        = string
+  default     = null
+}
+
+variable "tags" {
+  description = "More tags for everything."
+  type        = map(string)
+  default     = {}
+}
+
+variable "permissions_boundary" {
+  description = "The permissions boundary of both roles."
+  type        = string
+  default     = null
 }
 
 variable "instance_type" {
@@ -108,7 +121,7 @@ data "aws_service_principal" "ec2" {
 
 locals {
   zones = slice(sort(data.aws_ec2_instance_type_offerings.zones.locations), 0, 3)
-  tags  = { "zkboot:check" = var.name }
+  tags  = merge(var.tags, { "zkboot:check" = var.name })
   named = merge(local.tags, { Name = "zkboot-${var.name}" })
 
   # Systems Manager runs the check's commands on the instances. Its agent uses the first or the second way, by its version.
@@ -184,6 +197,7 @@ module "zookeeper" {
   bucket           = { force_destroy = true }
   data_volume      = var.data_volume
   instance_refresh = { checkpoint_percentages = [] }
+  role             = { permissions_boundary = var.permissions_boundary }
   session_manager  = true
   settings = merge(var.settings, {
     zookeeper = merge(try(var.settings.zookeeper, {}), {
@@ -217,8 +231,10 @@ resource "aws_vpc_security_group_egress_rule" "client" {
 }
 
 resource "aws_iam_role" "client" {
-  name = "zkboot-${var.name}-client-${data.aws_region.current.region}"
-  tags = local.named
+  name                  = "zkboot-${var.name}-client-${data.aws_region.current.region}"
+  tags                  = local.named
+  permissions_boundary  = var.permissions_boundary
+  force_detach_policies = true # an account's automation may attach its own
   assume_role_policy = jsonencode({
     Version = "2012-10-17"
     Statement = [{
@@ -261,6 +277,10 @@ resource "aws_instance" "client" {
   metadata_options {
     http_tokens = "required"
   }
+}
+
+output "subnet" {
+  value = aws_route_table_association.this[0].subnet_id
 }
 
 output "group" {

@@ -1,6 +1,7 @@
 """`make aws-check` in the lab: the same program, in a region of booted instances. Only its environment differs from AWS."""
 
 import json
+import os
 import shlex
 import subprocess
 import sys
@@ -37,6 +38,8 @@ def environment(region: FullRegion) -> dict[str, str]:
         **copy.environment,
         **{f"TF_VAR_{name}": value if isinstance(value, str) else json.dumps(value) for name, value in variables.items()},
         "TF_CLI_CONFIG_FILE": str(provider),
+        "AWS_CONFIG_FILE": os.devnull,  # a profile could name other endpoints
+        "AWS_SHARED_CREDENTIALS_FILE": os.devnull,
         "AWS_ACCESS_KEY_ID": ADMIN_KEY,
         "AWS_SECRET_ACCESS_KEY": ADMIN_SECRET,
         "AWS_EC2_METADATA_DISABLED": "true",
