@@ -1,12 +1,21 @@
 # `make help` lists the targets. Recipes are short: longer scripts are in tests/setup/ and packer/.
+# What acts on an AWS account also runs on macOS: make 3.81, bash 3.2 and BSD's tools.
 SHELL := bash
-.SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 unexport PYTHONDONTWRITEBYTECODE # otherwise each of many processes would compile everything that it imports
 
 VENV := .venv
 RUN := $(VENV)/bin/python -m
+
+# $(call on,NAME) is empty unless the switch NAME is on. A value that is neither on nor off stops make.
+ON := 1 y Y yes Yes YES true True TRUE on On ON
+OFF := 0 n N no No NO false False FALSE off Off OFF
+on = $(if $(filter-out $(ON) $(OFF),$($(1)))$(word 2,$($(1))),$(error $(1) must be 1 or 0, not "$($(1))"),$(filter $(ON),$($(1))))
+# $(call option,--flag,NAME) passes the value of NAME as it was typed, if there is one.
+option = $(if $($(2)),$(1)='$(subst ','\'',$($(2)))')
+# $(call not_in_lab,TARGET) stops a target that would act on an account although LAB is on.
+not_in_lab = $(if $(call on,LAB),$(error make $@ acts on your AWS account and takes no LAB=$(LAB). For the lab, use make $(1)))
 
 .PHONY: help
 help: ## List the targets
@@ -23,11 +32,11 @@ zookeeper: ## Download ZooKeeper into the cache; ZOOKEEPER_HOME=... uses your ow
 .PHONY: demo
 demo: venv zookeeper ## Watch an ensemble build and heal itself; KEEP=1 leaves it running
 	@$(call needs_module,tests.demo)
-	@$(RUN) tests.demo $(if $(KEEP),--keep)
+	@$(RUN) tests.demo $(if $(call on,KEEP),--keep)
 
 .PHONY: lab
 lab: venv zookeeper ## Build the image with Packer, boot three instances and test them (root, Linux); KEEP=1 leaves them running; ONLY=power,scale
-	@$(RUN) tests.lab.full run $(if $(KEEP),--keep) $(if $(ONLY),--only $(ONLY))
+	@$(RUN) tests.lab.full run $(if $(call on,KEEP),--keep) $(call option,--only,ONLY)
 
 .PHONY: lab-shell
 lab-shell: ## Open a shell in an instance of a running lab: I=1, or the beginning of its id; without I, list the instances
@@ -47,21 +56,24 @@ release: venv ## Build wheel, source archive and bill of materials into dist/
 
 .PHONY: ami
 ami: venv ## Build the image in AWS; Packer gets ARGS, for example ARGS="-var region=eu-central-1" (packer/README.md)
-	@packer/build $(ARGS)
+	@$(call not_in_lab,ami-check)
+	@$(RUN) tests.aws_check.credentials packer/build $(ARGS)
 
 .PHONY: ami-check
 ami-check: venv zookeeper ## Build this checkout's image in the lab, boot three, kill a leader, reboot one (root, Linux)
 	@$(RUN) tests.lab.full run --only kill,reboot
 
-AWS_CHECK = $(RUN) $(if $(LAB),tests.lab.full check,tests.aws_check)
+AWS_CHECK = $(RUN) $(if $(call on,LAB),tests.lab.full check,tests.aws_check)
 
 .PHONY: aws-check
-aws-check: venv ## Prove it in your own AWS account: says the price, asks, tests, removes all. YES=1 AMI=ami-… TYPE=… ONLY=kill; LAB=1 plays it here
-	@$(AWS_CHECK) $(if $(YES),--yes) $(if $(AMI),--ami $(AMI)) $(if $(TYPE),--type $(TYPE)) $(if $(ONLY),--only $(ONLY)) $(if $(ARGS),--packer='$(ARGS)')
+aws-check: venv ## Prove it in your own AWS account: says the price, asks, tests, removes all. YES=1 AMI=ami-… TYPE=… ONLY=kill TAGS=Team=data BOUNDARY=arn:…; LAB=1 plays it here
+	@$(AWS_CHECK) $(if $(call on,YES),--yes) $(call option,--ami,AMI) $(call option,--type,TYPE) $(call option,--only,ONLY) \
+	    $(call option,--tags,TAGS) $(call option,--boundary,BOUNDARY) $(call option,--packer,ARGS)
 
 .PHONY: aws-clean
 aws-clean: venv ## Show what make aws-check has left in your AWS account, and remove it; YES=1 asks nothing
-	@$(RUN) tests.aws_check --clean $(if $(YES),--yes)
+	@$(call not_in_lab,lab-down)
+	@$(RUN) tests.aws_check --clean $(if $(call on,YES),--yes)
 
 # Three tests at a time, because many tests wait for servers. CONTRIBUTING.md says what each target runs.
 PYTEST = $(RUN) pytest tests -n 3 --no-loadscope-reorder
@@ -84,11 +96,11 @@ test-long: venv zookeeper ## Run the longest tests, which no other target runs: 
 
 .PHONY: crash
 crash: venv zookeeper ## Kill zkboot and cut the power at every step (hours; continues after a stop); ONLY=join,reseed AGAIN=1 ONCE=1 STORIES=1
-	@$(RUN) tests.crash $(if $(ONCE),--once) $(if $(STORIES),--stories) $(if $(AGAIN),--again) $(if $(ONLY),--only "$(ONLY)")
+	@$(RUN) tests.crash $(if $(call on,ONCE),--once) $(if $(call on,STORIES),--stories) $(if $(call on,AGAIN),--again) $(call option,--only,ONLY)
 
 .PHONY: chaos
 chaos: venv zookeeper ## Play every fault at every moment (hours; continues after a stop); report in build/chaos.html; ONLY="idle,backup/power" AGAIN=1
-	@$(RUN) tests.chaos $(if $(AGAIN),--again) $(if $(ONLY),--only "$(ONLY)")
+	@$(RUN) tests.chaos $(if $(call on,AGAIN),--again) $(call option,--only,ONLY)
 
 .PHONY: scale
 scale: venv ## Measure zkboot with 3 to 255 members, and a bucket with up to 1,000 clusters; report in build/scale.html
@@ -121,7 +133,7 @@ bench: venv zookeeper ## Measure zkboot on this machine, compared with doing the
 
 .PHONY: lock
 lock: venv ## Update the lock files from requirements/*.in, with hashes, for Python 3.11 to 3.13
-	@cd requirements; for name in node dev; do \
+	@set -e; cd requirements; for name in node dev; do \
 	    ../$(VENV)/bin/uv pip compile --quiet --no-config --no-cache --upgrade --universal --python-version 3.11 --generate-hashes \
 	        --no-emit-index-url --no-emit-find-links --custom-compile-command "make lock" --output-file $$name.txt $$name.in; \
 	    echo "requirements/$$name.txt"; \

@@ -1,0 +1,122 @@
+"""What an operator types with make: the switches, a Mac's tools, and a machine on which something else goes wrong."""
+
+import fcntl
+import hashlib
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.image.tools import PACKER, ROOT, need, run
+
+MAKEFILE = (ROOT / "Makefile").read_text()
+# Each target with each switch that `make help` names for it.
+SWITCHES = [
+    (target, name)
+    for target, text in re.findall(r"(?m)^([a-z-]+):.*## (.*)", MAKEFILE)
+    for name in re.findall(r"(\w\w+)=1\b", text)
+]
+BSD = ("basename", "cat", "cksum", "cp", "cut", "dirname", "head", "mkdir", "mv", "rm", "sed", "sort")
+
+
+def planned(*arguments: str) -> "subprocess.CompletedProcess[str]":
+    """Let make print what it would run. It runs nothing."""
+    return run("make", "--dry-run", *arguments, cwd=ROOT, env={"PATH": os.environ["PATH"]})
+
+
+def program(file: Path, script: str) -> None:
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text(f"#!/bin/sh\n{script}\n")
+    file.chmod(0o755)
+
+
+@pytest.mark.parametrize(("target", "name"), SWITCHES)
+def test_a_switch_is_on_or_off_or_refused(target: str, name: str) -> None:
+    off = {planned(target, f"{name}={value}").stdout for value in ("", "0", "no", "false")}
+    on = {planned(target, f"{name}={value}").stdout for value in ("1", "yes", "true")}
+    assert off == {planned(target).stdout} and len(on) == 1 and on != off
+    for wrong in ("nope", "0 1"):
+        done = planned(target, f"{name}={wrong}")
+        assert done.returncode and f"{name} must be 1 or 0" in done.stdout
+
+
+@pytest.mark.parametrize("target", ["ami", "aws-check", "aws-clean"])
+def test_with_lab_nothing_acts_on_an_account(target: str) -> None:
+    acts = re.compile(r"tests\.aws_check|packer/build")
+    assert acts.search(planned(target, "YES=1").stdout)
+    assert not acts.search(planned(target, "YES=1", "LAB=1").stdout)
+
+
+def test_values_arrive_as_they_were_typed() -> None:
+    tags, arguments = "Owner=Ann O'Neil,Cost Center=4;2", """-var 'tags={"a b"="c"}'"""
+    words = shlex.split(planned("aws-check", f"TAGS={tags}", f"ARGS={arguments}").stdout)
+    assert {f"--tags={tags}", f"--packer={arguments}"} <= set(words)
+
+
+@pytest.fixture
+def mac(tmp_path: Path) -> dict[str, str]:
+    """An environment with only tools that macOS has. Like BSD's, they refuse long options."""
+    for tool in BSD:
+        program(
+            tmp_path / "bin" / tool,
+            f'case " $*" in *" --"[a-z]*) echo "{tool}: illegal option" >&2; exit 64;; esac\nexec {need(tool)} "$@"',
+        )
+    for tool in ("bash", "make", "shasum"):
+        (tmp_path / "bin" / tool).symlink_to(need(tool))
+    return {"PATH": str(tmp_path / "bin"), "HOME": str(tmp_path)}
+
+
+def test_make_ami_in_a_new_checkout_on_a_mac(mac: dict[str, str], tmp_path: Path) -> None:
+    """Packer, pip and venv are replaced."""
+    for folder in ("packer", "requirements", "tests/setup", "tests/aws_check"):
+        shutil.copytree(ROOT / folder, tmp_path / folder)
+    for name in ("Makefile", "pyproject.toml", "zkboot"):
+        (tmp_path / name).symlink_to(ROOT / name)
+    python = f'case $2 in pip) ;; venv) mkdir -p "$3/bin"; cp "$0" "$3/bin/python";; *) exec {sys.executable} "$@";; esac'
+    program(tmp_path / "bin/python3", python)
+    program(tmp_path / "bin/packer", 'echo "Packer v1.15.1"; echo "$@" >packer.told')
+    done = run("make", "ami", cwd=tmp_path, env=mac | {"AWS_REGION": "eu-west-1"})
+    assert done.returncode == 0 and not re.search("not found|illegal", done.stdout), done.stdout
+    assert (tmp_path / "packer.told").read_text().startswith("build ")
+    assert run("make", "venv", cwd=tmp_path, env=mac).stdout == "", "the environment is made once"
+
+
+def test_a_mac_knows_the_tarball_that_it_has(mac: dict[str, str], tmp_path: Path) -> None:
+    (tmp_path / "zookeeper.tar.gz").write_bytes(b"jars")
+    chosen = {"TARBALL": "gone.tar.gz", "SHA512": hashlib.sha512(b"jars").hexdigest(), "SIGNATURE": "none"}
+    done = run(PACKER / "fetch-tarball", tmp_path, env=mac | chosen)
+    assert (done.returncode, done.stdout) == (0, "")
+
+
+def test_the_check_needs_nothing_of_the_lab_which_needs_linux() -> None:
+    loaded = run(sys.executable, "-c", "import sys, tests.aws_check.check; print(*sys.modules)", cwd=ROOT).stdout.split()
+    assert "tests.aws_check.check" in loaded and "tests.lab" not in loaded
+
+
+def test_a_locked_apt_is_waited_for(tmp_path: Path) -> None:
+    """The real apt, in a folder of its own and without sources."""
+    need("apt-get")
+    for folder in ("var/lib/apt/lists/partial", "var/cache/apt", "etc/apt/apt.conf.d", "etc/apt/sources.list.d"):
+        (tmp_path / folder).mkdir(parents=True)
+    (tmp_path / "apt.conf").write_text(f'Dir "{tmp_path}/";\n')
+    program(tmp_path / "bin/id", "echo 0")
+    here = {"PATH": f"{tmp_path}/bin:{os.environ['PATH']}", "APT_CONFIG": str(tmp_path / "apt.conf")}
+    with (tmp_path / "var/lib/apt/lists/lock").open("w") as lock:
+        fcntl.lockf(lock, fcntl.LOCK_EX)
+        apt = subprocess.Popen([ROOT / "tests/setup/apt", "It is missing", "thing"], env=here, stderr=subprocess.PIPE, text=True)
+        assert apt.stderr and any("Another program uses apt" in line for line in apt.stderr)
+    assert "apt knows no package thing" in apt.communicate()[1], "it went on after the update"
+
+
+def test_the_image_is_built_without_a_class_archive(tmp_path: Path) -> None:
+    program(tmp_path / "opt/zkboot/bin/python", 'echo half >"$2"; echo the server did not serve; exit 1')
+    (tmp_path / "opt/zookeeper").mkdir()
+    step = (PACKER / "provision/60-class-archive.sh").read_text().replace("/opt/", f"{tmp_path}/opt/")
+    done = run("bash", "-c", step, env={**os.environ, "IMAGE": str(PACKER)})
+    assert done.returncode == 0 and "did not serve\nWARNING: this image has no class archive" in done.stdout
+    assert not list((tmp_path / "opt/zookeeper").iterdir())
