@@ -111,9 +111,10 @@ soak: venv ## Simulate a million random schedules on all cores (continues after 
 	@$(RUN) tests.sim.soak $(ARGS)
 
 .PHONY: lint
-lint: venv ## Check rules and format (ruff) and types (mypy)
+lint: venv ## Check rules and format (ruff), layers (import-linter) and types (mypy)
 	@$(RUN) ruff check
 	@$(RUN) ruff format --check
+	@$(VENV)/bin/lint-imports --no-cache --no-logo
 	@$(RUN) mypy
 
 .PHONY: checkov
