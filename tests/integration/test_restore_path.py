@@ -5,10 +5,12 @@ from contextlib import contextmanager
 
 import pytest
 from kazoo.client import KazooClient
+from kazoo.exceptions import NoAuthError
 from kazoo.security import OPEN_ACL_UNSAFE, make_digest_acl
 
 from tests.integration.servers import PASSWORD, Machine, machines
-from zkboot.errors import Stale, UsageError
+from zkboot.backup import progress
+from zkboot.errors import Ended, Stale, UsageError, ZkbootError
 from zkboot.operator.commands import Refused
 from zkboot.restore import moment, restore_path, subtree
 from zkboot.restore.difference import Change, Plan
@@ -25,7 +27,7 @@ SMALL = 400  # bytes: a few znodes in each transaction
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
-    with machines(tmp_path_factory.mktemp("path"), 1, extra={"extendedTypesEnabled": "true"}) as (one,):
+    with machines(tmp_path_factory.mktemp("path"), 1, extra={"extendedTypesEnabled": "true", "enforceQuota": "true"}) as (one,):
         one.create()
         yield one
 
@@ -65,7 +67,7 @@ def compare(server: Machine, then: Mapping[str, Znode], path: str, delete_newer:
 def lasting(znodes: Mapping[str, Znode], top: str) -> dict[str, tuple[object, ...]]:
     """What must come back of each znode of a subtree: data, ACLs, kind and TTL."""
     of_top = {path: znode for path, znode in znodes.items() if f"{path}/".startswith(f"{top}/") and znode.kind != "ephemeral"}
-    return {path: (z.data, set(z.acl), z.kind, z.kind == "ttl" and z.stat.owner) for path, z in of_top.items()}
+    return {path: (z.value, set(z.acl), z.kind, z.kind == "ttl" and z.stat.owner) for path, z in of_top.items()}
 
 
 def test_a_deleted_subtree_is_back_as_it_was_and_nothing_else_changed(server: Machine) -> None:
@@ -77,6 +79,8 @@ def test_a_deleted_subtree_is_back_as_it_was_and_nothing_else_changed(server: Ma
         for number in range(8):
             app.delete(f"/configs/app/job-{number:010}")
         app.create("/configs/app/lock", b"", ephemeral=True)
+        app.create("/configs/app/null", None)
+        app.set("/configs/app/job-0000000009", None)
         app.create("/configs/other", b"not asked for")
         with living(server).open() as session:
             for name, owner in (("container", CONTAINER), ("ttl", HOUR)):
@@ -95,6 +99,7 @@ def test_a_deleted_subtree_is_back_as_it_was_and_nothing_else_changed(server: Ma
         assert after["/configs"].data == b"above"
         assert {path: znode for path, znode in after.items() if not path.startswith("/configs")} == before
         assert "/configs/other" not in after
+        assert [app.get(f"/configs/app/{name}")[0] for name in ("null", "job-0000000009", "ttl")] == [None, None, b""]
         assert app.create("/configs/app/job-", sequence=True) > last, "a new job comes after the former ones"
         assert not compare(server, then, "/configs/app").changes
 
@@ -129,7 +134,7 @@ def test_a_client_that_is_faster_wins_and_nothing_is_written(server: Machine, ag
         app.create(f"{top}/b", b"new")
         app.set_acls(top, [OWNER])
         plan = compare(server, then, top)
-        assert [change.path for change in plan.changes] == [f"{top}/a", f"{top}/b"]
+        assert [change.path for change in plan.changes] == [f"{top}/b", f"{top}/a"]
         if again != "changed":
             app.delete(f"{top}/b")
         if again == "created anew":  # the version is the same as before
@@ -153,6 +158,66 @@ def test_a_transaction_checks_by_itself_what_a_client_does_at_the_last_moment(se
         with living(server).open() as session, pytest.raises(Stale, match="/last/a was changed by a client"):
             subtree.commit(session, changes)
         assert app.get_children("/last") == ["a"] and app.get("/last/a")[0] == b"newest"
+
+
+def test_no_number_is_drawn_twice_not_even_while_the_command_is_interrupted(server: Machine) -> None:
+    def end() -> None:
+        raise Ended(2)
+
+    with client(server) as app:
+        for _ in range(25):
+            app.delete(app.create("/drawn/n-", ephemeral=True, sequence=True, makepath=True))
+        app.set("/drawn", b"version 1")
+        then = tree(server)
+        app.delete("/drawn")
+        said = " ".join(restore_path.consequences(compare(server, then, "/drawn")))
+        assert "begin again at 0" in said and "50 more writes" in said
+        for _ in range(2):
+            with pytest.raises(Ended) as ended, progress.kept(end):
+                restore_path.write(living(server, SMALL), compare(server, then, "/drawn"), print)
+            assert "may not create children of /drawn yet" in ended.value.left
+            with pytest.raises(NoAuthError):
+                app.create("/drawn/n-", sequence=True)
+        restore_path.write(living(server, SMALL), compare(server, then, "/drawn"), print)
+        assert compare(server, then, "/drawn").empty and not app.get_children("/drawn")
+        assert app.create("/drawn/n-", sequence=True) == "/drawn/n-0000000025"
+
+
+def test_a_parent_with_a_long_path_counts_in_requests_that_the_server_takes(server: Machine) -> None:
+    path = "/" + "long" * 200
+    then = {path: Znode(b"", ANYBODY, Stat(0, 0, 0, 0, 0, 1500, 0, 0, 0))}
+    restore_path.write(living(server), compare(server, then, path), print)
+    with client(server) as app:
+        assert app.create(f"{path}/n-", sequence=True) == f"{path}/n-0000001500"
+
+
+def test_a_former_state_comes_back_if_its_quota_allows_it(server: Machine) -> None:
+    with client(server) as app:
+        app.create("/full/old", makepath=True)
+        app.create("/zookeeper/quota/full/zookeeper_limits", b"count=-1,bytes=-1=;countHardLimit=2", makepath=True)
+        app.create("/zookeeper/quota/full/zookeeper_stats", b"count=0,bytes=0")
+        then = tree(server)
+        app.delete("/full/old")
+        app.create("/full/new")
+        with pytest.raises(ZkbootError, match="/full/old, because a hard quota is exceeded: nothing was done; raise the quota"):
+            restore_path.write(living(server), compare(server, then, "/full"), print)
+        restore_path.write(living(server), compare(server, then, "/full", delete_newer=True), print)
+        assert app.get_children("/full") == ["old"]
+
+
+def test_a_refusal_that_lasts_names_its_cause(server: Machine) -> None:
+    plain = Znode(b"", ANYBODY, Stat(0, 0, 0, 0, 0, 0, 0, 0, 0))
+    cases = {
+        "/taken": (plain, "stop the client with session 0x"),
+        "/taken/below": (plain, "stop the client that owns"),
+        "/large": (plain._replace(data=bytes(1 << 20)), "set zookeeper.jute_maxbuffer"),
+        "/scheme": (plain._replace(acl=(Acl(31, "ldap", "app"),)), "add its authProvider"),
+    }
+    with client(server) as app:
+        app.create("/taken", ephemeral=True)
+        for path, (znode, next_step) in cases.items():
+            with pytest.raises(ZkbootError, match=f"nothing was done; {next_step}"):
+                restore_path.write(living(server), compare(server, {path: znode}, path), print)
 
 
 def test_the_answer_names_a_znode_that_did_not_exist(server: Machine) -> None:

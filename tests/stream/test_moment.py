@@ -40,6 +40,7 @@ def kept(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kept]:
         machine.create()
         with client(machine) as zk:
             zk.create(ROOT)
+            zk.create("/null", None)
             life.live(zk, 700)
             first = back_up(bucket, machine.data)
             life.live(zk, 700)
@@ -75,6 +76,17 @@ def test_a_subtree_is_what_the_server_had(kept: Kept) -> None:
     own = tree.pop(f"{ROOT}/own")
     assert own.data == b"mine" and own.acl[0].scheme == "digest" and own.acl[0].id.startswith("me:")
     assert {path: seen(znode, below if path == ROOT else 0) for path, znode in tree.items()} == kept.end
+
+
+def test_null_data_of_a_snapshot_stays_null(kept: Kept) -> None:
+    assert moment.subtree_of(kept.bucket, kept.settings, kept.second, "/null").znodes["/null"].value is None
+
+
+def test_numbers_that_were_drawn_after_the_moment_count_too(kept: Kept) -> None:
+    found = moment.find(kept.bucket, kept.settings, moment.up_to(hex(kept.second.last)), IDENTITY.cluster_id)
+    then, (_, end) = moment.znodes_at(kept.bucket, kept.settings, found, ROOT), kept.end[ROOT]
+    later = moment.counted_on(found, then, ROOT)
+    assert then[ROOT].stat.created < later[ROOT].stat.created == (end.cversion + end.numChildren) // 2
 
 
 def test_any_transaction(kept: Kept) -> None:

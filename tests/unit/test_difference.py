@@ -5,15 +5,15 @@ from hypothesis import strategies as st
 
 from zkboot.restore import difference
 from zkboot.restore.difference import Change, Plan
-from zkboot.zookeeper.transactions import Acl
+from zkboot.zookeeper.transactions import CONTAINER, Acl
 from zkboot.zookeeper.znodes import Stat, Znode
 
 EPHEMERAL = 0x100000000000001
 EVERYBODY, NOBODY = (Acl(31, "world", "anyone"),), (Acl(1, "digest", "nobody:x"),)
 
 znodes = st.builds(
-    lambda data, acl, owner: Znode(data, acl, Stat(0, 0, 0, 0, 0, 0, 0, owner, 0)),
-    st.sampled_from([b"", b"one", b"two"]),
+    lambda data, acl, owner: Znode(data or b"", acl, Stat(0, 0, 0, 0, 0, 0, 0, owner, 0), data is None),
+    st.sampled_from([None, b"", b"one", b"two"]),
     st.sampled_from([EVERYBODY, NOBODY, EVERYBODY + NOBODY]),
     st.sampled_from([0, 0, 0, EPHEMERAL]),
 )
@@ -52,12 +52,12 @@ def carried_out(plan: Plan, now: dict[str, Znode], limit: int) -> dict[str, Znod
                 assert change.path == "/a" or tree[parent(change.path)].kind != "ephemeral"
                 tree[change.path] = change.then
             else:
-                tree[change.path] = tree[change.path]._replace(data=change.then.data)
+                tree[change.path] = tree[change.path]._replace(data=change.then.data, null=change.then.null)
     return tree
 
 
-def facts(tree: dict[str, Znode]) -> dict[str, tuple[bytes, frozenset[Acl]]]:
-    return {path: (znode.data, frozenset(znode.acl)) for path, znode in tree.items()}
+def facts(tree: dict[str, Znode]) -> dict[str, tuple[bytes | None, frozenset[Acl]]]:
+    return {path: (znode.value, frozenset(znode.acl)) for path, znode in tree.items()}
 
 
 @given(then=trees, now=trees, delete_newer=st.booleans(), limit=st.integers(1, 1000))
@@ -83,13 +83,11 @@ def test_transactions_keep_the_order_and_the_limit(changes: list[Change], limit:
     assert all(len(part) == 1 or sum(change.size for change in part) <= limit for part in parts)
 
 
-def test_a_parent_counts_on_after_its_sequential_znodes_only() -> None:
-    """A name can end with ten digits by chance, such as a time."""
+def counted(created: int, owner: int = 0) -> Znode:
+    return Znode(b"", EVERYBODY, Stat(0, 0, 0, 0, 0, created, 0, owner, 0))
 
-    def counted(created: int) -> Znode:
-        return Znode(b"", EVERYBODY, Stat(0, 0, 0, 0, 0, created, 0, 0, 0))
 
-    then = {"/a": counted(9), "/a/job-0000000007": counted(0), "/a/at-1700000000": counted(0)}
-    (counter,) = difference.plan(then, {}, False).counters
-    assert counter == ("/a", 8, 2)
-    assert not difference.plan(then, {"/a": counted(8)}, False).counters
+def test_each_parent_counts_on_to_its_former_counter() -> None:
+    then = {"/a": counted(9), "/a/drawn": counted(25), "/a/container": counted(5, CONTAINER)}
+    assert difference.plan(then, {}, False).counters == (("/a", 9, 2), ("/a/drawn", 25, 0))
+    assert not difference.plan(then, {"/a": counted(8), "/a/drawn": counted(30)}, False).counters

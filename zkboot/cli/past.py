@@ -94,7 +94,7 @@ def show(told: Seen) -> str:
             f"{told.znode.kind}, created {instant_in_ms(stat.ctime / 1000)} (0x{stat.czxid:x}){changed}, version {stat.version}",
             f"ACLs: {acls}",
             f"children: {', '.join(map(readable, told.children)) or 'none'}",
-            f"data: {len(data)} bytes",
+            "data: null" if told.znode.null else f"data: {len(data)} bytes",
             *((text[:SHOWN],) if data else ()),
             *((f"... These are the first {SHOWN} characters; --raw writes all.",) if len(text) > SHOWN else ()),
         )

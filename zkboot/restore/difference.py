@@ -4,15 +4,19 @@ Pure decisions, without I/O. A tree is a dictionary of znodes by path. `then` an
 `then` may also have the znodes above it, if they are missing now.
 """
 
+import collections
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from itertools import repeat
 from typing import NamedTuple
 
 from zkboot.zookeeper.transactions import Acl
-from zkboot.zookeeper.znodes import Znode
+from zkboot.zookeeper.znodes import ANYBODY, Stat, Znode, parent_of
 
 Tree = Mapping[str, Znode]
 SEQUENTIAL = re.compile("[0-9]{10}$")  # the end of the name that a server gives to a sequential znode
+MAY_CREATE = 4  # the permission to create children
+COUNTING = Znode(b"", ANYBODY, Stat(0, 0, 0, 0, 0, 0, 0, 0, 0))  # the child that lets its parent count on
 AROUND = 64  # bytes: at least what ZooKeeper adds to the path, the data and the ACLs of a change in a transaction
 AROUND_ACL = 12  # bytes: the same for each ACL
 
@@ -33,6 +37,19 @@ class Change(NamedTuple):
             size += sum(AROUND_ACL + len(acl.scheme.encode()) + len(acl.id.encode()) for acl in self.then.acl)
         return size
 
+    @property
+    def frees(self) -> bool:
+        """Whether it makes room under a quota."""
+        return self.now is not None and (self.then is None or len(self.then.data) < len(self.now.data))
+
+
+class Count(Change):
+    """A znode to be created and deleted in the same transaction, so that no client ever sees it."""
+
+    @property
+    def size(self) -> int:
+        return 2 * super().size
+
 
 class Acls(NamedTuple):
     """New ACLs for a znode that exists. ZooKeeper has no transaction for this."""
@@ -44,7 +61,7 @@ class Acls(NamedTuple):
 
 
 class Counter(NamedTuple):
-    """The parent of sequential znodes whose names would come again: it counts its children from `now`, not from `then`."""
+    """A parent that would give out sequence numbers again: its next one would be `now`, and must be `then`."""
 
     path: str
     then: int
@@ -63,8 +80,13 @@ class Plan(NamedTuple):
 
     @property
     def changes(self) -> tuple[Change, ...]:
-        """What transactions do."""
-        return self.create + self.change + self.delete
+        """What transactions do, beginning with all that makes room under a quota."""
+        return tuple(sorted(self.delete + self.change + self.create, key=lambda change: not change.frees))
+
+    @property
+    def numbers(self) -> int:
+        """How many sequence numbers are used up. Each takes two writes."""
+        return sum(counter.then - counter.now for counter in self.counters)
 
     @property
     def empty(self) -> bool:
@@ -83,7 +105,7 @@ def plan(then: Tree, now: Tree, delete_newer: bool) -> Plan:
     in_use = set(above(now.keys() - lasting.keys())) if delete_newer else set(newer)
     return Plan(
         create=tuple(Change(path, past[path], None) for path in sorted(past.keys() - now.keys())),
-        change=tuple(Change(path, old, new) for path, old, new in both if old.data != new.data),
+        change=tuple(Change(path, old, new) for path, old, new in both if old.value != new.value),
         acls=tuple(Acls(path, old.acl, new.acl, new.stat.aversion) for path, old, new in both if set(old.acl) != set(new.acl)),
         delete=tuple(Change(path, None, now[path]) for path in reversed(newer) if path not in in_use),
         counters=tuple(counters(past, now)),
@@ -94,20 +116,44 @@ def plan(then: Tree, now: Tree, delete_newer: bool) -> Plan:
 def counters(past: Tree, now: Tree) -> Iterator[Counter]:
     """The parents that must count on once all znodes of the past are there, so that new sequential names follow the former ones.
 
-    ZooKeeper numbers a new sequential znode by how many children its parent has ever had.
+    ZooKeeper numbers a new sequential znode by how many children its parent has ever had. Programs draw numbers with znodes that
+    they delete at once, so every parent counts. An empty container does not: the server would delete it, with its counter.
     """
-    ever = {path: now[path].stat.created if path in now else 0 for path in past}
-    wanted: dict[str, int] = {}
-    for path in past:
-        above, _, name = path.rpartition("/")
-        parent = past.get(above or "/")
-        if parent is None or not name:
-            continue
-        ever[above or "/"] += path not in now
-        # A name may end like that by chance. A sequential one has a number that its parent had reached.
-        if (number := SEQUENTIAL.search(name)) and int(number[0]) < parent.stat.created:
-            wanted[above or "/"] = max(wanted.get(above or "/", 0), int(number[0]) + 1)
-    return (Counter(path, then, ever[path]) for path, then in wanted.items() if ever[path] < then)
+    children = collections.Counter(parent_of(path) for path in past if path != "/")
+    missing = collections.Counter(parent_of(path) for path in past if path not in now)
+    for path, znode in sorted(past.items()):
+        reached = missing[path] + (now[path].stat.created if path in now else 0)
+        if reached < znode.stat.created and (children[path] or znode.kind != "container"):
+            yield Counter(path, znode.stat.created, reached)
+
+
+def counting(counters: Iterable[Counter], name: str) -> Iterator[Change]:
+    """What lets the parents count on. Only a new child does that, so each change creates the child `name` and deletes it."""
+    for counter in counters:
+        yield from repeat(Count(f"{counter.path.rstrip('/')}/{name}", COUNTING, None), counter.then - counter.now)
+
+
+def closed(acls: Iterable[Acl]) -> tuple[Acl, ...]:
+    """The ACLs of a parent that is still counting: no client can draw a number there."""
+    return tuple(acl._replace(perms=acl.perms & ~MAY_CREATE) for acl in acls)
+
+
+def closing(plan: Plan) -> tuple[Plan, list[Acls]]:
+    """The same plan, in which new parents are `closed` while they count; and the ACLs that open them afterwards.
+
+    A parent that an interrupted command has left closed stays so until then, too.
+    """
+    counted = {counter.path for counter in plan.counters}
+    opening = {acls.path: acls for acls in plan.acls if acls.path in counted and set(acls.now) == set(closed(acls.then))}
+    create = []
+    for path, then, _ in plan.create:
+        if then is not None and path in counted:
+            opening[path] = Acls(path, then.acl, closed(then.acl), 0)
+            create.append(Change(path, then._replace(acl=closed(then.acl)), None))
+        else:
+            create.append(Change(path, then, None))
+    first = tuple(acls for acls in plan.acls if acls.path not in opening)
+    return plan._replace(create=tuple(create), acls=first), list(opening.values())
 
 
 def above(paths: Iterable[str]) -> Iterator[str]:
@@ -122,10 +168,11 @@ def transactions(changes: Iterable[Change], limit: int) -> Iterator[list[Change]
     part: list[Change] = []
     size = 0
     for change in changes:
-        if part and size + change.size > limit:
+        more = change.size
+        if part and size + more > limit:
             yield part
             part, size = [], 0
         part.append(change)
-        size += change.size
+        size += more
     if part:
         yield part

@@ -4,6 +4,7 @@ import io
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from typing import BinaryIO, NamedTuple, cast
 
 from zkboot.backup import archive, catalogue, progress
@@ -17,8 +18,8 @@ from zkboot.stream.replay import Part, Stream
 from zkboot.stream.segments import Segment
 from zkboot.text import of_instant
 from zkboot.zookeeper import formats
-from zkboot.zookeeper.transactions import header_of
-from zkboot.zookeeper.znodes import Subtree, Znode
+from zkboot.zookeeper.transactions import effect_of, header_of
+from zkboot.zookeeper.znodes import Subtree, Znode, parent_of
 
 SETTLED = 60.0  # seconds: until then, another member may still send what is missing
 
@@ -246,6 +247,20 @@ def znodes_at(store: Store, settings: Settings, found: Moment, path: str) -> dic
     for record in records(found):
         tree.follow(record, "the stream")
     return tree.znodes
+
+
+def counted_on(found: Moment, tree: dict[str, Znode], path: str) -> dict[str, Znode]:
+    """The same znodes from `path` on, each with the highest counter of children that the stream shows after that moment."""
+    tree, wanted = dict(tree), path.encode()
+    ends = {segment.generation: segment.last for segment in found.stream.segments}
+    ways = (found.stream.way(found.last, end) for end in reversed(ends.values()))
+    with suppress(Damaged):
+        for record in found.stream.records(next(filter(None, ways), ())):
+            for change in effect_of(record, "the stream").changes if wanted in record.payload else ():
+                above = parent_of(change.path)
+                if change.creates and above in tree and change.version > tree[above].stat.created:
+                    tree[above] = tree[above]._replace(stat=tree[above].stat._replace(created=change.version))
+    return tree
 
 
 def subtree_of(store: Store, settings: Settings, manifest: Manifest, path: str) -> Subtree:

@@ -4,19 +4,22 @@ The former znodes come from a backup and the stream. They are compared with the 
 """
 
 import json
+import secrets
 import shlex
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, suppress
+from itertools import chain
 from typing import NamedTuple
 
+from zkboot.backup import progress
 from zkboot.backup.store import Store
 from zkboot.errors import Ended, Stale, UnknownFact, UsageError, ZkbootError
 from zkboot.operator.commands import Refused
 from zkboot.record import store as records
-from zkboot.restore import difference, subtree
-from zkboot.restore.difference import Acls, Plan, Tree
+from zkboot.restore import difference, moment, subtree
+from zkboot.restore.difference import Acls, Change, Count, Plan, Tree
 from zkboot.settings.loading import Settings
-from zkboot.text import instant, readable
+from zkboot.text import instant, mib, readable
 from zkboot.world import World
 from zkboot.zookeeper import membership
 from zkboot.zookeeper.membership import IDENTITY_NODE, Session
@@ -25,6 +28,8 @@ from zkboot.zookeeper.znodes import Znode, path_of
 PROTECTED = ("/zookeeper", IDENTITY_NODE)  # ZooKeeper's own znodes, and zkboot's
 SHOWN = 20  # lines of each list; --json prints all
 LARGEST = (1 << 20) - 1  # bytes of a transaction: a longer one would make the clients wait, even if the servers accept it
+AGAIN = "run the command again: it writes what is still missing"
+LOGGED = 90  # bytes in a log for each number that a parent counts on, beside twice its path
 SPARE = 1024  # bytes of a request that are not its operations
 
 
@@ -43,6 +48,7 @@ class Living(NamedTuple):
 
     open: Callable[[], AbstractContextManager[Session]]
     limit: int  # bytes of a transaction
+    longest: int = LARGEST  # bytes of a request that the servers accept
 
     @classmethod
     def of(cls, world: World, settings: Settings) -> "Living":
@@ -57,6 +63,7 @@ class Living(NamedTuple):
                 address, zookeeper.client_port, settings.timing.client_timeout, password, world.tls.to_connect()
             ),
             min(zookeeper.jute_maxbuffer, LARGEST) - SPARE,
+            zookeeper.jute_maxbuffer,
         )
 
 
@@ -72,15 +79,18 @@ class Past(NamedTuple):
 
 def past_of(world: World, store: Store, settings: Settings, before: str) -> Callable[[str], Past]:
     """How to read the former znodes: as they were before the typed time or zxid. Raises UsageError, ZkbootError."""
-    from zkboot.restore import moment
-
     point = moment.point_of(before)
     found = records.read(world.store, settings.cluster)
     if found is None:
         raise UnknownFact(f"cluster {settings.cluster} has no record: zkboot writes it again as soon as the ensemble serves")
     asked = moment.find(store, settings, point, found[0].cluster_id)
     when, backup = (asked.entry.began, asked.manifest.name) if asked.instant is None else (asked.instant, "")
-    return lambda top: Past(moment.znodes_at(store, settings, asked, top), asked.last, when, backup, asked.gap)
+
+    def past(top: str) -> Past:
+        tree = moment.counted_on(asked, moment.znodes_at(store, settings, asked, top), top)
+        return Past(tree, asked.last, when, backup, asked.gap)
+
+    return past
 
 
 class Found(NamedTuple):
@@ -91,22 +101,38 @@ class Found(NamedTuple):
     plan: Plan
 
 
-def compare(living: Living, past: Callable[[str], Past], path: str, delete_newer: bool) -> Found:
+def compare(living: Living, past: Callable[[str], Past], path: str, delete_newer: bool, reuse_numbers: bool = False) -> Found:
     """Compare the znode `path` with what it was. `past` gives the former znodes from a path on. Changes nothing.
 
-    Raises Refused if the znode did not exist then.
+    Raises Refused if the znode did not exist then, or cannot come back.
     """
     with living.open() as session:
         session.wait(session.client.sync_async("/"))  # this node's server may be behind
         top = next((above for above in sorted(difference.above([path])) if not exists(session, above)), path)
-        now = subtree.read(session, path, PROTECTED)
     then = past(top)
     former = {name: znode for name, znode in then.tree.items() if is_part(name, path) and not is_below(name, PROTECTED)}
     if path not in former:
         later = f"It may have existed later, but {then.gap}. " if then.gap else ""
-        moment = moment_of(then._replace(gap=""))
-        raise Refused(f"{path} did not exist {moment}: nothing was done. {later}{history_of(path)} tells when it did")
-    return Found(path, then, difference.plan(former, now, delete_newer))
+        when = moment_of(then._replace(gap=""))
+        raise Refused(f"{path} did not exist {when}: nothing was done. {later}{history_of(path)} tells when it did")
+    with living.open() as session:  # only now: reading the past can take minutes
+        session.wait(session.client.sync_async("/"))
+        now = subtree.read(session, path, PROTECTED)
+    plan = difference.plan(former, now, delete_newer)
+    expect_possible(former, now, plan, living.longest)
+    return Found(path, then, plan._replace(counters=()) if reuse_numbers else plan)
+
+
+def expect_possible(former: Tree, now: Tree, plan: Plan, longest: int) -> None:
+    """Raises Refused if it is certain that a znode cannot come back."""
+    for path, znode in now.items():
+        if znode.kind == "ephemeral" and path in former and former[path].kind != "ephemeral":
+            stop = f"stop the client with session 0x{znode.stat.owner % (1 << 64):x} first"
+            raise Refused(f"{readable(path)} is an ephemeral znode now: nothing was done", stop)
+    for change in plan.changes:
+        if change.size > longest and (length := subtree.length(change)) > longest:
+            more = f"set zookeeper.jute_maxbuffer = {length} or more on every node"
+            raise Refused(f"{readable(change.path)} is larger than the servers accept: nothing was done", more)
 
 
 def history_of(path: str) -> str:
@@ -129,34 +155,57 @@ def is_below(name: str, tops: Iterable[str]) -> bool:
 
 
 def write(living: Living, plan: Plan, tell: Callable[[str], None]) -> None:
-    """Carry the plan out. If a client was faster, or a signal ends it, the message says what is done by then."""
-    total, done = len(plan.changes), 0
+    """Carry the plan out. If the ensemble refuses, or a signal ends it, the message says what is done by then."""
+    plan, opening = difference.closing(plan)
+    total, done, begun = len(plan.changes), 0, False
     changed: list[Acls] = []
+
+    def reached() -> str:
+        shut = f", and clients may not create children of {readable(opening[0].path)} yet" if opening else ""
+        return f"{done} of {total} znodes are written{shut}"
+
     try:
-        with living.open() as session:
+        with living.open() as session, progress.shown("writing", total + plan.numbers, "changes") as moved:
             try:
                 for acls in plan.acls:  # first, so that nobody reads former data who might not read them then
                     subtree.set_acls(session, acls.path, acls.then, acls.version)
                     changed.append(acls)
-                for part in difference.transactions(plan.changes, living.limit):
-                    subtree.expect_same(session, part)
-                    subtree.commit(session, part)
-                    done += len(part)
-                    if done < total:
+                for part in committed(session, plan, living.limit):
+                    written = sum(not isinstance(change, Count) for change in part)
+                    done, begun = done + written, True
+                    moved(len(part))
+                    if done < total and progress.screen is None:
                         tell(f"{done} of {total} znodes are written")
-                for counter in plan.counters:
-                    subtree.count_on(session, counter.path, counter.then - counter.now)
+                for acls in reversed(opening):
+                    subtree.set_acls(session, acls.path, acls.then, acls.version)
             except UnknownFact:
                 raise
             except ZkbootError as error:  # the ensemble has refused a change
-                if done:
-                    raise type(error)(f"{error}; {left(done, total)}") from error
-                take_back(session, changed)
-                raise type(error)(f"{error}: nothing was done. Run the command again") from error
+                if not begun:
+                    take_back(session, changed)
+                first = "" if isinstance(error, Stale) else f"{error.next_step or 'remove that cause'}, then "
+                raise type(error)(f"{error.problem}: {reached() if begun else 'nothing was done'}", first + AGAIN) from error
     except Ended as ended:
-        raise Ended(ended.number, f"at least {left(done, total)}") from None
+        raise Ended(ended.number, f"at least {reached()}; {AGAIN}") from None
     except UnknownFact as error:
-        raise UnknownFact(f"{error}; at least {left(done, total)}") from error
+        raise UnknownFact(f"{error}; at least {reached()}", AGAIN) from error
+
+
+def committed(session: Session, plan: Plan, limit: int) -> Iterator[list[Change]]:
+    """Commit the transactions of the plan, and yield each when it is done."""
+    counting = difference.counting(plan.counters, f"zkboot-{secrets.token_hex(4)}")
+    for part in difference.transactions(chain(plan.changes, counting), limit):
+        subtree.expect_same(session, part)
+        try:
+            subtree.commit(session, part)
+            yield part
+        except subtree.OverQuota:  # a server does not count the room that the same transaction makes
+            freeing = sum(change.frees for change in part)
+            if not 0 < freeing < len(part):
+                raise
+            for half in (part[:freeing], part[freeing:]):
+                subtree.commit(session, half)
+                yield half
 
 
 def take_back(session: Session, changed: Iterable[Acls]) -> None:
@@ -164,10 +213,6 @@ def take_back(session: Session, changed: Iterable[Acls]) -> None:
     for acls in changed:
         with suppress(Stale):
             subtree.set_acls(session, acls.path, acls.now, acls.version + 1)
-
-
-def left(done: int, total: int) -> str:
-    return f"{done} of {total} znodes are written. Run the command again: it goes on from there"
 
 
 # --- output
@@ -193,7 +238,16 @@ def as_text(found: Found) -> str:
             lines.append(f"  {what} {len(paths) - SHOWN} more (--json shows all)")
     later = f"; {len(plan.keep)} came later and stay (--delete-newer deletes them)" if plan.keep else ""
     counts = f"{len(plan.create)} to create, {len(plan.change) + len(plan.acls)} to change, {len(plan.delete)} to delete"
-    return "\n".join([*lines, f"{counts}{later}"])
+    return "\n".join([*lines, *consequences(plan), f"{counts}{later}"])
+
+
+def consequences(plan: Plan) -> Iterator[str]:
+    """What will not be as it was, and what counting costs."""
+    if any(change.then and change.then.stat.version for change in plan.create):
+        yield "The versions of created znodes begin again at 0: restart clients that remember a version."
+    if plan.counters:
+        logged = sum((counter.then - counter.now) * (LOGGED + 2 * len(counter.path)) for counter in plan.counters)
+        yield f"Counting on takes {2 * plan.numbers:,} more writes, about {mib(logged)} of log (--reuse-numbers leaves it out)."
 
 
 def as_json(found: Found) -> str:
@@ -222,4 +276,4 @@ def moment_of(past: Past) -> str:
 
 
 def size(znode: Znode | None) -> str:
-    return f"{len(znode.data) if znode else 0} bytes"
+    return "null" if znode is None or znode.null else f"{len(znode.data)} bytes"

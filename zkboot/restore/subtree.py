@@ -6,6 +6,7 @@ and `MultiResponse` in ZooKeeper 3.9.
 
 import struct
 from collections.abc import Sequence
+from itertools import groupby
 from typing import Any
 
 from kazoo import exceptions
@@ -13,16 +14,17 @@ from kazoo.protocol.serialization import Create, Delete, SetData
 from kazoo.security import ACL, Id
 
 from zkboot.errors import Stale, ZkbootError
-from zkboot.restore.difference import Change
+from zkboot.restore.difference import Change, Count
+from zkboot.text import readable
 from zkboot.zookeeper import transactions
 from zkboot.zookeeper.membership import Session
 from zkboot.zookeeper.transactions import Acl
-from zkboot.zookeeper.znodes import ANYBODY, Stat, Znode
+from zkboot.zookeeper.znodes import Stat, Znode
 
 AT_ONCE = 200  # znodes: a server lets its clients wait when it has 1,000 requests
-COUNTED = 1000  # children in one transaction
 HEADER = struct.Struct(">i?i")  # before each operation of a transaction, and before each result: its type, the end, an error
 END = HEADER.pack(-1, True, -1)
+REQUEST = 8  # bytes before each request: its number and its type
 REFUSED = -1  # the type of every result of a refused transaction
 # For each kind of znode, the type of the operation and the flags that create it.
 CREATE = {
@@ -35,7 +37,19 @@ MEANWHILE = {
     exceptions.NodeExistsError: "was created by a client meanwhile",
     exceptions.NoNodeError: "or the znode above it was deleted by a client meanwhile",
     exceptions.NotEmptyError: "got a child meanwhile",
+    exceptions.ThrottledOpError: "was not written, because the ensemble is overloaded",
 }
+# Refusals that last: the cause, and what to do.
+LASTING = {
+    exceptions.QuotaExceededError: ("a hard quota is exceeded", "raise the quota, or make room, such as with --delete-newer"),
+    exceptions.InvalidACLError: ("the servers do not know a scheme of its ACLs", "add its authProvider to zookeeper.extra"),
+    exceptions.UnimplementedError: ("it has a time to live", "set zookeeper.extra.extendedTypesEnabled = true on every node"),
+    exceptions.NoChildrenForEphemeralsError: ("the znode above it is ephemeral now", "stop the client that owns that znode"),
+}
+
+
+class OverQuota(ZkbootError):
+    """The ensemble refuses a transaction, because of a hard quota."""
 
 
 def read(session: Session, top: str, without: Sequence[str] = ()) -> dict[str, Znode]:
@@ -53,7 +67,7 @@ def read(session: Session, top: str, without: Sequence[str] = ()) -> dict[str, Z
             except exceptions.NoNodeError:  # deleted this moment
                 continue
             own = tuple(Acl(acl.perms, acl.id.scheme, acl.id.id) for acl in acls)
-            found[path] = Znode(data or b"", own, _stat(stat, acl_stat.aversion))
+            found[path] = Znode(data or b"", own, _stat(stat, acl_stat.aversion), data is None)
             below = (f"{path.rstrip('/')}/{child}" for child in children)
             level += [child for child in below if child not in without]
     return found
@@ -61,7 +75,7 @@ def read(session: Session, top: str, without: Sequence[str] = ()) -> dict[str, Z
 
 def _stat(stat: Any, aversion: int) -> Stat:
     """A client sees twice the number of children ever created, less the present ones; the files have that number itself."""
-    created = (stat.cversion + stat.numChildren) // 2
+    created = (stat.cversion + stat.numChildren) % (1 << 32) // 2  # twice the number may have overflowed
     times = stat.czxid, stat.mzxid, stat.ctime, stat.mtime
     return Stat(*times, stat.version, created, aversion, stat.ephemeralOwner, stat.pzxid)
 
@@ -94,22 +108,27 @@ def commit(session: Session, changes: Sequence[Change]) -> None:
     """Carry out all changes in one transaction, or none. Raises Stale if a client has changed one of the znodes meanwhile."""
     session.renew()
     answer = session.client.handler.async_result()
-    session.client._call(Multi(b"".join(map(_operation, changes))), answer)
+    operations = (_operation(change) * len(list(same)) for change, same in groupby(changes))
+    session.client._call(Multi(b"".join(operations)), answer)
     errors = session.wait(answer)
-    for change, code in zip(changes, errors, strict=False):
+    paths = (change.path for change in changes for _ in range(2 if isinstance(change, Count) else 1))
+    for path, code in zip(paths, errors, strict=False):
         if code != exceptions.RolledBackError.code:
-            error = exceptions.EXCEPTIONS[code]
-            if error in MEANWHILE:
-                raise Stale(f"{change.path} {MEANWHILE[error]}")
-            raise ZkbootError(f"the ensemble refuses to write {change.path}: {error.__name__}")
+            raise _refusal(readable(path), code)
 
 
-def count_on(session: Session, path: str, more: int) -> None:
-    """Let the znode count so many more children. Only creating them does that, so one is created and deleted again and again."""
-    child = Znode(b"", ANYBODY, Stat(0, 0, 0, 0, 0, 0, 0, 0, 0))
-    name = f"{path.rstrip('/')}/zkboot-counts"
-    for at in range(0, more, COUNTED):
-        commit(session, [Change(name, child, None), Change(name, None, child)] * min(COUNTED, more - at))
+def _refusal(path: str, code: int) -> ZkbootError:
+    error = exceptions.EXCEPTIONS.get(code)
+    if error in MEANWHILE:
+        return Stale(f"{path} {MEANWHILE[error]}")
+    cause, next_step = LASTING.get(error, (f"of ZooKeeper's error {code}", "see the leader's log"))
+    kind = OverQuota if error is exceptions.QuotaExceededError else ZkbootError
+    return kind(f"the ensemble refuses to write {path}, because {cause}", next_step)
+
+
+def length(change: Change) -> int:
+    """The bytes of a request with this change alone. A server closes the connection if they exceed its limit."""
+    return REQUEST + len(_operation(change)) + len(END)
 
 
 class Multi:
@@ -138,12 +157,13 @@ def _operation(change: Change) -> bytes:
         assert now is not None
         return _headed(transactions.DELETE, Delete(change.path, now.stat.version).serialize())
     if now is not None:
-        return _headed(transactions.SET_DATA, SetData(change.path, then.data, now.stat.version).serialize())
+        return _headed(transactions.SET_DATA, SetData(change.path, then.value, now.stat.version).serialize())
     kind, flags = CREATE[then.kind]
-    created = Create(change.path, then.data, _acls(then.acl), flags).serialize()
+    created = Create(change.path, then.value, _acls(then.acl), flags).serialize()
     if then.kind == "ttl":
         created += transactions.LONG.pack(then.stat.owner - transactions.TTL)
-    return _headed(kind, created)
+    deleted = _operation(Change(change.path, None, then)) if isinstance(change, Count) else b""
+    return _headed(kind, created) + deleted
 
 
 def _headed(kind: int, operation: bytes) -> bytes:

@@ -20,6 +20,7 @@ CONTAINER = -(1 << 63)  # stands as the owner of a container
 TTL = -(1 << 56)  # the highest byte of the owner of a znode with a time to live; the other bytes are this time in ms
 
 INT, LONG = struct.Struct(">i"), struct.Struct(">q")
+NULL = INT.pack(-1)  # in place of a buffer
 DIGEST = struct.Struct(">iq")
 
 
@@ -45,6 +46,7 @@ class Change(NamedTuple):
     acls: tuple[Acl, ...] = ()  # of a new znode, or its new ACLs
     version: int = 0  # of the new data or of the new ACLs; for a new znode, how many children its parent was given
     owner: int = 0  # of a new znode: the session that an ephemeral one ends with, or CONTAINER, or its time to live
+    null: bool = False  # the data is null: clients can tell that from empty data
 
     @property
     def creates(self) -> bool:
@@ -102,15 +104,16 @@ def is_old_close(payload: bytes) -> bool:
 def _changes(kind: int, reader: "Reader", session: int) -> Iterator[Change]:
     """The changes of a transaction's body. Reads the body to its end."""
     if kind in CREATES:
-        path, data, acls = reader.string(), reader.buffer(), reader.acls()
+        path, null, data, acls = reader.string(), reader.at_null(), reader.buffer(), reader.acls()
         ephemeral = kind in (CREATE, CREATE2) and reader.flag()
         version = reader.number() if reader.rest() else -1  # before 3.4 there was none, and the parent's own counts
         owner = session if ephemeral else CONTAINER if kind == CREATE_CONTAINER else 0
-        yield Change(kind, path, data, acls, version, TTL | reader.long() if kind == CREATE_TTL else owner)
+        yield Change(kind, path, data, acls, version, TTL | reader.long() if kind == CREATE_TTL else owner, null)
     elif kind in DELETES:
         yield Change(kind, reader.string())
     elif kind in SETS:
-        yield Change(kind, reader.string(), reader.buffer(), version=reader.number())
+        path, null, data = reader.string(), reader.at_null(), reader.buffer()
+        yield Change(kind, path, data, version=reader.number(), null=null)
     elif kind == SET_ACL:
         yield Change(kind, reader.string(), acls=reader.acls(), version=reader.number())
     elif kind == CHECK:
@@ -156,8 +159,12 @@ class Reader:
         self._skip(1)
         return self._data[self._at - 1] != 0
 
+    def at_null(self) -> bool:
+        """Whether the next buffer is null."""
+        return self._data.startswith(NULL, self._at)
+
     def buffer(self) -> bytes:
-        size = max(self.number(), 0)  # -1 means that there is no buffer
+        size = max(self.number(), 0)
         begin = self._at
         self._skip(size)
         return self._data[begin : self._at]

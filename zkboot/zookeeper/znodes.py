@@ -26,6 +26,10 @@ def path_of(text: str) -> str:
     return "/".join(parts) or "/"
 
 
+def parent_of(path: str) -> str:
+    return path.rpartition("/")[0] or "/"
+
+
 class Stat(NamedTuple):
     """As in a snapshot. Times are in ms since 1970."""
 
@@ -44,6 +48,12 @@ class Znode(NamedTuple):
     data: bytes
     acl: tuple[Acl, ...]
     stat: Stat
+    null: bool = False
+
+    @property
+    def value(self) -> bytes | None:
+        """The data as clients read and write it."""
+        return None if self.null else self.data
 
     @property
     def kind(self) -> str:
@@ -94,7 +104,8 @@ class Subtree:
     def _change(self, change: Change, zxid: int, time: int) -> None:
         path = change.path or "/"
         if change.creates and self._holds(path):
-            self.znodes[path] = Znode(change.data, change.acls, Stat(zxid, zxid, time, time, 0, 0, 0, change.owner, zxid))
+            stat = Stat(zxid, zxid, time, time, 0, 0, 0, change.owner, zxid)
+            self.znodes[path] = Znode(change.data, change.acls, stat, change.null)
         if change.creates:
             self._created_below(path, zxid, change.version)
         elif change.deletes:
@@ -103,12 +114,12 @@ class Subtree:
             return
         elif change.kind in SETS:
             stat = znode.stat._replace(mzxid=zxid, mtime=time, version=change.version)
-            self.znodes[path] = znode._replace(data=change.data, stat=stat)
+            self.znodes[path] = znode._replace(data=change.data, stat=stat, null=change.null)
         elif change.kind == SET_ACL:
             self.znodes[path] = znode._replace(acl=change.acls, stat=znode.stat._replace(aversion=change.version))
 
     def _created_below(self, path: str, zxid: int, count: int) -> None:
-        parent = path.rpartition("/")[0] or "/"
+        parent = parent_of(path)
         if (znode := self.znodes.get(parent)) is not None and path != "/":
             created = znode.stat.created + 1 if count < 0 else count
             if created > znode.stat.created:
@@ -116,7 +127,7 @@ class Subtree:
 
     def _delete(self, path: str, zxid: int) -> None:
         self.znodes.pop(path, None)
-        parent = path.rpartition("/")[0] or "/"
+        parent = parent_of(path)
         if (znode := self.znodes.get(parent)) is not None:
             self.znodes[parent] = znode._replace(stat=znode.stat._replace(pzxid=max(zxid, znode.stat.pzxid)))
 
@@ -141,7 +152,7 @@ def in_snapshot(file: BinaryIO, name: str, wanted: Callable[[bytes], bool]) -> I
         (number,) = LONG.unpack(pieces.take(LONG.size))
         stat = Stat(*STAT.unpack(pieces.take(STAT.size)))
         # The list is missing if the ACLs were set while the snapshot was written: the transaction that set them follows.
-        yield path.decode() or "/", Znode(data, acls.get(number, ()), stat)
+        yield path.decode() or "/", Znode(data, acls.get(number, ()), stat, size < 0)
 
 
 def _acl(pieces: Pieces) -> Acl:
