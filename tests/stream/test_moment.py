@@ -50,6 +50,10 @@ def kept(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kept]:
             zk.create(f"{ROOT}/own", b"mine", acl=[make_digest_acl("me", "secret", all=True)])
             zk.create(f"{ROOT}/session", b"", ephemeral=True)
             zk.create("/apple")
+            with zk.transaction() as swap:
+                swap.delete("/apple")
+                swap.create("/apple")
+                swap.set_data("/apple", b"new")
             end = {path: zk.get(path) for path in [ROOT, *(f"{ROOT}/{name}" for name in [*names, "session"])]}
             last = records(machine.data)[-1].zxid
         for server in (1, 2, 3):
@@ -117,6 +121,11 @@ def test_the_life_of_a_znode(kept: Kept) -> None:
     assert "/apple" not in {event.path for event in below.events}
     (_, gone) = (event for event in below.events if event.path == f"{ROOT}/session")
     assert gone.what == "deleted" and gone.zxid == kept.last + 1
+
+
+def test_the_changes_of_one_transaction_keep_their_order(kept: Kept) -> None:
+    told = history.read(kept.bucket, kept.settings, IDENTITY.cluster_id, "/apple", below=False)
+    assert [event.what for event in told.events] == ["created", "deleted", "created", "changed"]
 
 
 def test_a_damaged_stream_is_given_up_once_and_its_backup_stays_good(kept: Kept, tmp_path: Path) -> None:

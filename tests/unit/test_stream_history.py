@@ -9,14 +9,17 @@ import pytest
 
 from tests.stream.bucket import BACKUPS, STREAMS, Bucket
 from tests.unit.test_backup_archive import manifest_of
-from zkboot.backup import catalogue
+from zkboot.backup import catalogue, retention
 from zkboot.backup import manifest as manifests
-from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, File
+from zkboot.backup.manifest import ARCHIVE, DIFFERS, MANIFEST, VERIFIED, File
+from zkboot.errors import UsageError
 from zkboot.model import Identity
 from zkboot.restore import moment
 from zkboot.restore.unpack import NodeBackups
+from zkboot.restore.whole import moment_of
 from zkboot.settings.keys import Aws, Backup, Settings
-from zkboot.stream import segments
+from zkboot.stream import keep, segments
+from zkboot.upkeep import copies, schedule
 from zkboot.zookeeper import formats
 
 BEGAN = 1_700_000_000  # seconds
@@ -164,6 +167,9 @@ def test_every_moment_is_found_exactly(seed: int) -> None:
         assert (zxids, gap) == (tail(history, len(zxids)), ""), one
         zxids, gap = found_at(cluster, moment.Point("then", instant=one.instant))
         assert (zxids, gap) == (tail(until_then, len(zxids)), ""), one
+    for one, history, _ in {state.one.zxid >> 32: state for state in cluster.states}.values():  # the last one of each epoch
+        zxids, gap = found_at(cluster, moment.up_to(hex(one.zxid)))
+        assert (zxids, gap) == (tail([*history, one], len(zxids)), ""), one
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -254,3 +260,73 @@ def test_what_was_not_sent_yet_is_named_before_the_first_segment_too() -> None:
     last = cluster.history[-1].zxid
     assert found_at(cluster, moment.point_of(hex(last + 1))) == ([last], "")
     assert "after 0x100000005 yet" in found_at(cluster, moment.point_of(hex(last + 2)))[1]
+
+
+def backed_up_twice() -> tuple[Cluster, str, str]:
+    """Return a cluster with two verified backups and a whole stream, and the names of the backups."""
+    cluster = Cluster(1)
+    for _ in range(2):
+        cluster.write(5)
+        cluster.back_up()
+    cluster.write(5)
+    cluster.ship()
+    first, second = (entry.name for entry in catalogue.read(cluster.bucket, BACKUPS).entries)
+    for name in (first, second):
+        cluster.bucket.put(f"{BACKUPS}{name}{VERIFIED}", b"")
+    return cluster, first, second
+
+
+def test_a_backup_gives_no_write_from_after_the_time_whatever_its_name_says() -> None:
+    cluster, _, second = backed_up_twice()
+    before, last = cluster.history[-2:]
+    cluster.put_backup(last.instant - 5, 1, last.zxid)  # the leader's clock is ahead
+    assert found_at(cluster, moment.Point("then", instant=last.instant))[0][-1] == before.zxid
+    cluster.bucket.delete_all(list(cluster.bucket.list(STREAMS).objects))
+    ended = manifests.instant_of(second) + catalogue.load(cluster.bucket, BACKUPS, second).seconds
+    assert found_at(cluster, moment.Point("then", instant=ended + 0.5))[0] == [cluster.history[4].zxid]
+
+
+@pytest.mark.parametrize("typed", ["2023-11-14 22:13:20 UTC", "2023-11-15T03:43:20+05:30", "20231114T221320Z", "1700000000"])
+def test_the_ways_to_write_a_time(typed: str) -> None:
+    assert moment.point_of(typed).instant == BEGAN
+
+
+@pytest.mark.parametrize("typed", ["10m ago", "10m", "600s ago", "10 minutes ago"])
+def test_the_ways_to_write_how_long_ago(typed: str) -> None:
+    assert time.time() - 600 <= (moment.point_of(typed).instant or 0) <= time.time() - 600
+
+
+def test_the_future_is_refused() -> None:
+    cluster, _, _ = backed_up_twice()
+    local = time.strftime("%Y-%m-%d %H:%M", time.gmtime(time.time() + 3600))
+    for typed, why in ((local, "in the future: it is 20"), (f"{BEGAN}000", "in the future"), ("0x1000000007", "later epoch")):
+        with pytest.raises(UsageError, match=why):
+            moment_of(cluster.bucket, SETTINGS, moment.point_of(typed), "c")
+
+
+def test_a_backup_that_differed_gives_way_to_the_older_one_and_the_stream() -> None:
+    cluster, first, second = backed_up_twice()
+    bucket, backups = cluster.bucket, NodeBackups(cluster.bucket, SETTINGS, lambda tell: None)
+    bucket.put(f"{BACKUPS}{second}{DIFFERS}", b"")
+    newest = backups.newest("c")
+    assert newest and (newest.name, newest.zxid) == (first, cluster.history[-1].zxid)
+    assert moment_of(bucket, SETTINGS, moment.END, "c").entry.name == first
+    bucket.put(f"{BACKUPS}{first}{DIFFERS}", b"")
+    newest = backups.newest("c")
+    assert newest and newest.age is None, "only an operator restores it"
+    assert moment_of(bucket, SETTINGS, moment.END, "c").entry.name == second
+
+
+def test_a_backup_that_differed_replaces_nothing_and_its_copy_and_successor_are_doubted() -> None:
+    cluster, first, second = backed_up_twice()
+    bucket, copy = cluster.bucket, backed_up_twice()[0].bucket
+    bucket.put(f"{BACKUPS}{second}{DIFFERS}", b"")
+    listed = catalogue.read(bucket, BACKUPS)
+    assert first in retention.kept(listed.entries, retention.Rules(newest=1), listed.date)
+    both = list(catalogue.of_cluster(bucket, BACKUPS, listed.entries, "c"))
+    bucket.delete_all(keep.outdated(bucket.list(STREAMS), STREAMS, 0, both, "c"))
+    assert found_at(cluster, moment.END) == (tail(cluster.history, 11), "")
+    copies.copy_missing(bucket, copy, SETTINGS, "i-1", lambda: None, print)
+    assert moment.find(copy, SETTINGS, moment.END, "c").entry.name == first
+    cluster.back_up()
+    assert schedule.drill_due(listed, 3600) < 0 <= schedule.drill_due(catalogue.read(bucket, BACKUPS), 3600)

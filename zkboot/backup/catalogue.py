@@ -1,6 +1,6 @@
 """The list of backups under a prefix, made from one listing of the bucket."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from zkboot.backup import manifest as manifests
@@ -23,6 +23,11 @@ class Entry(NamedTuple):
     @property
     def began(self) -> float:
         return manifests.instant_of(self.name)
+
+    @property
+    def good(self) -> bool:
+        """Whether a restore can rely on it: it was verified, and its last drill found no other data than the ensemble had."""
+        return self.verified is not None and self.differs is None
 
     @property
     def as_of(self) -> float:
@@ -52,7 +57,7 @@ class Catalogue(NamedTuple):
 
     @property
     def newest_verified(self) -> Entry | None:
-        return next((entry for entry in reversed(self.entries) if entry.verified is not None), None)
+        return next((entry for entry in reversed(self.entries) if entry.good), None)
 
     def as_current_as(self, backups: Iterable[Entry]) -> "Catalogue":
         """These copies, each as current as its backup: only the first bucket has the marks that say so."""
@@ -112,3 +117,13 @@ def load(store: Store, prefix: str, name: str) -> Manifest:
     if body is None:
         raise Damaged(f"{key} was listed but no longer exists")
     return manifests.of_json(body, key)
+
+
+def of_cluster(store: Store, prefix: str, entries: Iterable[Entry], cluster_id: str) -> Iterator[tuple[Entry, Manifest]]:
+    """Those of these backups that are this cluster's and not damaged, each with its manifest. Raises UnknownFact."""
+    for entry in entries:
+        try:
+            if entry.damaged is None and (manifest := load(store, prefix, entry.name)).cluster_id == cluster_id:
+                yield entry, manifest
+        except Damaged:
+            continue

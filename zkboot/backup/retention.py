@@ -46,7 +46,7 @@ def kept(entries: Sequence[Entry], rules: Rules, date: float) -> dict[str, str]:
 
     `entries` are the backups of one cluster, oldest first. `date` is the time of the store's clock.
     """
-    verified = [entry for entry in entries if entry.verified is not None]
+    verified = [entry for entry in entries if entry.good]
     if not any(rules):
         return {entry.name: "no retention rule is set" for entry in entries}
     if not verified:

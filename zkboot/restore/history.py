@@ -36,13 +36,13 @@ def read(store: Store, settings: Settings, cluster_id: str, path: str, below: bo
     """The life of the znode `path`; with `below`, also of all znodes below it. Raises ZkbootError, Damaged, UnknownFact."""
     whole = moment.earliest(store, settings, cluster_id)
     tree = moment.subtree_of(store, settings, whole.manifest, path)
-    events = [event for name, znode in tree.znodes.items() for event in _of_znode(name, znode)]
+    events = sorted(event for name, znode in tree.znodes.items() for event in _of_znode(name, znode))
     for record in moment.records(whole):
         header = header_of(record)
         for change in tree.follow(record, "the stream"):
             size = len(change.data) if change.creates or change.kind in SETS else None
             events.append(Event(header.zxid, header.time / 1000, _what(change), change.path, header.session, size))
-    return History(path, tuple(sorted(event for event in events if below or event.path == path)), whole)
+    return History(path, tuple(event for event in events if below or event.path == path), whole)
 
 
 def _of_znode(path: str, znode: Znode) -> list[Event]:

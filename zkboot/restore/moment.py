@@ -1,6 +1,8 @@
 """Finds the state of a cluster right before a time or a transaction: the backup to begin with, and the transactions after it."""
 
 import io
+import re
+import time
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Iterable, Iterator
@@ -16,12 +18,16 @@ from zkboot.settings.loading import Settings
 from zkboot.stream import replay
 from zkboot.stream.replay import Part, Stream
 from zkboot.stream.segments import Segment
-from zkboot.text import of_instant
+from zkboot.text import SECONDS, instant_in_ms, of_instant
 from zkboot.zookeeper import formats
 from zkboot.zookeeper.transactions import effect_of, header_of
 from zkboot.zookeeper.znodes import Subtree, Znode, parent_of
 
 SETTLED = 60.0  # seconds: until then, another member may still send what is missing
+DOUBT = 1.0  # seconds: the store's clock, and so the name of a backup, has whole seconds only
+AHEAD = 5.0  # seconds that the operator's clock may be ahead of the store's
+AGO = re.compile(r"([0-9]+) ?(s|m|h|d|sec|min|second|minute|hour|day)(?:(?<=[a-z]{3})s)?(?: ago)?")
+UNIX = re.compile(r"@?([0-9]{9,}(?:\.[0-9]+)?)")
 
 
 class Point(NamedTuple):
@@ -42,7 +48,7 @@ class Point(NamedTuple):
         return self.instant is None or entry.began <= self.instant
 
     def follows(self, entry: Entry, manifest: Manifest) -> bool:
-        """Whether all transactions of a backup are before this moment."""
+        """Whether all transactions of a backup are before this moment, as far as its manifest tells."""
         if self.zxid is not None:
             return manifest.last < self.zxid
         return self.instant is None or entry.began + manifest.seconds <= self.instant
@@ -81,10 +87,15 @@ def point_of(text: str | None) -> Point:
     try:
         if text.lower().startswith("0x"):
             return Point(text, zxid=int(text, 16))
-        return Point(text, instant=of_instant(text))
+        if ago := AGO.fullmatch(text):
+            return Point(text, instant=time.time() - int(ago[1]) * SECONDS[ago[2][0]])
+        if unix := UNIX.fullmatch(text):
+            return Point(text, instant=float(unix[1]))
+        return Point(text, instant=of_instant(text.upper().removesuffix("UTC").strip()))
     except (ValueError, OverflowError) as error:
         raise UsageError(
-            f"{text!r} is no time and no transaction: write a time such as 2026-11-22T10:47:00Z, or a zxid such as 0x100000a31"
+            f"{text!r} is no time and no transaction",
+            "write a time such as 2026-11-22T10:47:00Z, '10m ago' or Unix seconds, or a zxid such as 0x100000a31",
         ) from error
 
 
@@ -97,14 +108,23 @@ def up_to(text: str) -> Point:
     return point._replace(instant=point.instant + 0.0005)  # the times of transactions are in whole milliseconds
 
 
-def find(store: Store, settings: Settings, point: Point, cluster_id: str) -> Moment:
+def find(store: Store, settings: Settings, point: Point, cluster_id: str, differed: bool = False) -> Moment:
     """The last state of the cluster before that moment, as the bucket has it. Raises TooEarly.
 
-    Nothing is verified, except the few segments that are read. Raises UnknownFact.
+    A backup that differed in its drill is used only with `differed`. Nothing is verified, except the few segments that are read.
+    Raises UsageError if the moment is in the future, UnknownFact.
     """
     prefix = settings.backup.prefix
     listed, stream = catalogue.read(store, prefix), replay.read(store, prefix, cluster_id)
-    found = _find(store, settings, point, cluster_id, listed, stream)
+    if point.instant is not None and point.instant > listed.date + AHEAD:
+        raise UsageError(
+            f"{point.text} is in the future: it is {instant_in_ms(listed.date)} now, and a time without a zone is UTC",
+            "add your time zone, as in 2026-11-22T10:47+05:30, or write '10m ago'",
+        )
+    usable = (e for e in reversed(listed.entries) if point.may_follow(e) and (differed or e.differs is None))
+    found = _find(catalogue.of_cluster(store, prefix, usable, cluster_id), stream, point, listed.date)
+    if found is None:
+        raise _too_early(listed, point, cluster_id)
     end = stream.segments[-1].last if stream.segments else 0
     if found.gap and all(listed.date - s.written < SETTLED for s in stream.segments if s.after > found.last):
         return found._replace(gap=f"{found.gap}; another member may still send them, which takes some seconds")
@@ -123,48 +143,50 @@ def behind(last: int) -> str:
     return f"the bucket may not have the transactions after 0x{last:x} yet, which takes some seconds"
 
 
-def _find(store: Store, settings: Settings, point: Point, cluster_id: str, listed: Catalogue, stream: Stream) -> Moment:
-    prefix, wanted = settings.backup.prefix, target(stream, point)
-    for entry in reversed(listed.entries):
-        if entry.damaged is not None or not point.may_follow(entry):
+def _find(backups: Iterable[tuple[Entry, Manifest]], stream: Stream, point: Point, now: float) -> Moment | None:
+    """The moment, from the first of these backups that leads to it."""
+    wanted = target(stream, point)
+    for entry, manifest in backups:
+        if not point.follows(entry, manifest) or _ends_later(entry, manifest, stream, point, wanted):
             continue
-        try:
-            manifest = catalogue.load(store, prefix, entry.name)
-        except Damaged:
-            continue
-        if manifest.cluster_id != cluster_id or not point.follows(entry, manifest):
-            continue
-        alone = Moment(entry, manifest, manifest.generation, manifest.last, None, listed.date - entry.as_of, "", stream, ())
+        alone = Moment(entry, manifest, manifest.generation, manifest.last, None, now - entry.as_of, "", stream, ())
         gap = ""
         if wanted is not None:
-            if (manifest.generation, manifest.last) >= (wanted.generation, wanted.last):
+            newer = (manifest.generation, manifest.last) >= (wanted.generation, wanted.last)
+            if newer and (point.zxid is None or manifest.last >= wanted.last):  # a zxid means the same in each generation
                 gap = missing(manifest.last, wanted.upto)
             elif (parts := stream.way(manifest.last, wanted.last)) is not None:
-                return _along(alone, parts, wanted, listed.date)
-            elif point != END or entry.began <= (stream.still_at(wanted.last) or stream.instant(wanted.last) or listed.date):
+                return _along(alone, parts, wanted, now)
+            elif point != END or entry.began <= (stream.still_at(wanted.last) or stream.instant(wanted.last) or now):
                 continue  # else an operator has backed up data that an earlier restore had left out
         return alone._replace(instant=stream.instant(manifest.last), gap=gap)
+    return None
+
+
+def _ends_later(entry: Entry, manifest: Manifest, stream: Stream, point: Point, wanted: "Target | None") -> bool:
+    """Whether the backup may hold a transaction from that time on. The stream knows it best: it has the leader's clock."""
+    if point.instant is None or (wanted is not None and manifest.last <= wanted.last):
+        return False
+    return (stream.instant(manifest.last) or entry.began + manifest.seconds + DOUBT) >= point.instant
+
+
+def _too_early(listed: Catalogue, point: Point, cluster_id: str) -> TooEarly:
     if not listed.entries:
-        raise TooEarly("there is no backup; zkboot backup makes one")
+        return TooEarly("there is no backup", "zkboot backup makes one")
+    differed = ", ".join(entry.name for entry in listed.entries if entry.differs is not None)
+    but = f" (not used, because of a failed drill: {differed})" if differed else ""
     if point == END:
-        raise TooEarly(
-            f"no backup is left from which the stream of cluster {cluster_id} continues: type zkboot restore and the name"
-            " of a backup, as zkboot backups lists them"
-        )
-    raise TooEarly(f"no backup of cluster {cluster_id} is from before {point.text}: zkboot backups lists them all")
+        by_name = "type zkboot restore and the name of a backup, as zkboot backups lists them"
+        return TooEarly(f"no backup is left from which the stream of cluster {cluster_id} continues{but}", by_name)
+    return TooEarly(f"no backup of cluster {cluster_id} is from before {point.text}{but}", "zkboot backups lists them all")
 
 
 def earliest(store: Store, settings: Settings, cluster_id: str) -> Moment:
     """The end, from the oldest backup that the stream continues without a gap. Raises TooEarly, UnknownFact."""
-    end = find(store, settings, END, cluster_id)
-    for entry in catalogue.read(store, settings.backup.prefix).entries:
-        if entry.damaged is not None or entry.name >= end.entry.name:
-            continue
-        try:
-            manifest = catalogue.load(store, settings.backup.prefix, entry.name)
-        except Damaged:
-            continue
-        parts = end.stream.way(manifest.last, end.last) if manifest.cluster_id == cluster_id else None
+    end, prefix = find(store, settings, END, cluster_id), settings.backup.prefix
+    older = (entry for entry in catalogue.read(store, prefix).entries if entry.name < end.entry.name and entry.differs is None)
+    for entry, manifest in catalogue.of_cluster(store, prefix, older, cluster_id):
+        parts = end.stream.way(manifest.last, end.last)
         if parts and end.stream.reachable(parts) == parts:
             return end._replace(entry=entry, manifest=manifest, parts=tuple(parts))
     return end
@@ -211,6 +233,9 @@ def target(stream: Stream, point: Point) -> Target | None:
     before = next((record.zxid for record in reversed(read) if not point.is_past(record)), found.after)
     if former and point.instant is not None and former.generation < found.generation and before <= former.last:
         return Target(former.generation, former.last)  # the new generation had not begun, whatever it goes on from
+    if former and point.zxid is not None and before < former.last and all(record.zxid != point.zxid for record in read):
+        # That zxid is behind the end of a history that was given up, not at the beginning of the next one.
+        return Target(former.generation, former.last, point.zxid - 1 if point.zxid >> 32 == former.last >> 32 else 0)
     if before > found.after or (former and before <= former.last) or (point.zxid is not None and before < point.zxid):
         return Target(found.generation, before)
     return Target(former.generation, former.last, found.after) if former else None

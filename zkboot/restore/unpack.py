@@ -69,7 +69,7 @@ class NodeBackups:
         """
         listed = catalogue.read(self._store, self._settings.backup.prefix)
         found = None
-        for entry in reversed(listed.entries):
+        for entry in sorted(listed.entries, key=lambda entry: (entry.differs is None, entry.name), reverse=True):
             if entry.damaged is not None:
                 continue
             try:

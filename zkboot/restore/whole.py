@@ -14,7 +14,7 @@ from zkboot.backup.sequence import expect_fit
 from zkboot.backup.source import Source, source_of
 from zkboot.backup.store import Store
 from zkboot.backup.verify import Tell, load, verify
-from zkboot.errors import DONE, FAILED
+from zkboot.errors import DONE, FAILED, UsageError
 from zkboot.loop.repeat import bootstrap
 from zkboot.loop.turn import Say, Turn
 from zkboot.model import Record, State
@@ -97,11 +97,11 @@ def choose(world: World, store: Store, settings: Settings, asked: Asked, tell: T
     entry, manifest = pick(store, settings, listed, asked, own, by)
     if manifest.cluster_id != own and not asked.adopt:
         raise Refused(foreign(manifest, settings.cluster, own))
-    found = None if asked.name else moment.find(store, settings, point, manifest.cluster_id)
+    found = None if asked.name else moment_of(store, settings, point, manifest.cluster_id)
     if found is not None:
         entry, manifest = found.entry, found.manifest
         if newer := passed_over(listed, entry, point):
-            tell(f"newer backups are damaged and not used: {', '.join(newer)}")
+            tell(f"newer backups are damaged or failed their drill, and are not used: {', '.join(newer)}")
     expect_fit(manifest, settings)
     expect_room(manifest, settings)
     if entry.verified is None:
@@ -119,6 +119,20 @@ def choose(world: World, store: Store, settings: Settings, asked: Asked, tell: T
         return Chosen(str(source), manifest, manifest.last, instant, gap, age, had_all, **known)
     source = source._replace(last=found.last)
     return Chosen(str(source), manifest, found.last, instant, gap, found.age, True, **known)
+
+
+def moment_of(store: Store, settings: Settings, point: Point, cluster_id: str) -> moment.Moment:
+    """The moment to restore. A backup that differed in its drill is the last choice, and the question then says so."""
+    try:
+        found = moment.find(store, settings, point, cluster_id)
+    except moment.TooEarly:
+        found = moment.find(store, settings, point, cluster_id, differed=True)
+    if point.zxid is not None and settings.backup.stream != "off" and found.stream.segments:
+        end = max(found.last, *(segment.last for segment in found.stream.segments))
+        if point.zxid >> 32 > end >> 32:  # as with one digit too many
+            again = "check the zxid, and try again in some seconds; without --before, all is restored"
+            raise UsageError(f"{point.text} is of a later epoch than the last transaction in the bucket, 0x{end:x}", again)
+    return found
 
 
 def interrupted(record: Record, me: str) -> Point:
@@ -177,9 +191,9 @@ def pick(store: Store, settings: Settings, listed: Catalogue, asked: Asked, own:
 
 
 def passed_over(listed: Catalogue, chosen: Entry, point: Point) -> list[str]:
-    """The damaged backups that are newer than the chosen one, newest first."""
+    """The unusable backups that are newer than the chosen one, newest first."""
     wanted = (e for e in reversed(listed.entries) if point.may_follow(e))
-    return [e.name for e in wanted if e.name > chosen.name and e.damaged is not None]
+    return [e.name for e in wanted if e.name > chosen.name and (e.damaged or e.differs)]
 
 
 def restore(world: World, settings: Settings, say: Say, chosen: Chosen, live: bool) -> int:

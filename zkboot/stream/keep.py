@@ -33,7 +33,7 @@ def outdated(
     limit = listing.date - days * DAY
     found: list[str] = []
     for cluster_id in {key.removeprefix(prefix).partition("/")[0] for key in listing.objects if key.startswith(prefix)}:
-        verified = [(e, m) for e, m in backups if m.cluster_id == cluster_id and e.verified is not None and has_all(e, m)]
+        verified = [(e, m) for e, m in backups if m.cluster_id == cluster_id and e.good and has_all(e, m)]
         if not verified and own in (None, cluster_id):
             continue
         older = [(m.generation, m.last) for e, m in verified if e.began <= limit]

@@ -12,9 +12,9 @@ from zkboot.backup import archive, catalogue, progress
 from zkboot.backup import manifest as manifests
 from zkboot.backup.catalogue import Catalogue, Entry
 from zkboot.backup.compressed import FAST
-from zkboot.backup.manifest import ARCHIVE, MANIFEST, Manifest
+from zkboot.backup.manifest import ARCHIVE, DIFFERS, DRILLED, MANIFEST, Manifest
 from zkboot.backup.store import Store
-from zkboot.backup.verify import Tell, figures, load, mark_damaged, verify
+from zkboot.backup.verify import Tell, figures, load, mark, mark_damaged, verify
 from zkboot.errors import Damaged, UnknownFact
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
@@ -27,7 +27,7 @@ def missing(listed: Catalogue, copied: Catalogue) -> tuple[Entry, ...]:
     backup. Copies that another region made there belong to no backup here, and do not count. A damaged copy is not made again,
     because objects are never written twice.
     """
-    verified = tuple(entry for entry in listed.entries if entry.verified is not None)
+    verified = tuple(entry for entry in listed.entries if entry.good)
     names = {entry.name for entry in listed.entries}
     whole = [entry.name for entry in copied.entries if entry.verified is not None and entry.name in names]
     damaged = {entry.name for entry in copied.entries if entry.damaged is not None}
@@ -35,15 +35,29 @@ def missing(listed: Catalogue, copied: Catalogue) -> tuple[Entry, ...]:
     return tuple(entry for entry in found if entry.name not in damaged)
 
 
+def unmarked(listed: Catalogue, copied: Catalogue) -> dict[str, str]:
+    """The marks that copies lack, by name: their backup has differed in a drill since, or has passed one after that."""
+    there = {entry.name: entry for entry in copied.entries}
+    return {
+        entry.name: DIFFERS if entry.differs else DRILLED
+        for entry in listed.entries
+        if (copy := there.get(entry.name))
+        and bool(entry.differs) != bool(copy.differs)
+        and (entry.differs or entry.drilled or 0.0) > (copy.differs or copy.drilled or 0.0)
+    }
+
+
 def copy_missing(first: Store, second: Store, settings: Settings, by: str, confirm: Callable[[], None], tell: Tell) -> None:
     """Make the copies that are missing. `confirm` raises if this node no longer has the lease. Raises Damaged, UnknownFact."""
     prefix = settings.backup.prefix
-    copied = catalogue.read(second, prefix)
+    listed, copied = catalogue.read(first, prefix), catalogue.read(second, prefix)
+    for name, kind in unmarked(listed, copied).items():
+        mark(second, settings, name, kind, by=by)
 
     def tell_there(sentence: str) -> None:
         tell(f"in {settings.backup.copy_bucket}: {sentence}")
 
-    for entry in missing(catalogue.read(first, prefix), copied):
+    for entry in missing(listed, copied):
         manifest = load(first, settings, entry.name, by)
         lacks = all(other.name != entry.name for other in copied.entries)
         if lacks:

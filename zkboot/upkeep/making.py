@@ -119,7 +119,7 @@ def already_backed_up(store: Store, settings: Settings, node: Node, begun: Begun
     identity = node.identity
     here = identity.generation, max(begun.epoch, found.last >> 32), found.last
     for entry in reversed(begun.listed.entries):
-        if entry.damaged is not None:
+        if entry.damaged is not None or entry.differs is not None:
             continue
         try:
             other = load(store, settings, entry.name, node.me.instance_id)

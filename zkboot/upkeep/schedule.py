@@ -42,10 +42,13 @@ def unverified(catalogue: Catalogue) -> bool:
 def drill_due(catalogue: Catalogue, interval: float) -> float:
     """For how many seconds a drill of the newest backup has been due; below 0 if no drill is due yet, or if there is no backup.
 
-    The first drill is due as soon as there is a backup.
+    The first drill is due as soon as there is a backup. So is that of a new backup after one that differed: the cause may last.
     """
     if catalogue.newest is None:
         return -interval
+    last = next((entry for entry in reversed(catalogue.entries) if entry.drilled or entry.differs), None)
+    if last is not None and last.differs and last.name < catalogue.newest.name:
+        return max(catalogue.date - catalogue.newest.began, 0.0)
     drilled = max(entry.drilled or entry.differs or 0.0 for entry in catalogue.entries)
     return catalogue.date - drilled - interval if drilled else max(catalogue.date - catalogue.entries[0].as_of, 0.0)
 

@@ -112,7 +112,7 @@ def due(store: Store, settings: Settings, listed: Catalogue, interval: float) ->
 
 
 def was_verified(entry: Entry) -> bool:
-    return entry.verified is not None
+    return entry.good
 
 
 def was_drilled(entry: Entry) -> bool:
@@ -256,8 +256,10 @@ def copies_of(listed: Catalogue, second: Store | None, settings: Settings, tell:
 
 
 def copy_is_late(listed: Catalogue, copied: Catalogue | None) -> bool:
-    """Whether a copy is overdue: the node that made the backup did not copy it."""
+    """Whether a copy is overdue: the node that made the backup did not copy it, or the result of its drill."""
     lacking = copies.missing(listed, copied) if copied is not None else ()
+    if copied is not None and copies.unmarked(listed, copied):
+        return True
     return any(listed.date - (entry.verified or 0.0) > schedule.TIMER_PERIOD for entry in lacking)
 
 
