@@ -12,6 +12,7 @@ from kazoo.client import KazooClient
 
 from tests.cache import CACHE
 from tests.integration.servers import DEADLINE, new_address
+from tests.lab import isolation
 from tests.lab.settings import SMALL_JVM
 
 PLUGIN = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
@@ -38,7 +39,8 @@ def jars(version: str) -> Path:
         folder.mkdir(parents=True, exist_ok=True)
         (folder / "pom.xml").write_text(POM.format(version=version))
         options = [f"-Dmaven.repo.local={CACHE / 'maven'}", "-DincludeScope=runtime", f"-DoutputDirectory={folder / 'new'}"]
-        subprocess.run(["mvn", "-q", "-B", "-f", str(folder / "pom.xml"), *options, PLUGIN], check=True)
+        done = isolation.download(["mvn", "-q", "-B", "-f", str(folder / "pom.xml"), *options, PLUGIN])
+        assert done.returncode == 0, done
         (folder / "new").rename(folder / "lib")
     return folder / "lib"
 
