@@ -162,21 +162,16 @@ def test_the_newest_is_the_last_verified_of_this_cluster(place: Place, other: Ot
     for name, objects in later.items():
         for ending, change in objects.items():
             place.put(name + ending, json.dumps(fields | {"name": name} | change).encode())
+    keys, unread = place.keys(), other.backups.newest("c0ffee")
+    assert unread and unread.name == "20300101T000000Z" and place.keys() == keys, "looking writes nothing"
+    with pytest.raises(Damaged):
+        other.unpack(manifest._replace(name=unread.name))
     found = other.backups.newest("c0ffee")
     assert found is not None and (found.name, found.identity, found.zxid) == (manifest.name, Identity("c0ffee", 1), manifest.last)
     assert 0 <= found.age < 3600
     assert (another := other.backups.newest("another")) is not None and another.name == "20300101T000001Z"
     assert {"20300101T000000Z" + DAMAGED} <= place.keys(), "nobody had read it back"
     place.remove(*(name + ending for name in later for ending in (ARCHIVE, MANIFEST, VERIFIED, DAMAGED)))
-
-
-def test_one_that_nobody_had_read_back_is_read_back_and_counts(place: Place, other: Other) -> None:
-    """The node that made the backup was terminated right after it. No other backup holds more data."""
-    manifest = place.newest()
-    place.remove(manifest.name + VERIFIED)
-    found = other.backups.newest("c0ffee")
-    assert found is not None and (found.name, found.zxid) == (manifest.name, manifest.last)
-    assert {manifest.name + VERIFIED} <= place.keys()
 
 
 def test_what_lies_under_the_prefix_of_the_settings_is_a_trace(place: Place, tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""Restores a backup to this node's disk: finds the newest verified backup, and unpacks its files beside the data.
+"""Restores a backup to this node's disk: finds the newest one, and unpacks its files beside the data.
 
 Each byte is verified before it is kept. `zookeeper.disk` then builds the new data from these files.
 """
@@ -15,7 +15,7 @@ from zkboot.backup.manifest import ARCHIVE, Manifest
 from zkboot.backup.sequence import expect_fit
 from zkboot.backup.source import Source, source_of
 from zkboot.backup.store import Store
-from zkboot.backup.verify import Tell, figures, mark_damaged, verify
+from zkboot.backup.verify import Tell, figures, mark_damaged
 from zkboot.errors import Damaged, NoRoom
 from zkboot.model import Archive, Backup, Identity
 from zkboot.restore import moment
@@ -54,32 +54,18 @@ class NodeBackups:
             found = moment.find(self._store, self._settings, moment.END, cluster_id)
         except TooEarly:
             return alone
-        if not found.parts:
-            return alone
-        if found.entry.verified is None and found.manifest.name != alone.name:
-            verify(self._store, self._settings, found.manifest, os.uname().nodename, lambda text: None)
-        return streamed(found.manifest, found.generation, found.last, found.age)
+        return streamed(found.manifest, found.generation, found.last, found.age) if found.parts else alone
 
     def _newest_alone(self, cluster_id: str) -> Backup | None:
-        """The newest usable backup, and the age of its data.
+        """The newest usable backup, even if nobody has read it back: `unpack` verifies it.
 
-        If the node that made the backup was terminated before it read the backup back, this node does so. Some backups may lack
-        data: those that were made without a quorum, or whose drill found other data than the ensemble had. Such a backup counts
-        as old as the last backup that is known to hold all data.
+        A backup that was made without a quorum counts as old as the last one that is known to hold all data. One that differed in
+        its drill is the last choice, and has no age: only an operator restores it.
         """
-        listed = catalogue.read(self._store, self._settings.backup.prefix)
-        found = None
-        for entry in sorted(listed.entries, key=lambda entry: (entry.differs is None, entry.name), reverse=True):
-            if entry.damaged is not None:
-                continue
-            try:
-                manifest = catalogue.load(self._store, self._settings.backup.prefix, entry.name)
-                if manifest.cluster_id != cluster_id:
-                    continue
-                if found is None and entry.verified is None:
-                    verify(self._store, self._settings, manifest, os.uname().nodename, lambda text: None)
-            except Damaged:
-                continue
+        prefix, found = self._settings.backup.prefix, None
+        listed = catalogue.read(self._store, prefix)
+        entries = sorted(listed.entries, key=lambda entry: (entry.differs is None, entry.name), reverse=True)
+        for entry, manifest in catalogue.of_cluster(self._store, prefix, entries, cluster_id):
             found = found or of_manifest(manifest, None)
             if catalogue.has_all(entry, manifest) and entry.differs is None:
                 return found._replace(age=listed.date - entry.as_of)
@@ -98,7 +84,6 @@ class NodeBackups:
 
     def unpack(self, source: str, name: str, identity: Identity, server_id: int, tell: Tell, keep: Callable[[], None]) -> None:
         settings, wanted = self._settings, source_of(source)
-        manifest: Manifest | None = None
         try:
             manifest = self._load(wanted)
             archives = Archives(settings.node.data_dir, settings.node.data_log_dir, settings.node.conf_dir)
@@ -133,7 +118,7 @@ class NodeBackups:
     def _stream(self, wanted: Source, manifest: Manifest) -> Stream:
         return replay.read(self._store, wanted.prefix, manifest.cluster_id)
 
-    def _download(self, manifest: Manifest, wanted: Source, unpacked: "Files", tell: Tell) -> None:
+    def _download(self, manifest: Manifest, wanted: Source, unpacked: Files, tell: Tell) -> None:
         name, began = manifest.name, time.monotonic()
         tell(f"restoring {name}: an archive of {mib(manifest.size)}, {mib(manifest.bytes)} in {len(manifest.files)} files")
         with progress.shown(f"restoring {name}", manifest.bytes) as moved:
@@ -146,7 +131,7 @@ class NodeBackups:
                 archive.check(manifest, pieces, store, library=FAST)
         tell(f"the backup {name} is whole: verified to 0x{manifest.last:x}, {figures(manifest, time.monotonic() - began)}")
 
-    def _replay(self, manifest: Manifest, wanted: Source, unpacked: "Files", tell: Tell) -> None:
+    def _replay(self, manifest: Manifest, wanted: Source, unpacked: Files, tell: Tell) -> None:
         """Write the stream's transactions after the backup as one more log."""
         if wanted.last is None:
             return

@@ -14,7 +14,7 @@ from zkboot.backup.sequence import expect_fit
 from zkboot.backup.source import Source, source_of
 from zkboot.backup.store import Store
 from zkboot.backup.verify import Tell, load, verify
-from zkboot.errors import DONE, FAILED, UsageError
+from zkboot.errors import DONE, FAILED, Damaged, UsageError
 from zkboot.loop.repeat import bootstrap
 from zkboot.loop.turn import Say, Turn
 from zkboot.model import Record, State
@@ -172,7 +172,10 @@ def pick(store: Store, settings: Settings, listed: Catalogue, asked: Asked, own:
     for entry in reversed(listed.entries):
         if entry.damaged is not None or not point.may_follow(entry):
             continue
-        manifest = load(store, settings, entry.name, by)
+        try:
+            manifest = catalogue.load(store, settings.backup.prefix, entry.name)  # `show` comes here too, and marks nothing
+        except Damaged:
+            continue
         if point.follows(entry, manifest):
             if manifest.cluster_id == own:
                 return entry, manifest

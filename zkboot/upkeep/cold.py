@@ -8,7 +8,7 @@ from zkboot.backup.verify import Tell
 from zkboot.errors import UnknownFact
 from zkboot.loop.lock import node_lock
 from zkboot.model import Quorum, Role
-from zkboot.policy.cluster_view import majority
+from zkboot.policy.terms import majority
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.upkeep.node import Node
