@@ -405,7 +405,7 @@ def test_files_that_come_twice_or_out_of_order_are_no_manifest(whole: tuple[Mani
         (snapshot, second, first),
         (first, snapshot),
     ):
-        with pytest.raises(Damaged, match="not a manifest of schema 1: files has a wrong value"):
+        with pytest.raises(Damaged, match="not a manifest of schema 1: files must be a snapshot and then"):
             manifests.of_json(manifests.to_json(good._replace(files=files)), key)
 
 

@@ -19,10 +19,11 @@ import json
 import os
 import re
 import time
-from collections.abc import Mapping
+from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from zkboot.errors import Damaged, NewerSchema
+from zkboot.record.fields import Field, Wrong
 from zkboot.zookeeper import formats
 
 SCHEMA = 1
@@ -41,7 +42,6 @@ NAME = re.compile(r"[0-9]{8}T[0-9]{6}Z")
 NAME_LENGTH = 16
 PATH = re.compile(r"version-2/(snapshot\.[0-9a-f]{1,16}(\.gz|\.snappy)?|log\.[0-9a-f]{1,16})")
 SHA256 = re.compile(r"[0-9a-f]{64}")
-ZXID = re.compile(r"0x[0-9a-f]{1,16}")
 
 
 class File(NamedTuple):
@@ -124,49 +124,47 @@ def of_json(body: bytes, key: str) -> Manifest:
         fields = json.loads(body)
     except (ValueError, RecursionError) as error:
         raise Damaged(f"{key}: not JSON: {error}") from error
-    if not isinstance(fields, dict):
-        raise Damaged(f"{key}: not a manifest")
-    schema = fields.pop("schema", None)
+    schema = fields.get("schema") if isinstance(fields, dict) else None
     if isinstance(schema, int) and schema > SCHEMA:
         raise NewerSchema(f"{key} has schema {schema}, newer than this zkboot: upgrade it")
     try:
-        manifest = _manifest(fields)
-    except (KeyError, ValueError, TypeError, AttributeError) as error:
+        manifest = _manifest(Field("", fields))
+    except Wrong as error:
         raise Damaged(f"{key}: not a manifest of schema {SCHEMA}: {error}") from error
     if not key.endswith(f"{manifest.name}{MANIFEST}"):
         raise Damaged(f"{key}: the manifest of another backup, {manifest.name}")
     return manifest
 
 
-def _manifest(fields: Mapping[str, Any]) -> Manifest:
-    """The manifest with these fields. Unknown fields are ignored: a later version may have written them."""
-    missing = set(Manifest._fields) - set(fields)
-    if missing:
-        raise ValueError(f"{', '.join(sorted(missing))} missing")
+def _manifest(document: Field) -> Manifest:
+    """Unknown fields are ignored: a later version may have written them."""
+    fields = document.fields(*Manifest._fields)
+    readers: dict[tuple[str, ...], Callable[[Field], Any]] = {
+        ("cluster", "cluster_id", "instance_id", "mode", "zkboot", "zookeeper"): Field.text_or_empty,
+        ("generation", "server_id", "epoch", "largest", "size"): Field.whole,
+        ("had_quorum", "extended_types"): Field.truth,
+        ("first", "last"): Field.zxid,
+    }
     found = Manifest(
-        **{
-            **{name: fields[name] for name in Manifest._fields},
-            "first": _zxid(fields["first"]),
-            "last": _zxid(fields["last"]),
-            "pieces": tuple(fields["pieces"]),
-            "files": tuple(File(*(file[name] for name in File._fields)) for file in fields["files"]),
-        }
+        name=_text(fields["name"], is_name, "a time such as 20261124T031502Z"),
+        seconds=fields["seconds"].instant(),
+        sha256=_sha256(fields["sha256"]),
+        pieces=tuple(map(_sha256, fields["pieces"].items())),
+        files=tuple(map(_file, fields["files"].items())),
+        **{name: read(fields[name]) for names, read in readers.items() for name in names},
     )
-    instant_of(found.name)
-    for field in ("name", "cluster", "cluster_id", "instance_id", "mode", "zkboot", "zookeeper"):
-        _expect(isinstance(getattr(found, field), str), field)
-    for field in ("generation", "server_id", "epoch", "largest", "size"):
-        _expect(_is_count(getattr(found, field)), field)
-    for field in ("had_quorum", "extended_types"):
-        _expect(isinstance(getattr(found, field), bool), field)
-    _expect(isinstance(found.seconds, (int, float)) and found.seconds >= 0, "seconds")
-    _expect(all(map(_is_sha256, (found.sha256, *found.pieces))), "sha256")
-    _expect(len(found.pieces) == -(-found.size // PIECE), "pieces")
-    _expect(bool(found.files), "files")
-    for file in found.files:
-        _expect(isinstance(file.path, str) and is_path(file.path) and _is_count(file.size) and _is_sha256(file.sha256), "files")
-    _expect(_in_order([file.path for file in found.files]), "files")
+    if len(found.pieces) != -(-found.size // PIECE):
+        raise fields["pieces"].wrong("must have one checksum for each MiB of the archive")
+    if not found.files or not _in_order([file.path for file in found.files]):
+        raise fields["files"].wrong("must be a snapshot and then the logs, oldest first")
     return found
+
+
+def _file(field: Field) -> File:
+    fields = field.fields(*File._fields)
+    return File(
+        _text(fields["path"], is_path, "a snapshot or log in version-2"), fields["size"].whole(), _sha256(fields["sha256"])
+    )
 
 
 def _in_order(paths: list[str]) -> bool:
@@ -175,20 +173,11 @@ def _in_order(paths: list[str]) -> bool:
     return zxids[0] < 0 and all(one < other for one, other in itertools.pairwise(zxids))
 
 
-def _expect(fits: bool, field: str) -> None:
-    if not fits:
-        raise ValueError(f"{field} has a wrong value")
+def _sha256(field: Field) -> str:
+    return _text(field, SHA256.fullmatch, "a SHA-256")
 
 
-def _is_count(value: object) -> bool:
-    return isinstance(value, int) and not isinstance(value, bool) and value >= 0
-
-
-def _is_sha256(value: object) -> bool:
-    return isinstance(value, str) and SHA256.fullmatch(value) is not None
-
-
-def _zxid(text: str) -> int:
-    if not ZXID.fullmatch(text):
-        raise ValueError(f"{text!r} is not a zxid")
-    return int(text, 16)
+def _text(field: Field, fits: Callable[[str], object], what: str) -> str:
+    if not fits(field.text()):
+        raise field.wrong(f"must be {what}")
+    return field.text()
