@@ -5,13 +5,13 @@ the log with the last transaction, and the number of znodes, counted from the sn
 part in these facts. They are compared with the snapshot that the drill's server writes after it has loaded its tree.
 """
 
-import os
 import time
+import zlib
 from contextlib import suppress
-from typing import BinaryIO, NamedTuple
+from typing import NamedTuple
 
 from zkboot import files
-from zkboot.backup import archive, catalogue, progress
+from zkboot.backup import catalogue
 from zkboot.backup.manifest import ARCHIVE, DIFFERS, DRILLED, VERIFIED, Manifest
 from zkboot.backup.sequence import expect_fit
 from zkboot.backup.store import Store
@@ -20,10 +20,10 @@ from zkboot.errors import Damaged, ZkbootError
 from zkboot.restore import moment
 from zkboot.restore.moment import Moment
 from zkboot.restore.scratch import scratch
+from zkboot.restore.unpacked import Files, Folders
 from zkboot.restore.verify import NO_STREAM, verify_stream
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
-from zkboot.stream import replay
 from zkboot.text import span
 from zkboot.zookeeper import formats, tree
 
@@ -117,20 +117,18 @@ def _drill(store: Store, settings: Settings, manifest: Manifest, by: str, tell: 
 def unpack(store: Store, settings: Settings, manifest: Manifest, data_dir: str) -> float:
     """Unpack the archive's files below `data_dir`, and verify every byte. Returns how many seconds that took."""
     began = time.monotonic()
-    with files.unknown_on_error():
-        files.make_folder(f"{data_dir}/version-2")
-        chunks = store.read(f"{settings.backup.prefix}{manifest.name}{ARCHIVE}")
-        with _Written(data_dir) as written, progress.shown(f"unpacking {manifest.name}", manifest.bytes) as moved, step("unpack"):
-            archive.check(manifest, chunks, lambda path, data: moved(written.add(path, data)))
+    with files.unknown_on_error(), Files(Folders(data_dir, data_dir)) as written, step("unpack"):
+        written.unpack(
+            manifest, store.read(f"{settings.backup.prefix}{manifest.name}{ARCHIVE}"), "unpacking", zlib
+        )  # as gzip would
     return time.monotonic() - began
 
 
 def add(stream: Moment, data_dir: str) -> float:
     """Write the stream's transactions as one more log. Returns how many seconds that took."""
     began = time.monotonic()
-    with files.unknown_on_error(), _Written(data_dir) as written, step("add stream"):
-        for piece in replay.as_log(moment.records(stream)):
-            written.add(f"version-2/log.{stream.parts[0].after + 1:x}", piece.data)
+    with files.unknown_on_error(), Files(Folders(data_dir, data_dir)) as written, step("add stream"):
+        written.add(stream.stream, stream.parts)
     return time.monotonic() - began
 
 
@@ -179,30 +177,3 @@ def sentence(manifest: Manifest, stream: Moment | None, wanted: tree.Tree, found
         f"drilled {manifest.name}: a server started from it{more} holds {found.nodes} znodes, {digest}; restoring took"
         f" {span(took.restore)} ({span(took.start)} to start; {figures(manifest, took.unpacking)}), the data is {span(age)} old"
     )
-
-
-class _Written:
-    """Writes the files of an archive, one after the other."""
-
-    def __init__(self, folder: str) -> None:
-        self._folder = folder
-        self._path = ""
-        self._file: BinaryIO | None = None
-
-    def __enter__(self) -> "_Written":
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        if self._file is not None:
-            self._file.close()
-
-    def add(self, path: str, data: bytes) -> int:
-        """Append bytes to a file. Returns the number of bytes."""
-        if path != self._path:
-            if self._file is not None:
-                self._file.close()
-            descriptor = os.open(f"{self._folder}/{path}", os.O_WRONLY | os.O_CREAT | os.O_EXCL, files.PRIVATE_FILE)
-            self._path, self._file = path, os.fdopen(descriptor, "wb")
-        assert self._file is not None
-        self._file.write(data)
-        return len(data)

@@ -9,8 +9,7 @@ import time
 from collections.abc import Callable
 
 from zkboot import files
-from zkboot.backup import archive, catalogue, progress
-from zkboot.backup.compressed import FAST
+from zkboot.backup import catalogue, progress
 from zkboot.backup.manifest import ARCHIVE, Manifest
 from zkboot.backup.sequence import expect_fit
 from zkboot.backup.source import Source, source_of
@@ -20,7 +19,7 @@ from zkboot.errors import Damaged, NoRoom
 from zkboot.model import Archive, Backup, Identity
 from zkboot.restore import moment
 from zkboot.restore.moment import TooEarly
-from zkboot.restore.unpacked import Files, Folders, ahead
+from zkboot.restore.unpacked import Files, Folders
 from zkboot.settings.loading import Settings
 from zkboot.stream import replay
 from zkboot.stream.replay import DamagedStream, Stream
@@ -121,31 +120,18 @@ class NodeBackups:
     def _download(self, manifest: Manifest, wanted: Source, unpacked: Files, tell: Tell) -> None:
         name, began = manifest.name, time.monotonic()
         tell(f"restoring {name}: an archive of {mib(manifest.size)}, {mib(manifest.bytes)} in {len(manifest.files)} files")
-        with progress.shown(f"restoring {name}", manifest.bytes) as moved:
-
-            def store(path: str, piece: bytes) -> None:
-                unpacked.write(path, piece)
-                moved(len(piece))
-
-            with ahead(self._store.read(f"{wanted.backup}{ARCHIVE}")) as pieces:
-                archive.check(manifest, pieces, store, library=FAST)
+        unpacked.unpack(manifest, self._store.read(f"{wanted.backup}{ARCHIVE}"), "restoring")
         tell(f"the backup {name} is whole: verified to 0x{manifest.last:x}, {figures(manifest, time.monotonic() - began)}")
 
     def _replay(self, manifest: Manifest, wanted: Source, unpacked: Files, tell: Tell) -> None:
         """Write the stream's transactions after the backup as one more log."""
         if wanted.last is None:
             return
-        began, count = time.monotonic(), 0
-        stream = self._stream(wanted, manifest)
+        began, stream = time.monotonic(), self._stream(wanted, manifest)
         parts = stream.way(manifest.last, wanted.last)
         if parts is None:
             raise DamagedStream(f"the stream does not lead from the backup {manifest.name} to 0x{wanted.last:x}")
-        total = sum(part.last - part.after for part in parts)
-        with progress.shown("adding the stream", total, "transactions") as moved:
-            for piece in replay.as_log(stream.records(parts)):
-                unpacked.write(f"version-2/log.{parts[0].after + 1:x}", piece.data)
-                moved(piece.transactions)
-                count += piece.transactions
+        count = unpacked.add(stream, parts)
         tell(f"the stream is whole: {count} transactions, up to 0x{wanted.last:x}, in {span(time.monotonic() - began)}")
 
 

@@ -1,17 +1,20 @@
-"""Writes the files of a backup that is restored.
+"""Writes the files of a backup and of the stream, for a restore or a drill.
 
-No server runs on this node then, so the download, the unpacking and the writing each have a thread, and take the time of the
-slowest.
+The download, the unpacking and the writing each have a thread, and take the time of the slowest.
 """
 
 import os
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import NamedTuple
 
 from zkboot import files
+from zkboot.backup import archive, progress
+from zkboot.backup.compressed import FAST, Inflater
+from zkboot.backup.manifest import Manifest
+from zkboot.stream import replay
 
 AHEAD = 8  # pieces of about 1 MiB that one thread may be ahead of the next
 SYNCED = 32 << 20  # bytes that are written before the disk must have them, so that little is left at the end
@@ -65,6 +68,25 @@ class Files:
             self._writer.shutdown(cancel_futures=True)
             if self._descriptor >= 0:
                 os.close(self._descriptor)
+
+    def unpack(self, manifest: Manifest, archived: Iterator[bytes], doing: str, library: Inflater = FAST) -> None:
+        """Write the files of a backup, and verify every byte. Raises Damaged."""
+        with progress.shown(f"{doing} {manifest.name}", manifest.bytes) as moved, ahead(archived) as pieces:
+
+            def store(path: str, piece: bytes) -> None:
+                self.write(path, piece)
+                moved(len(piece))
+
+            archive.check(manifest, pieces, store, library=library)
+
+    def add(self, stream: replay.Stream, parts: Sequence[replay.Part]) -> int:
+        """Write these parts of the stream as one more log. Returns the number of transactions. Raises DamagedStream."""
+        total = sum(part.last - part.after for part in parts)
+        with progress.shown("adding the stream", total, "transactions") as moved:
+            for piece in replay.as_log(stream.records(parts)):
+                self.write(f"version-2/log.{parts[0].after + 1:x}", piece.data)
+                moved(piece.transactions)
+        return total
 
     def write(self, path: str, piece: bytes) -> None:
         """Append bytes to a file. The path is from a verified manifest, so it cannot lead out of the folder.

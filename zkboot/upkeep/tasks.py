@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import Callable
+from typing import TypeVar
 
 from zkboot import files
 from zkboot.backup import age_file, catalogue
@@ -11,7 +12,6 @@ from zkboot.backup.store import Store
 from zkboot.backup.verify import Tell, load, verify
 from zkboot.errors import Stale, UnknownFact, ZkbootError
 from zkboot.restore import drill, reach, scratch
-from zkboot.restore.reach import Reach
 from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
 from zkboot.stream import keep
@@ -23,6 +23,8 @@ from zkboot.upkeep.node import Node, read_node
 from zkboot.upkeep.table import Listed
 from zkboot.world import World
 from zkboot.zookeeper.generation import Generation
+
+T = TypeVar("T")
 
 
 def scheduled(world: World, store: Store, settings: Settings, tell: Tell, second: Store | None = None) -> None:
@@ -250,9 +252,8 @@ def copies_of(listed: Catalogue, second: Store | None, settings: Settings, tell:
     """
     if second is None:
         return listed
-    copied: list[Catalogue] = []
-    attempt("the copies cannot be checked", lambda: copied.append(own_backups(second, settings, any_copy)), tell)
-    return copied[0].as_current_as(listed.entries) if copied else None
+    copied = attempt("the copies cannot be checked", lambda: own_backups(second, settings, any_copy), tell)
+    return copied.as_current_as(listed.entries) if copied else None
 
 
 def copy_is_late(listed: Catalogue, copied: Catalogue | None) -> bool:
@@ -263,14 +264,15 @@ def copy_is_late(listed: Catalogue, copied: Catalogue | None) -> bool:
     return any(listed.date - (entry.verified or 0.0) > schedule.TIMER_PERIOD for entry in lacking)
 
 
-def attempt(what: str, work: Callable[[], object], tell: Tell) -> None:
+def attempt(what: str, work: Callable[[], T], tell: Tell) -> T | None:
     """Do work whose failure must not stop the backup itself. If it fails, `tell` gets the reason, and a later run tries again."""
     try:
-        work()
+        return work()
     except Stale:
         raise
     except ZkbootError as error:
         tell(f"{what}: {error}")
+        return None
 
 
 def gap_in_any(
@@ -285,9 +287,8 @@ def gap_in_any(
 
 def gap_after(store: Store, settings: Settings, listed: Catalogue, tell: Tell) -> str | None:
     """Why the stream does not go on from the newest verified backup; "" if it does, None if that is unknown or it is off."""
-    found: list[Reach | None] = []
-    attempt("the stream cannot be checked", lambda: found.append(reach.of_backups(store, settings, listed)), tell)
-    return found[0].gap if found and found[0] else None
+    found = attempt("the stream cannot be checked", lambda: reach.of_backups(store, settings, listed), tell)
+    return found.gap if found else None
 
 
 def remember(settings: Settings, listed: Catalogue | None, gap: str | None) -> None:
