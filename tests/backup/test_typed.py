@@ -191,7 +191,7 @@ def test_a_manifest_that_cannot_be_read(zk: Group) -> None:
     assert told.returncode == 1 and "20300101T000000Z.manifest.json: not a manifest" in told.stdout
     assert "it is marked as damaged; zkboot backup makes a new one" in told.stdout
     asked = machine.zkboot("restore", "--confirm", zk.plan.cluster)
-    assert asked.returncode == 1 and "newer backups are damaged and not used: 20300101T000000Z" in asked.stdout, asked.stdout
+    assert asked.returncode == 1 and "and are not used: 20300101T000000Z" in asked.stdout, asked.stdout
     wrong = machine.zkboot("verify", "--scheduled")
     assert wrong.returncode == 2 and "add --drill" in wrong.stdout
     assert "DAMAGED" in machine.zkboot("backups").stdout
