@@ -2,7 +2,7 @@
 
 As in other backup tools, a backup is kept if any rule keeps it. Only verified backups count for the rules, so that unverified
 backups never replace a backup that is known to be whole. These backups are always kept: the newest verified backup, all later
-backups, and the newest backup that passed a drill.
+backups, the newest backup that passed a drill, and the newest that failed none.
 """
 
 import time
@@ -46,7 +46,7 @@ def kept(entries: Sequence[Entry], rules: Rules, date: float) -> dict[str, str]:
 
     `entries` are the backups of one cluster, oldest first. `date` is the time of the store's clock.
     """
-    verified = [entry for entry in entries if entry.good]
+    verified = [entry for entry in entries if entry.verified is not None]
     if not any(rules):
         return {entry.name: "no retention rule is set" for entry in entries}
     if not verified:
@@ -56,6 +56,8 @@ def kept(entries: Sequence[Entry], rules: Rules, date: float) -> dict[str, str]:
     why |= {entry.name: "newer than the newest verified backup" for entry in entries if entry.began > newest.began}
     drilled = [entry.name for entry in verified if entry.drilled is not None]
     why |= {name: "the newest backup that passed a drill" for name in drilled[-1:] if name not in why}
+    good = [entry.name for entry in verified if entry.good]
+    why |= {name: "later backups failed their drill" for name in good[-1:] if name not in why}
     if rules.newest:
         why |= {entry.name: f"one of the newest {rules.newest}" for entry in verified[-rules.newest :] if entry.name not in why}
     if rules.days:
