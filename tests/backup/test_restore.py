@@ -211,7 +211,7 @@ def test_a_corrupted_byte_anywhere_is_found_and_the_disk_is_as_it_was(place: Pla
 @pytest.mark.parametrize(
     ("change", "match"),
     [
-        (lambda fields: fields | {"files": [fields["files"][0] | {"path": "version-2/../../x"}]}, "files has a wrong value"),
+        (lambda fields: fields | {"files": [fields["files"][0] | {"path": "version-2/../../x"}]}, "path must be a snapshot"),
         (lambda fields: fields | {"files": fields["files"][:1]}, "has more than the .* files of its manifest|holds transactions"),
         (lambda fields: fields | {"size": fields["size"] - 1}, "the archive is shorter or longer|pieces"),
         (lambda fields: fields | {"last": "0x1"}, "by its manifest"),
