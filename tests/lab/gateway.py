@@ -30,6 +30,9 @@ class Moto(DomainDispatcherApplication):
         self.get_backend_for_host = cache(self.get_backend_for_host)
 
 
+MOTO = Moto()  # for all regions: it has no state, and takes long to set up each service
+
+
 class QuietHandler(MotoRequestHandler):
     def log(self, type: str, message: str, *args: object) -> None:
         """Log nothing. moto returns its errors as answers, and a line for each request would hide the lab's own output."""
@@ -46,7 +49,6 @@ class Gateway:
         self.refused: list[str] = []  # the message of each refusal by IAM
         self.faults: list[Fault] = []
         self._control = control
-        self._moto = Moto()
         self._lock = threading.Lock()
         self._conditional = (
             threading.Lock()
@@ -103,7 +105,7 @@ class Gateway:
     def _carry_out(self, environ: dict[str, Any], call: iam.Call, caller: iam.Caller) -> Answer:
         iam.authorize(call, caller)
         with self._conditional if is_conditional(environ) else nullcontext():
-            answer = run(self._moto, environ)
+            answer = run(MOTO, environ)
         if call.action == "s3:GetObject" and answer.status.startswith("404") and not iam.may_list(call, caller):
             return error_answer(call, "AccessDenied", "Access Denied")
         return answer

@@ -1,9 +1,10 @@
-"""The inits of the lab's machines. One process of the region forks them.
+"""The inits of the lab's machines. One process forks them, for all regions that a test process opens.
 
 That process has already imported the needed modules, because imports take most of the time of a boot. It is started as `python -m
-tests.lab.inits SOCKET`, and ends with the region.
+tests.lab.inits SOCKET`, and ends with the test process.
 """
 
+import atexit
 import json
 import os
 import signal
@@ -14,6 +15,7 @@ import threading
 import time
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 from typing import BinaryIO, NoReturn
 
@@ -23,7 +25,6 @@ from tests.lab.isolation import CLONE_NEWNET, libc
 from tests.lab.machine import boot
 
 CHECKOUT = Path(__file__).resolve().parents[2]
-LOG = "inits.log"
 ROOM = 1024  # bytes, enough for the mark of any machine
 
 
@@ -58,59 +59,54 @@ class Booted:
 
 
 class Inits:
-    """The region's end of the socket. The first boot starts the forking process."""
+    """The region's end of the socket.
 
-    def __init__(self, region: Path) -> None:
-        self._region = region
+    If inits are `apart`, each has its own network namespace, and starts when a line comes to its standard input.
+    """
+
+    def __init__(self, apart: bool) -> None:
+        self._apart = apart
         self._lock = threading.Lock()
-        self._socket: socket.socket | None = None
-        self._forking: subprocess.Popen[bytes] | None = None
-
-    def boot(self, root: Path, log: BinaryIO, apart: bool) -> Booted:
-        """Boot the init of the machine with this root folder.
-
-        If it is `apart`, it has its own network namespace, and starts when a line comes to its standard input.
-        """
-        read, write = os.pipe()
-        with self._lock:
-            asking = self._socket = self._socket or self._begin()
-            socket.send_fds(asking, [json.dumps([str(root), apart]).encode()], [read, log.fileno()])
-            os.close(read)
-            if not (pid := asking.recv(16)):
-                raise LabError(f"no machine boots: {(self._region / LOG).read_text()}")
-            return Booted(int(pid), os.fdopen(write, "wb"))
-
-    def _begin(self) -> socket.socket:
-        mine, other = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        self._socket, other = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         environment = {
             "PATH": os.environ["PATH"],
-            "HOME": str(self._region),
+            "HOME": "/nonexistent",
             "LANG": "C.UTF-8",
             "PYTHONPATH": str(CHECKOUT),
             "ZKBOOT_LAB_REGION": str(os.getpid()),
             processes.MARK: " " * ROOM,
         }
-        command = [sys.executable, "-m", __name__, str(other.fileno())]
-        with other, open(self._region / LOG, "wb") as log:
+        with other:
             self._forking = subprocess.Popen(
-                command,
+                [sys.executable, "-m", __name__, str(other.fileno())],
                 env=environment,
                 stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
+                stdout=subprocess.DEVNULL,
                 pass_fds=[other.fileno()],
                 start_new_session=True,
             )
-        return mine
+        atexit.register(self._close)
 
-    def close(self) -> None:
-        if self._socket and self._forking:
-            self._socket.close()
-            self._forking.wait()
+    def boot(self, root: Path, log: BinaryIO) -> Booted:
+        """Boot the init of the machine with this root folder."""
+        read, write = os.pipe()
+        with self._lock:
+            socket.send_fds(self._socket, [json.dumps([str(root), self._apart]).encode()], [read, log.fileno()])
+            os.close(read)
+            if not (pid := self._socket.recv(16)):
+                raise LabError(f"no machine boots: {__name__} has ended, and has printed why")
+            return Booted(int(pid), os.fdopen(write, "wb"))
+
+    def _close(self) -> None:
+        self._forking.kill()
+        self._forking.wait()
+
+
+inits = cache(Inits)
 
 
 def serve(asking: socket.socket) -> None:
-    """Fork an init for each message, until the region ends."""
+    """Fork an init for each message, until the socket closes."""
     forked.preload()
     while True:
         message, files, _, _ = socket.recv_fds(asking, forked.LONGEST, 2)

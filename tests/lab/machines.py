@@ -11,16 +11,14 @@ import sys
 import time
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple
+from typing import Any, BinaryIO, NamedTuple
 
 from tests.lab import ensemble, forked, processes
 from tests.lab.errors import LabError, NotPossibleHere
+from tests.lab.inits import inits
 from tests.lab.network import Network
 from tests.lab.user_data import runcmd, zkboot_toml
 from zkboot.settings.keys import Backup
-
-if TYPE_CHECKING:
-    from tests.lab.inits import Inits
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 LOGS = ("cloud-init-output.log", "recover.log", "backup.log", "stream.log", "machine.log")
@@ -41,7 +39,6 @@ class Site(NamedTuple):
     environment: Mapping[str, str]
     recover_interval: float  # seconds between two runs of `recover`
     backups: tuple[float, float]  # seconds from a boot to the first check of backups, and between checks
-    inits: "Inits | None" = None  # forks the inits of the region's machines; a full machine has none
 
 
 class Machine:
@@ -60,7 +57,6 @@ class Machine:
         self.command = list(site.command)
         self.environment = dict(site.environment) | {processes.MARK: str(site.root), "PYTHONPATH": str(CHECKOUT)}
         self.environment["PATH"] = f"{site.root}/bin:{site.environment['PATH']}"
-        self._inits = site.inits
         self._init: Any = None
         self._build(site)
 
@@ -116,8 +112,7 @@ class Machine:
 
     def _boot(self, log: BinaryIO) -> Any:
         """Start the machine's init and return it. It has the methods of subprocess.Popen."""
-        assert self._inits is not None
-        return self._inits.boot(self.root, log, self.network.apart)
+        return inits(self.network.apart).boot(self.root, log)
 
     def _forget(self) -> None:
         """Empty the folders that a real machine keeps only in memory (/run)."""

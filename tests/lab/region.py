@@ -37,7 +37,6 @@ from tests.lab.gateway import Gateway
 from tests.lab.group import BUCKET, DEADLINE, ZKBOOT, Group, GroupPlan
 from tests.lab.iam import ACCOUNT, ADMIN_KEY, ADMIN_SECRET, PARTITION
 from tests.lab.imds import Imds, Service, Tree
-from tests.lab.inits import Inits
 from tests.lab.kept import Scene
 from tests.lab.machines import CHECKOUT, Machine, Site
 from tests.lab.network import Loopback, Network
@@ -99,8 +98,6 @@ class Region:
         self.path.mkdir()
         self._stack.callback(shutil.rmtree, self.path, ignore_errors=True)
         self.endpoint = self.gateway.url
-        self.inits = Inits(self.path)
-        self._stack.callback(self.inits.close)
         self.autoscaling = autoscaling.AutoScaling(ACCOUNT, self._power_on, self._power_off, self.tell)
         self._stack.enter_context(steered(self.autoscaling))
         self._stack.enter_context(corrected())
@@ -244,7 +241,6 @@ class Region:
             environment=environment,
             recover_interval=tables["timing"]["recover_interval"],
             backups=plan.backups,
-            inits=self.inits,
         )
         return Machine(site)
 

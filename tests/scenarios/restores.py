@@ -1,7 +1,6 @@
 """Helpers for stories that restore a backup: which znodes the backup holds, and how all data is lost."""
 
 import random
-from typing import Any
 
 from tests.backup.bucket import newest
 from tests.lab import ensemble
@@ -11,7 +10,6 @@ from tests.scenarios.story import LONG, every_write_kept
 from tests.scenarios.survivors import written
 
 CONFIRM = ("--confirm", "zk")
-UNASKED: dict[str, Any] = {"ensemble": {"auto_restore": 86_400}}
 
 
 def backed_up(zk: Group, more: int = 0) -> tuple[str, set[str]]:

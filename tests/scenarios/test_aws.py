@@ -12,7 +12,6 @@ import pytest
 from tests.lab.faults import Fault
 from tests.lab.group import Group
 from tests.lab.region import Region
-from tests.scenarios.restores import UNASKED
 from tests.scenarios.story import LONG, created_once, every_write_kept, hear, launched, record, says, serves_again
 from tests.scenarios.survivors import ensemble_of, written
 
@@ -122,7 +121,7 @@ def test_a_zone_is_lost_and_a_successor_is_let_in(region: Region) -> None:
 @pytest.mark.long
 def test_the_last_member_is_backed_up_before_aws_terminates_it(region: Region) -> None:
     """No replacement is launched, and AWS waits for an instance for at most 100 heartbeat timeouts."""
-    zk = ensemble_of(region, 1, settings=UNASKED)
+    zk = ensemble_of(region, 1)
     with every_write_kept(zk):
         pass
     held, (last,) = written(zk), zk.living

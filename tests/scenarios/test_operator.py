@@ -169,6 +169,7 @@ def test_a_record_does_not_follow_to_another_group_while_the_members_of_its_own_
         assert "of group zk still run" in refused.stdout and "First set that group's desired capacity to 0" in refused.stdout
         assert all(machine.instance_id in refused.stdout for machine in zk.living)
     assert record(zk) == before
+    stranger.power_cut()  # otherwise it would take turns during all later stories
 
 
 def test_an_ensemble_whose_own_record_is_missing_is_not_adopted(zk: Group) -> None:

@@ -4,6 +4,7 @@ import pytest
 
 from tests.lab.group import Group
 from tests.lab.region import Region
+from tests.lab.settings import NO_AUTO_RESTORE
 from tests.scenarios.story import LONG, Orders, created_once, every_write_kept, hear, launched, looked_again, record
 
 SEVEN = {"ensemble": {"max_voters": 7}}
@@ -101,7 +102,7 @@ def test_three_to_seven_with_five_voters_at_most(zk: Group) -> None:
 @pytest.mark.long
 def test_the_group_goes_to_zero(region: Region) -> None:
     """All members leave. Later instances find the record of the former ensemble, and create nothing over it."""
-    zk = region.group(3)
+    zk = region.group(3, settings=NO_AUTO_RESTORE)
     with every_write_kept(zk):
         zk.wait_serving(3)
     zk.scale(0)

@@ -30,10 +30,10 @@ ADOPTED = ("--adopt-cluster-id", *CONFIRM)
 LOST = r"halted: cluster zk has no record, .*`zkboot restore --adopt-cluster-id` on one node: it continues from the newest backup"
 
 
-def with_copies(region: Region, stream: str = "off") -> Group:
+def with_copies(region: Region) -> Group:
     """Create a serving group of three whose backups are copied to a bucket in another region."""
     region.client("s3", THERE).create_bucket(Bucket=COPIES, CreateBucketConfiguration={"LocationConstraint": THERE})
-    zk = region.group(3, settings={"backup": {**COPIED, "stream": stream}})
+    zk = region.group(3, settings={"backup": COPIED})
     region.client("iam").put_role_policy(
         RoleName=f"zkboot-{zk.plan.key}", PolicyName="copies", PolicyDocument=json.dumps(may_copy(prefix(zk)))
     )
@@ -98,7 +98,7 @@ def test_a_region_is_lost_and_its_cluster_goes_on_in_another(region: Region) -> 
 
     The new stack uses it as its own bucket. Its nodes say what to type, and one command restores the cluster.
     """
-    zk = with_copies(region, stream="on")
+    zk = with_copies(region)
     name, held = backed_up(zk)
     held, before = held | given_up(zk, held), record(zk)
     with ensemble.client(zk.leader().address, **zk.client_options) as session:

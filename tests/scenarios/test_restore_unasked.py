@@ -9,7 +9,8 @@ from tests.backup.bucket import ARCHIVE, names, newest
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.scenarios.restores import CONFIRM, UNASKED, back_up, backed_up, given_up, lose_all_disks
+from tests.lab.settings import NO_AUTO_RESTORE
+from tests.scenarios.restores import CONFIRM, back_up, backed_up, given_up, lose_all_disks
 from tests.scenarios.story import LONG, created_once, every_write_kept, hear, record
 from tests.scenarios.survivors import archived, ensemble_of, written
 
@@ -18,7 +19,7 @@ SLOW_MIB = 12  # a slow bucket sends an eighth of a MiB a second
 
 @pytest.mark.parametrize("loss", [pytest.param("disks", marks=pytest.mark.long), "machines"])
 def test_all_is_lost_and_a_backup_is_restored_unasked(region: Region, loss: str) -> None:
-    zk = ensemble_of(region, 3, settings=UNASKED)
+    zk = ensemble_of(region, 3)
     _, held = backed_up(zk)
     if loss == "disks":
         lose_all_disks(zk)
@@ -35,7 +36,7 @@ def test_all_is_lost_and_a_backup_is_restored_unasked(region: Region, loss: str)
 @pytest.mark.long
 def test_a_group_that_goes_to_zero_is_backed_up_and_comes_back(region: Region) -> None:
     """The last member stops its server before the backup, so the backup holds every write that was acknowledged until then."""
-    zk = ensemble_of(region, 3, settings=UNASKED)
+    zk = ensemble_of(region, 3)
     with every_write_kept(zk):
         pass
     held = written(zk)
@@ -55,7 +56,7 @@ def test_a_group_that_goes_to_zero_is_backed_up_and_comes_back(region: Region) -
 )
 def test_the_seed_of_a_restore_is_terminated(region: Region, when: str) -> None:
     """Another node restores the backup again, in a new generation."""
-    zk = ensemble_of(region, 3, settings=UNASKED)
+    zk = ensemble_of(region, 3)
     _, held = backed_up(zk)
     machines = zk.living
     for machine in machines:
@@ -74,7 +75,7 @@ def test_the_seed_of_a_restore_is_terminated(region: Region, when: str) -> None:
 @pytest.mark.long
 def test_a_restore_that_takes_longer_than_the_group_waits_keeps_it_waiting(region: Region) -> None:
     """The downloading seed and the nodes that wait for it extend the group's waiting time again and again."""
-    zk = ensemble_of(region, 3, settings=UNASKED)
+    zk = ensemble_of(region, 3)
     _, held = backed_up(zk, more=SLOW_MIB)
     with region.slow(ARCHIVE) as slow:
         for machine in zk.living:
@@ -95,7 +96,7 @@ def test_a_restore_that_takes_longer_than_the_group_waits_keeps_it_waiting(regio
 @pytest.mark.long
 def test_a_last_backup_that_takes_longer_than_the_group_waits_keeps_it_waiting(region: Region) -> None:
     """The desired capacity is 0, and the last instance is still uploading its data."""
-    zk = ensemble_of(region, 1, settings=UNASKED)
+    zk = ensemble_of(region, 1)
     _, held = backed_up(zk, more=SLOW_MIB)
     more = given_up(zk, held)
     (last,) = zk.living
@@ -121,7 +122,7 @@ def test_the_bucket_denies_in_the_middle_of_a_restore(region: Region) -> None:
 
     The seed waits, names the missing permission, and continues by itself.
     """
-    zk = ensemble_of(region, 3, settings=UNASKED)
+    zk = ensemble_of(region, 3)
     _, held = backed_up(zk, more=SLOW_MIB)
     with region.slow(ARCHIVE) as slow:
         lose_all_disks(zk)
@@ -157,7 +158,7 @@ def behind_the_backup(region: Region, **options: Any) -> tuple[Group, Machine, s
 
 @pytest.mark.long
 def test_a_survivor_older_than_the_backup_asks_a_person_and_says_which_is_newer(region: Region) -> None:
-    zk, behind, name, there = behind_the_backup(region)
+    zk, behind, name, there = behind_the_backup(region, settings=NO_AUTO_RESTORE)
     line = hear(behind, r"halted: too few voters", region, LONG)
     assert re.search(rf"`zkboot reseed` on {behind.instance_id} continues from its data", line), line
     assert re.search(rf"`zkboot restore {name}` goes back to 0x\w+, \d+ s old, newer than the data of every member", line), line
@@ -172,7 +173,7 @@ def test_a_survivor_older_than_the_backup_asks_a_person_and_says_which_is_newer(
 @pytest.mark.long
 def test_a_survivor_older_than_the_backup_restores_it_where_that_is_allowed(region: Region) -> None:
     """The survivor's own data is archived."""
-    zk, behind, name, there = behind_the_backup(region, settings=UNASKED)
+    zk, behind, name, there = behind_the_backup(region)
     hear(behind, rf"the backup {name} \(0x\w+, \d+ s old\) is newer than the data of every survivor: restoring it", region, LONG)
     region.no_capacity()
     zk.wait_serving(3, LONG)

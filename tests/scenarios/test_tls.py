@@ -16,8 +16,8 @@ from tests.lab import ensemble
 from tests.lab.group import Group
 from tests.lab.machines import CHECKOUT, Machine
 from tests.lab.region import Region
-from tests.lab.settings import PATIENT, merged, zookeeper_home
-from tests.scenarios.restores import CONFIRM, UNASKED, backed_up, given_up
+from tests.lab.settings import PATIENT, WITH_TLS, merged, zookeeper_home
+from tests.scenarios.restores import CONFIRM, backed_up, given_up
 from tests.scenarios.story import LONG, created_once, every_write_kept, forget_zkboot, hear, launched, record, replace_all
 from tests.scenarios.survivors import written
 from tests.scenarios.test_operator import adopt, stop_server
@@ -147,11 +147,10 @@ def test_without_the_setting_an_ensemble_keeps_what_it_has(region: Region, befor
 
     Neither a new image nor the loss of all machines changes that.
     """
-    unset = merged(UNASKED, {"zookeeper": {"tls": ""}})
-    zk = region.group(3, settings=merged(unset, {"zookeeper": {"tls": before}}))
+    zk = region.group(3, settings={"zookeeper": {"tls": before}})
     zk.wait_serving(3)
     with every_write_kept(zk):
-        replace_all(zk, unset)
+        replace_all(zk, WITH_TLS)
     assert levels(zk) == [level] * 3
     _, held = backed_up(zk)
     for machine in zk.living:
