@@ -5,6 +5,7 @@ from hypothesis import strategies as st
 
 from zkboot.restore import difference
 from zkboot.restore.difference import Change, Plan
+from zkboot.zookeeper.rewind import SKIPPED
 from zkboot.zookeeper.transactions import CONTAINER, Acl
 from zkboot.zookeeper.znodes import Stat, Znode
 
@@ -91,3 +92,9 @@ def test_each_parent_counts_on_to_its_former_counter() -> None:
     then = {"/a": counted(9), "/a/drawn": counted(25), "/a/container": counted(5, CONTAINER)}
     assert difference.plan(then, {}, False).counters == (("/a", 9, 2), ("/a/drawn", 25, 0))
     assert not difference.plan(then, {"/a": counted(8), "/a/drawn": counted(30)}, False).counters
+
+
+def test_a_plain_folder_does_not_count_what_a_generation_skipped() -> None:
+    then = {"/a": counted(SKIPPED + 2), "/a/ids": counted(SKIPPED), "/a/jobs": counted(SKIPPED + 1)}
+    then[f"/a/jobs/{SKIPPED:010}"] = counted(0)
+    assert [counter.path for counter in difference.plan(then, {}, False).counters] == ["/a/ids", "/a/jobs"]

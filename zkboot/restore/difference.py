@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import repeat
 from typing import NamedTuple
 
+from zkboot.zookeeper.rewind import SKIPPED
 from zkboot.zookeeper.transactions import Acl
 from zkboot.zookeeper.znodes import ANYBODY, Stat, Znode, parent_of
 
@@ -117,13 +118,16 @@ def counters(past: Tree, now: Tree) -> Iterator[Counter]:
     """The parents that must count on once all znodes of the past are there, so that new sequential names follow the former ones.
 
     ZooKeeper numbers a new sequential znode by how many children its parent has ever had. Programs draw numbers with znodes that
-    they delete at once, so every parent counts. An empty container does not: the server would delete it, with its counter.
+    they delete at once, so every parent counts. An empty container does not: the server would delete it, with its counter. Nor
+    does a plain folder: its children have names of their own, and all its other numbers are those that new generations skipped.
     """
     children = collections.Counter(parent_of(path) for path in past if path != "/")
     missing = collections.Counter(parent_of(path) for path in past if path not in now)
+    numbered = {parent_of(path) for path in past if SEQUENTIAL.search(path)}
     for path, znode in sorted(past.items()):
         reached = missing[path] + (now[path].stat.created if path in now else 0)
-        if reached < znode.stat.created and (children[path] or znode.kind != "container"):
+        plain = children[path] and path not in numbered and (znode.stat.created - children[path]) % SKIPPED == 0
+        if reached < znode.stat.created and not plain and (children[path] or znode.kind != "container"):
             yield Counter(path, znode.stat.created, reached)
 
 

@@ -77,6 +77,10 @@ class Archives:
             if files.exists(folder):
                 shutil.rmtree(folder)
             files.make_folder(folder)
+        return self.folders(name)
+
+    def folders(self, name: str) -> tuple[str, str]:
+        """An archive's dataDir and dataLogDir."""
         data = f"{self._folder}/{name}/data"
         return data, data if self._log_dir == self._data_dir else f"{self._log_folder}/{name}/log"
 

@@ -57,13 +57,16 @@ class Znode(NamedTuple):
 
     @property
     def kind(self) -> str:
-        """`persistent`, `ephemeral`, `container` or `ttl`."""
-        owner = self.stat.owner
-        if owner == 0:
-            return "persistent"
-        if owner == CONTAINER:
-            return "container"
-        return "ttl" if (owner >> 56) & 0xFF == 0xFF else "ephemeral"
+        return kind_of(self.stat.owner)
+
+
+def kind_of(owner: int) -> str:
+    """`persistent`, `ephemeral`, `container` or `ttl`."""
+    if owner == 0:
+        return "persistent"
+    if owner == CONTAINER:
+        return "container"
+    return "ttl" if (owner >> 56) & 0xFF == 0xFF else "ephemeral"
 
 
 class Subtree:
@@ -130,6 +133,13 @@ class Subtree:
         parent = parent_of(path)
         if (znode := self.znodes.get(parent)) is not None:
             self.znodes[parent] = znode._replace(stat=znode.stat._replace(pzxid=max(zxid, znode.stat.pzxid)))
+
+
+def sessions_in(file: BinaryIO, name: str) -> set[int]:
+    """The ids of the sessions in a snapshot's uncompressed content."""
+    pieces = Pieces(file, name)
+    pieces.skip(HEADER.size)
+    return {LONG.unpack_from(pieces.take(SESSION))[0] for _ in range(pieces.number())}
 
 
 def in_snapshot(file: BinaryIO, name: str, wanted: Callable[[bytes], bool]) -> Iterator[tuple[str, Znode]]:
