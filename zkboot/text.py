@@ -1,6 +1,7 @@
 """Sizes, durations and times as readable text, and typed times as numbers."""
 
 import time
+from collections.abc import Iterable, Sequence
 
 SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400}  # the units of a typed duration, such as 90m
 
@@ -43,3 +44,10 @@ def of_instant(text: str) -> float:
 def readable(text: str, kept: str = "") -> str:
     """Text from a client on one line, without characters that control a terminal. Those in `kept` stay."""
     return "".join(char if char.isprintable() or char in kept else char.encode("unicode_escape").decode() for char in text)
+
+
+def table(rows: Iterable[Sequence[str]], indent: str = "") -> list[str]:
+    """The lines of a table, with aligned columns."""
+    rows = list(rows)
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    return [(indent + "  ".join(map(str.ljust, row, widths))).rstrip() for row in rows]

@@ -5,6 +5,7 @@ import errno
 import json
 import os
 import pty
+import shlex
 import signal
 import subprocess
 import sys
@@ -17,7 +18,7 @@ import pytest
 from tests.lab import processes
 from zkboot import __version__
 from zkboot.__main__ import main
-from zkboot.cli import bucket, commands, parser
+from zkboot.cli import bucket, parser
 from zkboot.errors import Halted, UnknownFact, UsageError, ZkbootError
 from zkboot.host.clock import NodeClock
 from zkboot.legacy import commands as compat
@@ -98,7 +99,17 @@ def test_help_teaches_with_an_example_and_the_exit_codes(name: str, capsys: pyte
     assert ended.value.code == 0
     told = capsys.readouterr().out
     assert f"example:\n  zkboot {name}" in told and "4  halted" in told
-    assert callable(getattr(commands, parser.function_of(name)))
+    assert parser.parse(shlex.split(parser.COMMANDS[name].example)[1:]).command == name
+
+
+def test_help_groups_the_commands_and_imports_nothing_slow() -> None:
+    command = [sys.executable, "-X", "importtime", "-m", "zkboot", "--help"]
+    shown = subprocess.run(command, capture_output=True, text=True, check=True)
+    parts = [part.splitlines() for part in shown.stdout.split("\n\n")[2:6]]
+    groups = {heading: [line.split()[0] for line in lines] for heading, *lines in parts}
+    assert list(groups) == ["look:", "repair:", "backups:", "run by systemd:"]
+    assert sorted(name for names in groups.values() for name in names) == sorted(parser.COMMANDS)
+    assert not {"botocore", "kazoo", "cryptography", "jinja2"} & set(shown.stderr.split())
 
 
 # --- exit codes
@@ -117,8 +128,8 @@ def test_an_error_on_purpose_is_one_message_and_its_code(
 
 
 def test_an_error_for_a_machine_is_one_object(capsys: pytest.CaptureFixture[str]) -> None:
-    assert parser.guarded(lambda: _raise(Halted("a")), ["--json"]) == 4
-    assert json.loads(capsys.readouterr().err) == {"error": "a", "exit_code": 4}
+    assert parser.guarded(lambda: _raise(Halted("a; b", "do c; then d")), ["--json"]) == 4
+    assert json.loads(capsys.readouterr().err) == {"error": "a; b; do c; then d", "next_step": "do c; then d", "exit_code": 4}
 
 
 def test_a_bug_is_called_one_and_shows_its_traceback_only_on_demand(capsys: pytest.CaptureFixture[str]) -> None:

@@ -54,7 +54,9 @@ def test_in_a_pipe_it_prints_plain_lines(form: str) -> None:
         process.kill()
     assert not any("\x1b" in line for line in lines)
     said = lines if form else lines[1::2]
-    failed = json.dumps({"error": "AWS does not answer", "exit_code": 3}) if form else "zkboot: AWS does not answer"
+    failed = (
+        json.dumps({"error": "AWS does not answer", "next_step": None, "exit_code": 3}) if form else "zkboot: AWS does not answer"
+    )
     assert said == ["look 0", failed, "look 2"]
 
 

@@ -1,22 +1,47 @@
-"""The commands that make and read backups, and those that read the past from them."""
+"""The commands that make, read and restore backups."""
 
-import argparse
 import os
 import sys
+from argparse import Namespace
 from contextlib import nullcontext
-from typing import TYPE_CHECKING
 
-from zkboot.cli.shared import advice_on_damage, backup_lock, nothing_done, settings_of, show_progress, speaker, world
+from zkboot.backup.store import Store
+from zkboot.cli.command import Group, command, one_of, option
+from zkboot.cli.repair import NEW_GENERATION, new_generation
+from zkboot.cli.shared import (
+    advice_on_damage,
+    backup_lock,
+    bucket_of,
+    confirm,
+    loop,
+    nothing_done,
+    print_as,
+    settings_of,
+    show_progress,
+    speaker,
+    world,
+)
 from zkboot.errors import DONE, FAILED, UsageError, ZkbootError
 from zkboot.settings.keys import Settings
 
-if TYPE_CHECKING:
-    from zkboot.aws.backups import S3Backups
-
 BESIDE_A_SERVER = 10  # nice: a tenth of a busy processor, as an operator waits for it; the timer's unit gets less
+COPIES = option("--copies", "use the copies in the second bucket (backup.copy_bucket)")
+SCHEDULED = option("--scheduled", "only if it is due and it is this node's turn (used by the timer)")
+NAME = option("name NAME", "a backup, as `zkboot backups` lists it", nargs="?")
+LATEST = option("--latest", "the newest; this is the default")
+ZNODE = option("path PATH", "the znode, such as /configs/app")
+BEFORE = option("--before TIME|ZXID", "right before that time or transaction, such as 2026-11-22T10:47:00Z or 0x100000a31")
 
 
-def backup(options: argparse.Namespace) -> int:
+@command(Group.BACKUPS, "zkboot backup", SCHEDULED)
+def backup(options: Namespace) -> int:
+    """Make a backup of this node's data in the bucket, and verify it.
+
+    A backup is the newest complete snapshot and the logs after it. No client's write is delayed. With backup.mode = cold this
+    node's server is stopped meanwhile, if the others keep the quorum. If nothing was written since the newest backup, that backup
+    is marked as still current instead. Without a quorum a backup is made too, and marked so, unless the newest backup is newer
+    than this node's data.
+    """
     settings = settings_of(options)
     beside = settings.backup.mode == "hot"  # a cold backup stops the server, so it must be quick
     if beside and not options.scheduled:
@@ -32,33 +57,111 @@ def backup(options: argparse.Namespace) -> int:
     return DONE
 
 
-def import_(options: argparse.Namespace) -> int:
-    from zkboot.aws.backups import S3Backups
-    from zkboot.migrate import importing, loading
+@command(Group.BACKUPS, "zkboot backups --json", COPIES)
+def backups(options: Namespace) -> int:
+    """List the backups.
 
-    settings, speak = settings_of(options), speaker(options)
-    os.nice(BESIDE_A_SERVER)
-    asked = loading.Asked(options.path, options.data_log_dir)
-    advice = "nothing was done; try the files of another server of that ensemble"
-    with backup_lock(options, settings), nothing_done(), advice_on_damage(advice):
-        made = importing.bring(world(settings), S3Backups(settings), settings, asked, speak)
-    again = f"zkboot restore {made.name} --adopt-cluster-id"
-    speak(f"imported {options.path} as backup {made.name}; to continue from it, type: sudo {again}", backup=made.name)
+    For each backup it shows the age, the last transaction, the size, and when it was verified. The exit code is 1 if a manifest
+    cannot be read.
+    """
+    from zkboot.loop.observe import learn
+    from zkboot.restore import reach
+    from zkboot.upkeep import table
+
+    settings = _of_bucket(options)
+    store = bucket_of(settings)
+    listed = table.read(store, settings.backup.prefix)
+    listed = listed._replace(stream=learn(lambda: reach.of_backups(store, settings, listed.complete)))
+    print_as(options, listed, table.as_text, table.as_json)
+    return FAILED if listed.unreadable else DONE
+
+
+@command(
+    Group.BACKUPS,
+    "zkboot verify 20261122T104700Z",
+    one_of(NAME, LATEST),
+    option("--drill", "also start a separate server from the backup, and compare its tree with the ensemble's"),
+    SCHEDULED,
+    COPIES,
+)
+def verify(options: Namespace) -> int:
+    """Read a whole backup and check that it can be restored.
+
+    It checks every checksum, reads the snapshot and every record, and checks that no record is missing within an epoch. A good
+    backup is marked as verified. For a damaged one, the file and the offset are named. A drill uses a loopback port and a limited
+    heap, and records the duration of the restore and the age of the data.
+    """
+    from zkboot.backup import verify
+    from zkboot.restore import drill
+    from zkboot.upkeep import tasks
+
+    settings = _of_bucket(options)
+    if options.scheduled and not options.drill:
+        raise UsageError("--scheduled works only with --drill: add --drill")
+    show_progress(options)
+    store, by = bucket_of(settings), os.uname().nodename
+    lock = backup_lock(options, settings) if options.drill else nullcontext()
+    with lock, advice_on_damage("it is marked as damaged; zkboot backup makes a new one"):
+        if options.scheduled:
+            tasks.drill_scheduled(world(settings), store, settings, speaker(options))
+        else:
+            check = drill.drill if options.drill else verify.verify
+            check(store, settings, verify.chosen(store, settings, options.name, by), by, speaker(options))
     return DONE
 
 
-def history(options: argparse.Namespace) -> int:
+@command(Group.BACKUPS, "zkboot prune --dry-run", option("--dry-run", "show what would be kept, and why; delete nothing"))
+def prune(options: Namespace) -> int:
+    """Delete the backups that no retention rule keeps.
+
+    The rules are backup.keep_count, keep_days, keep_daily, keep_weekly and keep_monthly. Every scheduled backup also prunes. Only
+    verified backups count, and the newest verified backup is never deleted. If a listing or a manifest cannot be read, nothing is
+    deleted.
+    """
+    from zkboot.upkeep import prune, table, tasks
+
+    settings = settings_of(options)
+    store = bucket_of(settings)
+    if options.dry_run:
+        print_as(options, prune.plan(world(settings), store, settings), table.plan_as_text, table.plan_as_json)
+        return DONE
+    with backup_lock(options, settings):
+        tasks.prune_now(world(settings), store, settings, speaker(options))
+    return DONE
+
+
+@command(Group.BACKUPS, "zkboot history /configs/app", ZNODE, option("--below", "also all znodes below it"), COPIES)
+def history(options: Namespace) -> int:
+    """Tell when a znode was created, changed and deleted.
+
+    It reads the backups and the stream in the bucket, and needs no server. For each change it shows the time, the transaction
+    (zxid), the size of the data and the client's session. `zkboot show` and `zkboot restore` take the zxid. The exit code is 1 if
+    the znode never existed.
+    """
     from zkboot.cli import past
     from zkboot.restore import history
 
     settings, store, cluster_id = _past(options)
     told = history.read(store, settings, cluster_id, options.path, options.below)
-    if text := past.history_json(told) if options.json else past.history(told, options.below):
-        print(text)
+    print_as(options, told, lambda told: past.history(told, options.below), past.history_json)
     return DONE if told.events else FAILED
 
 
-def show(options: argparse.Namespace) -> int:
+@command(
+    Group.BACKUPS,
+    "zkboot show /configs/app --at 2026-11-22T10:47:00Z",
+    ZNODE,
+    one_of(option("--at TIME|ZXID", "right after that time or transaction"), BEFORE),
+    option("--raw", "write only the data, byte for byte"),
+    COPIES,
+)
+def show(options: Namespace) -> int:
+    """Show a znode as it was at any moment.
+
+    It shows data, ACLs and the names of the children, from the bucket, and needs no server. Without --at and --before it shows
+    the newest moment in the bucket. Characters that control a terminal are escaped; --raw writes the data as it is. The exit code
+    is 1 if the znode did not exist.
+    """
     from zkboot.cli import past
     from zkboot.restore import moment
 
@@ -67,7 +170,7 @@ def show(options: argparse.Namespace) -> int:
     found = moment.find(store, settings, point, cluster_id)
     told = past.seen(options.path, found, moment.znodes_at(store, settings, found, options.path))
     if not options.raw:
-        print(past.show_json(told) if options.json else past.show(told))
+        print_as(options, told, past.show, past.show_json)
     elif told.znode is None:
         raise ZkbootError(past.show(told))
     else:
@@ -75,87 +178,85 @@ def show(options: argparse.Namespace) -> int:
     return DONE if told.znode else FAILED
 
 
-def _past(options: argparse.Namespace) -> "tuple[Settings, S3Backups, str]":
+def _past(options: Namespace) -> tuple[Settings, Store, str]:
     """The settings, the bucket, and the id of the cluster whose past is asked for."""
-    from zkboot.aws.backups import S3Backups
     from zkboot.restore.whole import whose
     from zkboot.zookeeper.znodes import path_of
 
     options.path = path_of(options.path)
     show_progress(options)
-    settings = _of_bucket(options, settings_of(options))
-    store = S3Backups(settings)
+    settings = _of_bucket(options)
+    store = bucket_of(settings)
     return settings, store, whose(world(settings), store, settings)
 
 
-def prune(options: argparse.Namespace) -> int:
-    from zkboot.aws.backups import S3Backups
-    from zkboot.upkeep import prune, table, tasks
+@command(
+    Group.BACKUPS,
+    "zkboot restore --before 2026-11-22T10:47:00Z",
+    one_of(NAME, LATEST, BEFORE),
+    option("--adopt-cluster-id", "allow the backup of another cluster"),
+    option("--path PATH", "bring only this znode back, and everything below it, while the ensemble serves"),
+    option("--delete-newer", "with --path: delete the znodes that came later"),
+    option("--dry-run", "with --path: show what would be written; write nothing"),
+    *NEW_GENERATION,
+)
+def restore(options: Namespace) -> int:
+    """Restore the cluster or one path (point-in-time recovery).
+
+    The moment comes from a backup and the stream of transactions after it. Both are verified first. The command says which
+    transaction will be the last, and when it was made. Then every living member stops and reports its data. This node starts a
+    new generation from the backup, and the other nodes join it. The former data of all members stays in their archives for at
+    least a week. With NAME, the cluster goes back to this backup, without the stream.
+
+    To restore the backup of another cluster, set backup.prefix to its prefix and add --adopt-cluster-id; this ensemble keeps its
+    own cluster id. If the cluster has no record (another region, a new bucket) and no node has its data, the cluster is created
+    from the backup. If nothing else shows that the backup belongs to this cluster, add --adopt-cluster-id then too.
+
+    With --path, nothing stops: it shows how one znode and everything below it differ from what they were, asks, and writes the
+    differences into the ensemble. If a client changes one of these znodes meanwhile, nothing is written.
+    """
+    from zkboot.restore import whole
+    from zkboot.restore.moment import point_of
 
     settings = settings_of(options)
-    store = S3Backups(settings)
-    if options.dry_run:
-        planned = prune.plan(world(settings), store, settings)
-        text = table.plan_as_json(planned) if options.json else table.plan_as_text(planned)
-        if text:
-            print(text)
+    if options.path is not None:
+        return _restore_path(options, settings)
+    if options.delete_newer or options.dry_run:
+        raise UsageError("--delete-newer and --dry-run work only with --path")
+    if options.abort:
+        return new_generation(options, "restore", "")
+    show_progress(options)
+    asked = whole.Asked(options.name, point_of(options.before), options.adopt_cluster_id)
+    with nothing_done(), advice_on_damage("nothing was done; zkboot backups lists the other backups"):
+        chosen = whole.choose(world(settings), bucket_of(settings), settings, asked, speaker(options))
+    confirm(options, settings, chosen.effect)
+    return loop(options, lambda w, s, tell: whole.restore(w, s, tell, chosen, options.replace_live))
+
+
+def _restore_path(options: Namespace, settings: Settings) -> int:
+    from zkboot.restore import restore_path
+
+    if options.before is None or options.abort or options.replace_live or options.adopt_cluster_id:
+        raise UsageError("--path works with --before, --delete-newer, --dry-run and --confirm only, and needs --before")
+    path, here = restore_path.checked(options.path), world(settings)
+    with nothing_done():
+        living = restore_path.Living.of(here, settings)
+        past = restore_path.past_of(here, bucket_of(settings), settings, options.before)
+        found = restore_path.compare(living, past, path, options.delete_newer)
+    print_as(options, found, restore_path.as_text, restore_path.as_json)
+    if found.plan.empty or options.dry_run:
         return DONE
-    with backup_lock(options, settings):
-        tasks.prune_now(world(settings), store, settings, speaker(options))
+    confirm(options, settings, "writes this into the ensemble, which keeps serving")
+    restore_path.write(living, found.plan, speaker(options))
+    speaker(options)(f"{path} is back {restore_path.moment_of(found.past)}")
     return DONE
 
 
-def backups(options: argparse.Namespace) -> int:
-    from zkboot.aws.backups import S3Backups
-    from zkboot.loop.observe import learn
-    from zkboot.restore import reach
-    from zkboot.upkeep import table
-
-    settings = _of_bucket(options, settings_of(options))
-    store = S3Backups(settings)
-    listed = table.read(store, settings.backup.prefix)
-    listed = listed._replace(stream=learn(lambda: reach.of_backups(store, settings, listed.complete)))
-    text = table.as_json(listed) if options.json else table.as_text(listed)
-    if text:
-        print(text)
-    return FAILED if listed.unreadable else DONE
-
-
-def verify(options: argparse.Namespace) -> int:
-    from zkboot.aws.backups import S3Backups
-    from zkboot.backup import verify
-
-    settings = _of_bucket(options, settings_of(options))
-    if options.scheduled and not options.drill:
-        raise UsageError("--scheduled works only with --drill: add --drill")
-    with advice_on_damage("it is marked as damaged; zkboot backup makes a new one"):
-        if options.drill:
-            return _drill(options, settings)
-        show_progress(options)
-        store, by = S3Backups(settings), os.uname().nodename
-        verify.verify(store, settings, verify.chosen(store, settings, options.name, by), by, speaker(options))
-        return DONE
-
-
-def _drill(options: argparse.Namespace, settings: Settings) -> int:
-    from zkboot.aws.backups import S3Backups
-    from zkboot.backup import verify
-    from zkboot.restore import drill
-    from zkboot.upkeep import tasks
-
-    store, by = S3Backups(settings), os.uname().nodename
-    with backup_lock(options, settings):
-        if options.scheduled:
-            tasks.drill_scheduled(world(settings), store, settings, speaker(options))
-        else:
-            drill.drill(store, settings, verify.chosen(store, settings, options.name, by), by, speaker(options))
-    return DONE
-
-
-def _of_bucket(options: argparse.Namespace, settings: Settings) -> Settings:
+def _of_bucket(options: Namespace) -> Settings:
     """The settings, with the second bucket in place of the first if --copies is given. Raises UsageError if there is none."""
     from zkboot.aws.backups import of_second_bucket
 
+    settings = settings_of(options)
     if not options.copies:
         return settings
     if not settings.backup.copy_bucket:

@@ -2,15 +2,17 @@
 
 import argparse
 import gc
+import json
 import signal
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from threading import Event
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from zkboot import files
-from zkboot.errors import Damaged, Ended, UsageError, if_ended
+from zkboot.backup.store import Store
+from zkboot.errors import Damaged, Ended, UsageError, ZkbootError, if_ended
 from zkboot.host.clock import NodeClock
 from zkboot.loop import say
 from zkboot.loop.lock import node_lock
@@ -21,6 +23,8 @@ from zkboot.settings.loading import load_with_origins
 if TYPE_CHECKING:
     from zkboot.loop.turn import Turn
     from zkboot.world import World
+
+T = TypeVar("T")
 
 
 def world(settings: Settings) -> "World":
@@ -56,10 +60,21 @@ def world(settings: Settings) -> "World":
     )
 
 
+def bucket_of(settings: Settings) -> Store:
+    from zkboot.aws.backups import S3Backups
+
+    return S3Backups(settings)
+
+
+def patience_of(settings: Settings) -> float:
+    """Seconds that a command waits for another zkboot on this node. A command that is called only once must not be lost."""
+    return settings.timing.bootstrap_timeout
+
+
 def loop(
     options: argparse.Namespace,
     command: "Callable[[World, Settings, Callable[[Turn], None]], int]",
-    patience: Callable[[Settings], float],
+    patience: Callable[[Settings], float] = patience_of,
 ) -> int:
     """Hold the node's lock, run one of the loop's commands, and print the sentence of each turn."""
     settings, clock = settings_of(options), NodeClock()
@@ -144,9 +159,15 @@ def show_progress(options: argparse.Namespace) -> None:
     progress.screen = sys.stdout if sys.stdout.isatty() and not options.json else None
 
 
-def patience_of(settings: Settings) -> float:
-    """Seconds that a command waits for another zkboot on this node. A command that is called only once must not be lost."""
-    return settings.timing.bootstrap_timeout
+def print_as(options: argparse.Namespace, result: T, as_text: Callable[[T], str], as_json: Callable[[T], str]) -> None:
+    """Print a result in the form that the command line asks for."""
+    if text := (as_json if options.json else as_text)(result):
+        print(text)
+
+
+def error_line(error: ZkbootError, as_json: bool) -> str:
+    facts = {"error": str(error), "next_step": error.next_step or None, "exit_code": error.exit_code}
+    return json.dumps(facts) if as_json else f"zkboot: {error}"
 
 
 def speaker(options: argparse.Namespace) -> say.Say:
@@ -188,4 +209,4 @@ def advice_on_damage(advice: str) -> Iterator[None]:
     try:
         yield
     except Damaged as damage:
-        raise Damaged(f"{damage}; {advice}") from damage
+        raise Damaged(str(damage), advice) from damage

@@ -1,7 +1,6 @@
 """Shows a text again and again: in place on a terminal, one after the other in a pipe or a file."""
 
 import gc
-import json
 import signal
 import sys
 import time
@@ -9,6 +8,7 @@ from collections.abc import Callable
 from shutil import get_terminal_size
 from typing import NoReturn
 
+from zkboot.cli.shared import error_line
 from zkboot.errors import SettingsError, ZkbootError
 
 TOP, END_OF_LINE, REST = "\x1b[H", "\x1b[K", "\x1b[J"  # go to the top left corner; clear the rest of a line, of the screen
@@ -27,7 +27,7 @@ def repeat(look: Callable[[], str], pause: float, as_json: bool) -> NoReturn:
         except SettingsError:
             raise
         except ZkbootError as error:
-            text = json.dumps({"error": str(error), "exit_code": error.exit_code}) if as_json else f"zkboot: {error}"
+            text = error_line(error, as_json)
         if not as_json:
             text = f"{time.strftime('%Y-%m-%d %H:%M:%S UTC', time.gmtime())}\n{text}"
         print(screen(text, *get_terminal_size()) if in_place else text, end="" if in_place else "\n", flush=True)

@@ -1,0 +1,33 @@
+"""The text of commands.md, from the definitions of the commands in zkboot/cli/."""
+
+from zkboot.cli.command import Command, Group
+from zkboot.cli.parser import COMMANDS, EXIT_CODES, Parser
+
+HEAD = """\
+# Commands
+
+<!-- Written from the definitions in zkboot/cli/: change them there, then run `make docs`. -->
+
+Run them on an instance, with `sudo`. Those with `--cluster` also run on your own machine. `zkboot COMMAND --help` explains
+each option. Every command takes `--json` ([the keys](json.md)), `--debug`, `--config FILE` and `--set KEY=VALUE`
+([settings](settings.md))."""
+
+
+def page() -> str:
+    lines = [HEAD]
+    for group in Group:
+        lines += ["", f"## {group.capitalize()}", "", "| command | what it does | arguments |", "|---|---|---|"]
+        lines += [f"| `{one.name}` | {one.what} | {arguments(one)} |" for one in COMMANDS.values() if one.group is group]
+    return "\n".join([*lines, "", "## Exit codes", "", *(f"  {line}" for line in EXIT_CODES.splitlines()[1:]), ""])
+
+
+def arguments(command: Command) -> str:
+    """Not argparse's own line of usage, which differs between versions of Python."""
+    parser = Parser(add_help=False)
+    for add in command.options:
+        add(parser)
+    words = []
+    for action in parser._actions:
+        value = f"[{action.metavar}]" if action.nargs == "?" else str(action.metavar or "")
+        words.append(" ".join([*action.option_strings, value]).strip())
+    return ", ".join(f"`{word}`" for word in words).replace("|", "\\|")

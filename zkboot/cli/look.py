@@ -1,0 +1,128 @@
+"""The commands that only look: at the ensemble, its logs and the settings."""
+
+import json
+import signal
+import sys
+from argparse import ArgumentTypeError, Namespace
+from operator import attrgetter
+
+from zkboot import __version__
+from zkboot.cli.command import FROM_ANYWHERE, Group, command, option
+from zkboot.cli.shared import bucket_of, print_as, settings_of, world
+from zkboot.errors import DONE
+from zkboot.settings import secrets
+from zkboot.settings.keys import EXTRA, KEYS
+from zkboot.settings.loading import load_with_origins
+from zkboot.text import table
+
+
+def _interval(text: str) -> float:
+    """Seconds between two looks at the ensemble. Each look asks AWS, which limits how often one may ask."""
+    try:
+        seconds = float(text)
+    except ValueError:
+        seconds = 0.0
+    if not 1 <= seconds <= 86_400:
+        raise ArgumentTypeError(f"{text}: write a number of seconds from 1 to 86400, such as 5")
+    return seconds
+
+
+@command(
+    Group.LOOK,
+    "zkboot status --watch",
+    option("--watch SECONDS", "show it again every 5 seconds, or every SECONDS", nargs="?", type=_interval, const=5.0),
+)
+def status(options: Namespace) -> int:
+    """Show the ensemble, its members and this node.
+
+    For each member it shows the zone, ZooKeeper's version, the lag behind the leader in transactions, the clients and the uptime.
+    The exit code is this node's verdict: 0 healthy, 3 waiting or unknown, 4 halted. A node can be healthy while another voter is
+    down: for the ensemble, check `tolerance` in the output of --json.
+    """
+    from zkboot.cli import output, status, watch
+
+    settings = settings_of(options)
+    here, store = world(settings), bucket_of(settings)
+    show = output.status_json if options.json else output.status
+    if options.watch is not None:
+        watch.repeat(lambda: show(status.gather(here, settings, store)), options.watch, options.json)
+    told = status.gather(here, settings, store)
+    print(show(told))
+    return told.turn.exit_code
+
+
+@command(Group.LOOK, "zkboot plan", option("--why", "show why each earlier row of the policy does not apply"))
+def plan(options: Namespace) -> int:
+    """Show what the next turn would do, and why.
+
+    It changes nothing. The exit code is this node's verdict: 0 healthy, 3 waiting or unknown, 4 halted.
+    """
+    from zkboot.cli import output
+    from zkboot.loop.turn import plan as next_turn
+
+    settings = settings_of(options)
+    turn = next_turn(world(settings), settings)
+    print_as(options, turn, output.plan, output.plan_json)
+    if options.why:
+        print_as(options, turn, output.why, output.why_json)
+    return turn.exit_code
+
+
+@command(
+    Group.LOOK,
+    "zkboot logs --cluster orders --region eu-west-1 --since 2h --follow",
+    option("--since WHEN", "how long ago (90s, 30m, 2h, 3d), or a time (2026-11-22T07:16:02Z); default: 1h", default="1h"),
+    option("--until WHEN", "written like --since; default: now"),
+    option("--all", "also show the routine messages of the servers and of cloud-init"),
+    option("--unit UNIT", "show all messages of one unit: zkboot-recover, zookeeper, cloud-init-main, kernel, metrics, ..."),
+    option("--instance ID", "show only this instance; the beginning of its id is enough"),
+    option("--follow", "go on with new messages, which may come up to 5 minutes late, until Ctrl-C"),
+    *FROM_ANYWHERE,
+    option("--log-group NAME", "the log group; default: that of the settings, else /zkboot/CLUSTER"),
+)
+def logs(options: Namespace) -> int:
+    """Read the log messages of all instances in the order of time.
+
+    It shows zkboot's decisions and every problem, also of terminated instances. It reads CloudWatch Logs and needs no SSH. Run it
+    on a node, or anywhere with --cluster, --region and the permission logs:FilterLogEvents.
+    """
+    from zkboot.cli import log_search
+
+    signal.signal(signal.SIGINT, signal.SIG_DFL)  # Ctrl-C is the usual way to end --follow: no message
+    asked, found = log_search.of_options(options), False
+    for told in log_search.tell(asked):
+        found = True
+        print(log_search.as_json(told) if options.json else log_search.as_text(told), flush=options.follow)
+    if not found:
+        advice = "check --since, --unit and --instance, or add --all for ordinary lines"
+        print(f"zkboot: {asked.group} has no such line: {advice}", file=sys.stderr)
+    return DONE
+
+
+@command(Group.LOOK, "zkboot config --set zookeeper.tick_time=1000")
+def config(options: Namespace) -> int:
+    """Show every setting and where it comes from.
+
+    It also checks all settings, and names each problem with its file, line and key.
+    """
+    loaded = load_with_origins(options.config, options.set)
+    values = {key: attrgetter(key)(loaded.settings) for key in KEYS if key != EXTRA}
+    values |= {f"{EXTRA}.{name}": value for name, value in loaded.settings.zookeeper.extra.items()}
+    rows = [(key, _without_secrets(key, value), loaded.origin(key)) for key, value in values.items()]
+    as_json = (json.dumps({"key": key, "value": value, "origin": origin}) for key, value, origin in rows)
+    print(*as_json if options.json else table((key, json.dumps(value), origin) for key, value, origin in rows), sep="\n")
+    return DONE
+
+
+def _without_secrets(name: str, value: object) -> object:
+    """A setting's value without passwords. `aws.secret` is no secret itself, but the name of a parameter."""
+    if isinstance(value, tuple):
+        return [secrets.without(one) for one in value]
+    return secrets.hidden("" if name in KEYS else name, value)
+
+
+@command(Group.LOOK, "zkboot version")
+def version(options: Namespace) -> int:
+    """Show the version."""
+    print(json.dumps({"version": __version__}) if options.json else f"zkboot {__version__}")
+    return DONE

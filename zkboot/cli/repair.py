@@ -1,0 +1,127 @@
+"""The commands with which an operator repairs or maintains the ensemble."""
+
+import re
+from argparse import ArgumentTypeError, Namespace
+
+from zkboot.cli.command import CONFIRM, FROM_ANYWHERE, Group, command, option
+from zkboot.cli.shared import confirm, loop, settings_of, speaker, world
+from zkboot.errors import DONE, UsageError
+from zkboot.text import SECONDS, span
+
+NEW_GENERATION = (
+    CONFIRM,
+    option("--replace-live", "go on even if an ensemble serves, or may serve unseen; its members are stopped"),
+    option("--abort", "cancel the command that is in progress"),
+)
+
+
+def _duration(text: str) -> float:
+    """The seconds of a duration such as 90m."""
+    found = re.fullmatch(r"(\d{1,5})([smhd])", text)
+    seconds = float(found[1]) * SECONDS[found[2]] if found else 0.0
+    if not 60 <= seconds <= 86400:
+        raise ArgumentTypeError(f"{text}: write a time from 1m to 1d, such as 90m or 2h")
+    return seconds
+
+
+@command(
+    Group.REPAIR,
+    "zkboot pause --for 2h",
+    option("--for TIME", "from 1m to 1d; default: 1h", dest="seconds", type=_duration, default=3600.0),
+)
+def pause(options: Namespace) -> int:
+    """Let no node change the ensemble by itself, for a limited time.
+
+    Use this while you work on the ensemble by hand. Until the time is over, no node starts or restarts a server, and no server
+    joins or leaves the configuration. Two things go on: backups, and the termination of instances by Auto Scaling. Repeat the
+    command to change the time. `zkboot status` shows the pause, `zkboot resume` ends it.
+    """
+    from zkboot.loop import pause
+
+    settings = settings_of(options)
+    begun = pause.begin(world(settings), settings.cluster, options.seconds)
+    speaker(options)(f"cluster {settings.cluster} is {begun}, for {span(begun.left)}: `zkboot resume` ends this")
+    return DONE
+
+
+@command(Group.REPAIR, "zkboot resume")
+def resume(options: Namespace) -> int:
+    """End the pause; every node continues within a minute."""
+    from zkboot.loop import pause
+
+    settings = settings_of(options)
+    pause.end(world(settings), settings.cluster)
+    speaker(options)(f"cluster {settings.cluster} is no longer paused: every node continues within a minute")
+    return DONE
+
+
+@command(Group.REPAIR, "zkboot leave")
+def leave(options: Namespace) -> int:
+    """Take this node out of the ensemble and stop its server.
+
+    This does by hand what zkboot does when Auto Scaling terminates an instance. If the ensemble would lose its quorum, the
+    command waits. Recovery lets this node join again within a minute. To keep it out, run `zkboot pause` first.
+    """
+    from zkboot.loop import repeat
+
+    return loop(options, repeat.leave)
+
+
+@command(Group.REPAIR, "zkboot reseed", *NEW_GENERATION)
+def reseed(options: Namespace) -> int:
+    """Continue the cluster from this node's data, after a halt.
+
+    Use this if too few voters remain and zkboot has halted. First every living member stops and reports its data. Then this node
+    starts a new generation from its own disk, and the other nodes join it. Newer data on the other nodes is lost to the cluster,
+    but stays in their archives for at least a week. `zkboot plan` says which node has the newest data.
+    """
+    return new_generation(options, "reseed", "stops every member and continues from the data of this node alone")
+
+
+@command(
+    Group.REPAIR,
+    "zkboot create --accept-data-loss",
+    *NEW_GENERATION,
+    option("--accept-data-loss", "required: confirms that all data may be lost"),
+)
+def create(options: Namespace) -> int:
+    """Start the cluster again with an EMPTY tree, after a halt.
+
+    Every member archives its data on its own disk. Then a new, empty generation is created.
+    """
+    if not (options.accept_data_loss or options.abort):
+        raise UsageError("zkboot create starts with an empty tree, and all data may be lost: to go on, add --accept-data-loss")
+    return new_generation(options, "create", "stops every member and starts again with an EMPTY tree")
+
+
+def new_generation(options: Namespace, name: str, effect: str) -> int:
+    from zkboot.operator import commands
+
+    settings = settings_of(options)
+    if options.abort:
+        speaker(options)(commands.abort(world(settings), settings))
+        return DONE
+    confirm(options, settings, effect)
+    return loop(options, lambda w, s, tell: commands.replace(w, s, tell, name, options.replace_live))
+
+
+@command(
+    Group.REPAIR,
+    "zkboot authority renew --cluster orders --region eu-west-1",
+    option("task renew", "take the next step of the rotation", choices=["renew"]),
+    *FROM_ANYWHERE,
+)
+def authority(options: Namespace) -> int:
+    """Rotate the certificate authorities (CAs) for TLS and mTLS.
+
+    Use it if the CAs expire soon or a key was stolen. Each run says when to run it again. Clients get their new file once every
+    member trusts the new CA. No server restarts. The old CAs stay valid for 60 more days; to end them at once, first delete the
+    parameter /zkboot/CLUSTER/ca.
+
+    It needs your own credentials (AWS_PROFILE), with ssm:GetParameter and ssm:PutParameter for /zkboot/CLUSTER/ca and
+    /zkboot/CLUSTER/client. The nodes' role may not overwrite them.
+    """
+    from zkboot.operator import renewal
+
+    speaker(options)(renewal.renew(options))
+    return DONE

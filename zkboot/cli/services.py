@@ -1,0 +1,128 @@
+"""The commands that cloud-init and the units of systemd run."""
+
+import os
+from argparse import Namespace
+from typing import TYPE_CHECKING
+
+from zkboot.cli.command import Group, command, option
+from zkboot.cli.shared import loop, settings_of, speaker, stopped_by_signal
+from zkboot.errors import DONE, SettingsError
+from zkboot.loop.lock import wanted
+from zkboot.settings.keys import Settings
+from zkboot.settings.loading import load
+
+if TYPE_CHECKING:
+    from zkboot.loop.turn import Say
+    from zkboot.world import World
+
+
+@command(Group.SYSTEMD, "zkboot bootstrap")
+def bootstrap(options: Namespace) -> int:
+    """Make this node a serving member of the ensemble.
+
+    This is the first call at boot. It is safe at any other time too. If the cluster does not exist yet, it waits until all
+    instances of the group are registered, and prints which are missing. Then it repeats turns until the server serves as a
+    member. It never starts an empty ensemble in place of an existing one. It fails after timing.bootstrap_timeout; the recovery
+    timer then continues.
+    """
+    from zkboot.loop import repeat
+
+    return loop(options, repeat.bootstrap)
+
+
+@command(Group.SYSTEMD, "zkboot wait")
+def wait(options: Namespace) -> int:
+    """Wait until all instances of the group are registered.
+
+    `zkboot bootstrap` does this too. It registers this instance, and prints which are missing. It ends at the group's desired
+    capacity, or at once if the cluster has a record or a quorum. It fails after timing.bootstrap_timeout.
+    """
+    from zkboot.loop import repeat
+
+    return loop(options, repeat.wait)
+
+
+@command(Group.SYSTEMD, "zkboot timers")
+def timers(options: Namespace) -> int:
+    """Enable the timers, so that recovery runs from now on.
+
+    This is the second call at boot. Running it again changes nothing.
+    """
+    from zkboot.cli import boot_result
+    from zkboot.host import timers
+
+    try:
+        settings = settings_of(options)
+    except SettingsError as error:
+        # `zkboot bootstrap` has named the problem. Recovery runs all the same, so it continues once the settings are right.
+        raise SettingsError(timers.without_settings()) from error
+    enabled = timers.enable(settings)
+    speaker(options)(boot_result.ending(settings, backups=timers.BACKUP in enabled))
+    return DONE
+
+
+@command(Group.SYSTEMD, "zkboot recover", option("--quiet", "print nothing if the node is healthy"))
+def recover(options: Namespace) -> int:
+    """Repair this node and, if it leads, the ensemble.
+
+    The timer runs this command. It also runs after a reboot, and when the server ends unexpectedly. On a healthy node it needs no
+    call to AWS. Otherwise it repeats turns until the node is healthy, for timing.recover_interval at most.
+    """
+
+    def run(world: "World", settings: Settings, tell: "Say") -> int:
+        from zkboot.loop import repeat  # only with the lock: while another command works, `recover` often starts in vain
+
+        return repeat.recover(world, settings, tell, lambda: wanted(settings.node.state_dir))
+
+    # The zkboot that holds the lock repairs this node already, and the timer runs again soon.
+    return loop(options, run, lambda settings: 0.0)
+
+
+@command(Group.SYSTEMD, "zkboot stream")
+def stream(options: Namespace) -> int:
+    """Send this node's transactions to the bucket, every few seconds.
+
+    zkboot-stream.service runs this on every member. It gives point-in-time recovery, and an RPO of seconds. Only committed
+    transactions are sent. While the bucket cannot be reached, they stay in the server's log, and are sent later.
+    """
+    from zkboot.aws.backups import of_second_bucket
+    from zkboot.aws.segments import Segments
+    from zkboot.stream import ship
+
+    settings = settings_of(options)
+    speak = speaker(options)
+    if settings.backup.stream == "off":
+        speak("no transactions are sent, because backup.stream is off")
+        return DONE
+    stop = stopped_by_signal()
+    buckets = [Segments(settings)]
+    if settings.backup.copy_bucket:
+        buckets.append(Segments(of_second_bucket(settings)))
+    speak(f"sending transactions to {' and '.join(found.bucket for found in buckets)}")
+    ship.run(settings, buckets, speak, stop)
+    return DONE
+
+
+@command(Group.SYSTEMD, "zkboot ship")
+def ship(options: Namespace) -> int:
+    """Send this instance's journal to CloudWatch Logs.
+
+    zkboot-logs.service runs this until it is stopped. It continues after the last line that it sent, and each line arrives at
+    least once. While AWS cannot be reached, the lines stay in the journal, up to the journal's size limit (journald.conf).
+    """
+    from zkboot.aws.imds import Imds
+    from zkboot.aws.logs import LogGroup
+    from zkboot.monitoring.logs.ship import Shipper
+
+    settings = load(options.config, options.set)
+    speak = speaker(options)
+    if not settings.aws.log_group:
+        speak("no logs are sent, because aws.log_group is not set")
+        return DONE
+    stop = stopped_by_signal()
+    instance = Imds(settings.aws.metadata_endpoint).instance_id()
+    # The systemd unit has its own user and its own folder (StateDirectory=).
+    place = f"{os.environ.get('STATE_DIRECTORY') or settings.node.state_dir}/shipped.json"
+    speak(f"sending the journal to {settings.aws.log_group}, as {instance}/UNIT")
+    Shipper(LogGroup(settings.aws, settings.aws.log_group), f"{instance}/", place, speak, stop.is_set).run()
+    return DONE
