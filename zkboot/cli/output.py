@@ -11,7 +11,8 @@ from zkboot.loop.pause import Pause
 from zkboot.loop.turn import Turn
 from zkboot.model import Configuration, Decision, Disk, DiskState, Mode, Observation, Quorum, Report, Role, Server, Unknown
 from zkboot.policy import table
-from zkboot.policy.cluster_view import ClusterView, tolerance
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.terms import tolerance
 from zkboot.text import span
 
 Row = tuple[str, ...]

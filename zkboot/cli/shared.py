@@ -51,7 +51,7 @@ def world(settings: Settings) -> "World":
         store=store,
         group=AutoScaling(settings, metadata),
         metadata=metadata,
-        server=NodeServer(settings, tls),
+        server=NodeServer(settings, tls, lambda: store.secret(settings.aws.secret)),
         disk=NodeDisk(settings),
         clock=NodeClock(),
         backups=NodeBackups(backups, settings, copy),
