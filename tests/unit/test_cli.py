@@ -18,7 +18,7 @@ import pytest
 from tests.lab import processes
 from zkboot import __version__
 from zkboot.__main__ import main
-from zkboot.cli import bucket, parser
+from zkboot.cli import boot_result, bucket, parser
 from zkboot.errors import Halted, UnknownFact, UsageError, ZkbootError
 from zkboot.host.clock import NodeClock
 from zkboot.legacy import commands as compat
@@ -246,6 +246,16 @@ def test_version(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["version"]) == 0
     assert main(["version", "--json"]) == 0
     assert capsys.readouterr().out == f'zkboot {__version__}\n{{"version": "{__version__}"}}\n'
+
+
+@pytest.mark.parametrize(("flags", "warned"), [([], True), (["--set", "zookeeper.tls=off"], False)])
+def test_the_boot_says_why_tls_is_off_unasked(
+    flags: list[str], warned: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(boot_result, "serving", lambda settings: "serving as leader")
+    monkeypatch.setattr("zkboot.host.timers.enable", lambda settings: ())
+    assert main(["timers", "--set", f"node.conf_dir={tmp_path}/conf", *flags]) == 0
+    assert ("WARNING: TLS is off, because" in capsys.readouterr().out) == warned
 
 
 def test_config_shows_no_secret(capsys: pytest.CaptureFixture[str]) -> None:

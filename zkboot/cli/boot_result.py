@@ -1,16 +1,27 @@
 """The last line of a boot, printed by `zkboot timers`: how this node serves, or where to look for the reason."""
 
-from typing import TYPE_CHECKING
+from contextlib import suppress
 
-from zkboot.errors import SettingsError, UnknownFact
+from zkboot import files
+from zkboot.errors import SettingsError, UnknownFact, ZkbootError
 from zkboot.host.logs import where_to_look
 from zkboot.model import Mode
+from zkboot.settings.keys import Settings
+from zkboot.tls import wish
+from zkboot.zookeeper import configuration, tls_folder
+from zkboot.zookeeper.server import NodeServer
 
-if TYPE_CHECKING:
-    from zkboot.settings.loading import Settings
+
+def why_plain_text(settings: Settings) -> str:
+    """Why this node serves without TLS although the settings do not ask for that; else ""."""
+    with suppress(ZkbootError, OSError):
+        held = tls_folder.read(settings.node.conf_dir)
+        if (why := wish.why_off(settings.zookeeper, [held.level or 0 if held else 0])) and serving(settings):
+            return why
+    return ""
 
 
-def ending(settings: "Settings", *, backups: bool) -> str:
+def ending(settings: Settings, *, backups: bool) -> str:
     """How the boot ended, in one sentence, from this node's server and configuration alone. `backups`: a timer makes backups."""
     recovery = f"recovery every {period(settings.timing.recover_interval)}"
     try:
@@ -23,12 +34,8 @@ def ending(settings: "Settings", *, backups: bool) -> str:
     return f"{how}; {following}" if how else f"not serving; {recovery} continues: {where_to_look(settings)}"
 
 
-def serving(settings: "Settings") -> str:
+def serving(settings: Settings) -> str:
     """How this node serves as a member; "" if it does not. Raises UnknownFact, SettingsError."""
-    from zkboot import files
-    from zkboot.zookeeper import configuration
-    from zkboot.zookeeper.server import NodeServer
-
     mode = NodeServer(settings).process().mode
     with files.unknown_on_error():
         server_id = configuration.own_id(settings.node.data_dir)
@@ -40,7 +47,7 @@ def serving(settings: "Settings") -> str:
     return f"serving as {mode}, server {own.id}; the voters are {voters}"
 
 
-def next_backup(settings: "Settings") -> str:
+def next_backup(settings: Settings) -> str:
     """When the next backup is made at the latest, on any node (`upkeep.schedule` says on which)."""
     interval = settings.backup.interval
     if not interval:

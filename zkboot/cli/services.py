@@ -57,6 +57,8 @@ def timers(options: Namespace) -> int:
         # `zkboot bootstrap` has named the problem. Recovery runs all the same, so it continues once the settings are right.
         raise SettingsError(timers.without_settings()) from error
     enabled = timers.enable(settings)
+    if why := boot_result.why_plain_text(settings):
+        speaker(options)(f"WARNING: {why}")
     speaker(options)(boot_result.ending(settings, backups=timers.BACKUP in enabled))
     return DONE
 

@@ -85,7 +85,9 @@ def gather(world: World, settings: Settings, store: Store) -> Status:
     return Status(
         turn,
         servers=ask(servers, settings.timing.ask_timeout),
-        tls=TlsStatus(levels, wish.named(settings.zookeeper, levels.values()), days),
+        tls=TlsStatus(
+            levels, wish.named(settings.zookeeper, levels.values()), days, wish.why_off(settings.zookeeper, levels.values())
+        ),
         pause=learn(lambda: pause.read(world.store, settings.cluster)),
         next=coming(world, settings, store, seen.server.mode if seen else Mode.NONE),
         stream=stream,
