@@ -2,67 +2,21 @@
 
 import json
 
+from tests.cli.situation import DATA, FIGURES, IDENTITY, INSTANCES, MEMBERS, REASON, RECORD, SERVING, TURN
 from zkboot.cli import output
-from zkboot.cli.status import Figures, Next, Status
+from zkboot.cli.status import Next, Status
 from zkboot.loop.turn import Turn
 from zkboot.model import (
     Action,
-    Change,
-    Claim,
-    Configuration,
-    Data,
     Decision,
     Disk,
     DiskState,
     Group,
     Holds,
-    Identity,
-    Instance,
-    Limits,
-    Me,
-    Mode,
-    Observation,
     Process,
-    Quorum,
-    Record,
     Report,
-    Role,
-    Scope,
-    Server,
-    State,
     Unknown,
 )
-
-SCOPE = Scope("123456789012", "eu-west-1", "vpc-1", "demo")
-IDENTITY = Identity("c1", 2)
-SERVERS = (Server(1, "10.0.0.1"), Server(2, "10.0.0.2"), Server(3, "10.0.0.3"), Server(4, "10.0.0.4", Role.OBSERVER))
-CONFIGURATION = Configuration(0x200000010, SERVERS)
-ZONES = dict(zip(range(1, 5), ("eu-west-1a", "eu-west-1b", "eu-west-1c", "eu-west-1a"), strict=True))
-MEMBERS = {i: Claim(f"i-{i}", f"10.0.0.{i}", ZONES[i], 0.0) for i in ZONES}
-RECORD = Record(17, "n", "c1", SCOPE, 2, State.CREATED, "i-1", True, (1, 2), 65_536, MEMBERS)
-INSTANCES = {f"i-{i}": Instance(f"i-{i}", f"10.0.0.{i}", ZONES[i], "running", "InService") for i in (1, 3, 4)}
-INSTANCES["i-2"] = Instance("i-2", "10.0.0.2", "eu-west-1b", "terminated", "")
-DATA = Data(3, 3, 0x30000003F, CONFIGURATION)
-SERVING = Observation(
-    me=Me("i-1", "10.0.0.1", "eu-west-1a", SCOPE),
-    limits=Limits(),
-    cluster="demo",
-    terminating=False,
-    record=RECORD,
-    reports={},
-    group=Group(4, INSTANCES, True, 1000.0),
-    witnesses=(),
-    backup=None,
-    disk=Disk(DiskState.DATA, identity=IDENTITY, server_id=1, data=DATA),
-    server=Process(True, 100.0, Mode.LEADER),
-    quorum=Quorum(1, 1, CONFIGURATION, frozenset({1, 3, 4}), frozenset(), True),
-    foreign=None,
-    condition_ages={},
-)
-CHANGE = Change((Server(4, "10.0.0.4"),), (2,), CONFIGURATION.version)
-REASON = "server 4 takes the place of server 2 (i-2 is terminated)"
-TURN = Turn(SERVING, Decision(6, Action.RECONFIGURE, REASON, CHANGE), REASON)
-FIGURES = {1: Figures("3.9.7", 0, 12, 400_000.0), 3: Figures("3.9.7", 2, 60, 90.0, refused=17), 4: Figures("3.9.7", None, 0, 3.0)}
 
 
 def test_status_shows_the_ensemble_its_members_and_this_node() -> None:
@@ -162,29 +116,3 @@ def test_before_the_first_record() -> None:
 
 def test_a_turn_that_saw_nothing_is_a_plan_alone() -> None:
     assert output.status(Status(Turn(None, Decision(0, Action.WAIT, "a"), "a"))) == "next turn (row 0, wait): a"
-
-
-def test_json_is_the_model_itself() -> None:
-    told = json.loads(output.status_json(Status(TURN, FIGURES, next=Next(60.0, Unknown("no answer"), 0.0))))
-    assert told["decision"] == json.loads(output.plan_json(TURN))
-    assert told["decision"]["change"] == {
-        "joining": [
-            {
-                "id": 4,
-                "address": "10.0.0.4",
-                "role": "participant",
-                "client_port": 2181,
-                "quorum_port": 2888,
-                "election_port": 3888,
-            }
-        ],
-        "leaving": [2],
-        "version": CONFIGURATION.version,
-    }
-    assert told["observation"]["quorum"]["serving"] == [1, 3, 4]
-    assert told["observation"]["record"]["members"]["2"]["instance_id"] == "i-2"
-    assert told["observation"]["backup"] is None
-    assert told["servers"]["3"] == {"version": "3.9.7", "behind": 2, "connections": 60, "uptime": 90.0, "refused": 17}
-    assert told["next"] == {"backup": 60.0, "drill": {"unknown": "no answer"}, "audit": 0.0}
-    unknown = TURN._replace(observation=SERVING._replace(group=Unknown("no answer")))
-    assert json.loads(output.status_json(Status(unknown)))["observation"]["group"] == {"unknown": "no answer"}

@@ -4,22 +4,19 @@ import json
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from itertools import chain
-from typing import Any
 
+from zkboot.cli.schema import plain
 from zkboot.cli.status import Figures, Status
 from zkboot.loop.pause import Pause
 from zkboot.loop.turn import Turn
 from zkboot.model import Configuration, Decision, Disk, DiskState, Mode, Observation, Quorum, Report, Role, Server, Unknown
-from zkboot.policy import table
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.table import why_not
 from zkboot.policy.terms import tolerance
-from zkboot.text import span
+from zkboot.text import span, table
 
 Row = tuple[str, ...]
 FIGURES = ("version", "behind", "clients", "up for")
-
-# Former keys of `--json` output: both the old and the new key are printed.
-JSON_KEYS = {"taken": "terminating", "held": "condition_ages", "noted": "conditions"}
 
 
 def status(told: Status) -> str:
@@ -44,21 +41,7 @@ def status(told: Status) -> str:
 
 
 def status_json(told: Status) -> str:
-    """One JSON object: `observation`, `decision`, `pause`, `tls`, `next` (seconds); `servers` and `refused_connections` by id.
-
-    An unknown fact is {"unknown": why}; an absent one is null.
-    """
-    facts = {
-        "observation": told.turn.observation,
-        "decision": told.turn.decision,
-        "refused_connections": {server_id: figures.refused for server_id, figures in told.servers.items() if figures.refused},
-        "servers": told.servers,
-        "pause": told.pause,
-        "tls": told.tls,
-        "next": told.next,
-        "stream": told.stream,
-    }
-    return json.dumps(plain(facts), sort_keys=True)
+    return json.dumps(plain(told), sort_keys=True)
 
 
 def plan(turn: Turn) -> str:
@@ -74,30 +57,14 @@ def plan_json(turn: Turn) -> str:
 def why(turn: Turn) -> str:
     """For each row above the one that matched, the condition that does not hold."""
     assert turn.observation is not None
-    rows = table.why_not(ClusterView(turn.observation), turn.decision.row)
+    rows = why_not(ClusterView(turn.observation), turn.decision.row)
     return "\n".join(f"row {number:2} does not match; it requires that {text}" for number, text in rows)
 
 
 def why_json(turn: Turn) -> str:
     assert turn.observation is not None
-    rows = table.why_not(ClusterView(turn.observation), turn.decision.row)
+    rows = why_not(ClusterView(turn.observation), turn.decision.row)
     return json.dumps([{"row": number, "asks": text} for number, text in rows])
-
-
-def plain(value: Any) -> Any:
-    """A value of the model, ready for JSON: named tuples become objects, and sets become sorted lists."""
-    if isinstance(value, Unknown):
-        return {"unknown": value.why}
-    if hasattr(value, "_asdict"):
-        found = {name: plain(part) for name, part in value._asdict().items()}
-        return found | {old: found[new] for old, new in JSON_KEYS.items() if new in found}
-    if isinstance(value, Mapping):
-        return {str(name): plain(part) for name, part in value.items()}
-    if isinstance(value, frozenset):
-        return sorted(plain(part) for part in value)
-    if isinstance(value, tuple):
-        return [plain(part) for part in value]
-    return value if value is None or isinstance(value, (bool, int, float)) else str(value)
 
 
 def _cluster(view: ClusterView) -> Iterator[str]:
@@ -149,7 +116,7 @@ def _members(view: ClusterView, figures: Mapping[int, Figures]) -> Iterator[str]
     if servers:
         header = ("id", "role", "address", "instance", "zone", "server", *(FIGURES if figures else ()), "instance is")
         rows = ((*_member(view, s), *_figures(s, figures), _instance(view, s)) for s in sorted(servers))
-        yield from _table([header, *rows])
+        yield from table([header, *rows], "  ")
 
 
 def _figures(server: Server, figures: Mapping[int, Figures]) -> Row:
@@ -227,9 +194,8 @@ def _reports(view: ClusterView) -> Iterator[str]:
     if isinstance(reports, Unknown):
         yield f"reports: unknown: {reports.why}"
     elif reports:
-        yield from _table(
-            [("report of", "address", "holds", "server", "generation", "epoch", "zxid"), *map(_report, reports.values())]
-        )
+        header = ("report of", "address", "holds", "server", "generation", "epoch", "zxid")
+        yield from table([header, *map(_report, reports.values())], "  ")
 
 
 def _report(report: Report) -> Row:
@@ -288,9 +254,3 @@ def _change(decision: Decision) -> str:
     joining = ", ".join(f"server {s.id} at {s.address} as {s.role}" for s in decision.change.joining)
     leaving = ", ".join(f"server {server_id}" for server_id in decision.change.leaving)
     return f"\n  reconfigure 0x{decision.change.version:x}: joining {joining or 'none'}; leaving {leaving or 'none'}"
-
-
-def _table(rows: list[Row]) -> Iterator[str]:
-    widths = [max(len(row[column]) for row in rows) for column in range(len(rows[0]))]
-    for row in rows:
-        yield ("  " + "  ".join(f"{cell:{width}}" for cell, width in zip(row, widths, strict=True))).rstrip()

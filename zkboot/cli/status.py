@@ -1,6 +1,6 @@
 """What `zkboot status` tells: a turn that changes nothing, what each server says of itself, TLS, and what is due next.
 
-To tell more, add a field to `Status` and fill it in `gather`. `output.status` prints it, and `output.status_json` has its key.
+To tell more, add a field to `Status` and fill it in `gather`. `output.status` prints it, and `schema` has its key.
 """
 
 from collections.abc import Iterable, Mapping
@@ -16,6 +16,8 @@ from zkboot.loop.observe import learn
 from zkboot.loop.pause import Pause
 from zkboot.loop.turn import Turn, plan
 from zkboot.model import Mode, Quorum, Record, Server, Unknown
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.terms import tolerance
 from zkboot.settings.keys import Settings
 from zkboot.stream import sent
 from zkboot.text import span
@@ -69,6 +71,16 @@ class Status(NamedTuple):
     next: Next | None = None
     stream: Stream | None = None  # None if it is off
     pause: Pause | None | Unknown = None
+
+    @property
+    def tolerance(self) -> int | None:
+        """How many more voters may fail; None unless a quorum is known to serve."""
+        view = ClusterView(self.turn.observation) if self.turn.observation else None
+        return tolerance(len(view.voters_serving), len(view.quorum.configuration.voters)) if view and view.quorum else None
+
+    @property
+    def refused_connections(self) -> dict[int, int]:
+        return {server_id: own.refused for server_id, own in self.servers.items() if own.refused}
 
 
 def gather(world: World, settings: Settings, store: Store) -> Status:

@@ -1,0 +1,61 @@
+"""The keys of `status --json` and `plan --json`. docs/json.schema.json promises them, with their types.
+
+A field is printed only if it is listed here. A key stays for ever: if its field gets another name, write KEY=FIELD.
+"""
+
+from collections.abc import Mapping
+from operator import attrgetter
+from typing import Any
+
+from zkboot import model
+from zkboot.cli.status import Figures, Next, Status, Stream
+from zkboot.loop.pause import Pause
+from zkboot.tls.status import TlsStatus
+
+KEYS: Mapping[type, str] = {
+    Status: "tolerance decision=turn.decision servers refused_connections pause tls next stream observation=turn.observation",
+    model.Unknown: "unknown=why",
+    model.Decision: "row action reason change aside back_up conditions noted=conditions",
+    model.Change: "joining leaving version",
+    model.Server: "id address role client_port quorum_port election_port",
+    Figures: "version behind connections uptime refused",
+    Pause: "until left by",
+    TlsStatus: "levels wish certificate_days why_off",
+    Next: "backup drill audit",
+    Stream: "age gap",
+    model.Observation: "me limits cluster terminating record reports group witnesses backup disk server quorum foreign date"
+    " condition_ages restarts comparison bucket taken=terminating held=condition_ages",
+    model.ConditionAge: "seconds since",
+    model.Me: "instance_id address zone scope",
+    model.Scope: "account region vpc group",
+    model.Limits: "max_voters id_offset staleness start consistency auto_restore report backups ports canary",
+    model.Ports: "client quorum election",
+    model.Record: "revision nonce cluster_id scope generation state seed started created zk_epoch members source intent",
+    model.Claim: "instance_id address zone claimed tls",
+    model.Intent: "command instance_id source requested",
+    model.Report: "instance_id address holds identity server_id revision data archives read ids etag modified tls observers",
+    model.Identity: "cluster_id generation",
+    model.Data: "current_epoch accepted_epoch zxid committed pending",
+    model.Configuration: "version servers",
+    model.Archive: "name identity current_epoch zxid damaged",
+    model.Group: "desired instances lists_me date template observers",
+    model.Instance: "id address zone state lifecycle template",
+    model.Backup: "name identity epoch zxid age streamed",
+    model.Disk: "state why identity server_id myid seeded fenced over marked data promised archives logged",
+    model.Process: "running age mode",
+    model.Quorum: "leader epoch configuration serving synced proved",
+    model.Foreign: "address cluster_id",
+    model.Comparison: "version leaders_version behind mismatches",
+}
+
+
+def plain(value: Any) -> Any:
+    """The value, ready for JSON. Sets become sorted lists."""
+    if hasattr(value, "_fields"):
+        keys = (word.partition("=") for word in KEYS[type(value)].split())
+        return {key: plain(attrgetter(field or key)(value)) for key, _, field in keys}
+    if isinstance(value, Mapping):
+        return {str(name): plain(part) for name, part in value.items()}
+    if isinstance(value, frozenset | tuple):
+        return [plain(part) for part in (sorted(value) if isinstance(value, frozenset) else value)]
+    return value
