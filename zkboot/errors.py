@@ -15,13 +15,14 @@ HALTED = 4
 
 
 class ZkbootError(Exception):
-    """The base class of these errors. As text, an error is "problem; next step"."""
+    """The base class of these errors. Its text is "problem; next step". A colon at the problem's end replaces ";"."""
 
     exit_code = FAILED
 
     def __init__(self, problem: str = "", next_step: str = "") -> None:
-        super().__init__(f"{problem}; {next_step}" if next_step else problem)
-        self.problem = problem
+        joint = " " if problem.endswith(":") else "; "
+        super().__init__(problem + joint + next_step if next_step else problem)
+        self.problem = problem.removesuffix(":")
         self.next_step = next_step
 
 

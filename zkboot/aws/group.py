@@ -27,7 +27,7 @@ def node_metadata(settings: Settings) -> Imds:
             found = client.describe_auto_scaling_instances(InstanceIds=[instance_id])["AutoScalingInstances"]
             names = [str(instance["AutoScalingGroupName"]) for instance in found]
         if not names:
-            raise UnknownFact(f"{instance_id} is in no Auto Scaling group: attach it to one, or set aws.group")
+            raise UnknownFact(f"{instance_id} is in no Auto Scaling group:", "attach it to one, or set aws.group")
         return names[0]
 
     return Imds(settings.aws.metadata_endpoint, settings.aws.group, find)
@@ -136,7 +136,7 @@ class AutoScaling:
             groups = {str(group["AutoScalingGroupName"]): group for page in pages for group in page["AutoScalingGroups"]}
             if self._name not in groups:
                 region = self._client.meta.region_name
-                raise UnknownFact(f"there is no Auto Scaling group {self._name} in {region}: correct aws.group or aws.region")
+                raise UnknownFact(f"there is no Auto Scaling group {self._name} in {region}:", "correct aws.group or aws.region")
             members = [(name, _member(m)) for name, group in groups.items() for m in group["Instances"]]
             observers = frozenset(member.id for name, member in members if name != self._name)
             self._observes = self._metadata.me().instance_id in observers

@@ -34,7 +34,7 @@ class Answer(NamedTuple):
 
 def no_other_source(instance_id: str) -> str:
     """Raises UnknownFact: used if the Auto Scaling API must not be asked for the group's name."""
-    raise UnknownFact(f"the Auto Scaling group of {instance_id} is not known: allow tags in its metadata, or set aws.group")
+    raise UnknownFact(f"the Auto Scaling group of {instance_id} is not known:", "allow tags in its metadata, or set aws.group")
 
 
 class Imds:

@@ -264,7 +264,7 @@ def _after_failure(error: BotoCoreError) -> str:
         return proxy.after_failure(error)
     if isinstance(error, SSLError):
         return (
-            "check this node's clock; if a proxy decrypts TLS, the image needs the proxy's certificate authority"
+            "check this node's clock; if a proxy decrypts TLS, the image needs the proxy's CA"
             " (packer/README.md); zkboot asks again"
         )
     if isinstance(error, (ConnectionError, HTTPClientError)):

@@ -97,7 +97,7 @@ def verify(options: Namespace) -> int:
 
     settings = _of_bucket(options)
     if options.scheduled and not options.drill:
-        raise UsageError("--scheduled works only with --drill: add --drill")
+        raise UsageError("--scheduled works only with --drill:", "add --drill")
     show_progress(options)
     store, by = bucket_of(settings), os.uname().nodename
     lock = backup_lock(options, settings) if options.drill else nullcontext()
@@ -262,5 +262,5 @@ def _of_bucket(options: Namespace) -> Settings:
     if not settings.backup.copy_bucket:
         raise UsageError("there is no second bucket: backup.copy_bucket is not set")
     if getattr(options, "scheduled", False):
-        raise UsageError("scheduled drills use the first bucket: remove --copies or --scheduled")
+        raise UsageError("scheduled drills use the first bucket:", "remove --copies or --scheduled")
     return of_second_bucket(settings)

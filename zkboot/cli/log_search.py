@@ -16,7 +16,7 @@ from zkboot.monitoring.logs.journal import METRICS
 from zkboot.settings.forms import NAME
 from zkboot.settings.keys import Aws, Settings
 from zkboot.settings.loading import DEFAULT_PATH, load
-from zkboot.text import SECONDS, of_instant
+from zkboot.text import SECONDS, instant_in_ms, of_instant
 
 # Lines that show neither a decision nor a problem: ZooKeeper's lines below WARN, the frames of a stack trace, and cloud-init's
 # lines about the setup of the machine.
@@ -41,11 +41,11 @@ class Asked(NamedTuple):
 def of_options(options: argparse.Namespace) -> Asked:
     """Read the options of the command line. Raises UsageError, SettingsError."""
     if options.follow and options.until:
-        raise UsageError("--follow has no end: leave out --until")
+        raise UsageError("--follow has no end:", "leave out --until")
     now = time.time()
     since, until = instant_of(options.since, now), instant_of(options.until, now) if options.until else None
     if until is not None and until <= since:
-        raise UsageError(f"--until {options.until} is not after --since {options.since}: name an earlier --since")
+        raise UsageError(f"--until {options.until} is not after --since {options.since}:", "name an earlier --since")
     aws, group = _where(options)
     return Asked(
         aws=aws,
@@ -66,7 +66,9 @@ def instant_of(text: str, now: float) -> int:
     try:
         return max(int(of_instant(text) * 1000), 0)
     except ValueError:
-        raise UsageError(f"{text}: write how long ago, such as 90s, 30m, 2h or 3d, or an instant, 2026-11-22T07:16:02Z") from None
+        raise UsageError(
+            f"{text}:", "write how long ago, such as 90s, 30m, 2h or 3d, or an instant, 2026-11-22T07:16:02Z"
+        ) from None
 
 
 def tell(asked: Asked) -> Iterator[StoredEvent]:
@@ -102,12 +104,12 @@ def tell(asked: Asked) -> Iterator[StoredEvent]:
 
 def as_text(told: StoredEvent) -> str:
     instance, unit = _parts(told)
-    return f"{_instant(told.time)} {instance} {unit}: {told.message}"
+    return f"{instant_in_ms(told.time / 1000)} {instance} {unit}: {told.message}"
 
 
 def as_json(told: StoredEvent) -> str:
     instance, unit = _parts(told)
-    return json.dumps({"time": _instant(told.time), "instance": instance, "unit": unit, "message": told.message})
+    return json.dumps({"time": instant_in_ms(told.time / 1000), "instance": instance, "unit": unit, "message": told.message})
 
 
 def _where(options: argparse.Namespace) -> tuple[Aws, str]:
@@ -122,14 +124,14 @@ def _where(options: argparse.Namespace) -> tuple[Aws, str]:
     settings = _settings(options)
     group = options.log_group or settings.aws.log_group
     if not group:
-        raise UsageError("aws.log_group is not set, so this cluster sends no logs; to read another log group, add --log-group")
+        raise UsageError("aws.log_group is not set, so this cluster sends no logs", "to read another log group, add --log-group")
     return settings.aws._replace(region=options.region or settings.aws.region), group
 
 
 def _settings(options: argparse.Namespace) -> Settings:
     there = options.config or os.environ.get("ZKBOOT_CONFIG") or os.path.exists(DEFAULT_PATH) or options.set
     if not there:
-        raise SettingsError("this machine has no settings of a cluster: name it, zkboot logs --cluster NAME --region REGION")
+        raise SettingsError("this machine has no settings of a cluster:", "name it, zkboot logs --cluster NAME --region REGION")
     return load(options.config, options.set)
 
 
@@ -137,7 +139,7 @@ def _wanted(asked: Asked, told: StoredEvent) -> bool:
     """Whether to show an event.
 
     If the operator named a unit, all its events are shown. Otherwise, decisions and problems are shown; with --all, everything
-    except the figures.
+    except the metrics.
     """
     instance, unit = _parts(told)
     if not instance.startswith(asked.instance):
@@ -150,8 +152,3 @@ def _wanted(asked: Asked, told: StoredEvent) -> bool:
 def _parts(told: StoredEvent) -> tuple[str, str]:
     instance, _, unit = told.stream.partition("/")
     return instance, unit
-
-
-def _instant(milliseconds: int) -> str:
-    seconds, rest = divmod(milliseconds, 1000)
-    return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(seconds)) + f".{rest:03}Z"

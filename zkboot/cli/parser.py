@@ -145,5 +145,5 @@ def _add_common(parser: argparse.ArgumentParser, overrides: str, config: object,
 def _override(text: str) -> tuple[str, str]:
     key, equals, value = text.partition("=")
     if not equals:
-        raise UsageError(f"--set {secrets.without(text)}: write KEY=VALUE, such as zookeeper.tick_time=1000")
+        raise UsageError(f"--set {secrets.without(text)}:", "write KEY=VALUE, such as zookeeper.tick_time=1000")
     return key.strip(), value

@@ -90,7 +90,7 @@ def create(options: Namespace) -> int:
     Every member archives its data on its own disk. Then a new, empty generation is created.
     """
     if not (options.accept_data_loss or options.abort):
-        raise UsageError("zkboot create starts with an empty tree, and all data may be lost: to go on, add --accept-data-loss")
+        raise UsageError("zkboot create starts with an empty tree, and all data may be lost:", "to go on, add --accept-data-loss")
     return new_generation(options, "create", "stops every member and starts again with an EMPTY tree")
 
 

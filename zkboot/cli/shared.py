@@ -89,7 +89,7 @@ def loop(
         nonlocal quiet, last, measured
         last = turn
         runs_longer()
-        # A boot can take long, so it writes its figures as often as the recovery timer does.
+        # A boot can take long, so it writes its metrics as often as the recovery timer does.
         if clock.monotonic() - measured >= settings.timing.recover_interval:
             measured = clock.monotonic()
             _write_figures(settings, turn)
@@ -180,7 +180,7 @@ def confirm(options: argparse.Namespace, settings: Settings, effect: str) -> Non
     if not typed and sys.stdin.isatty():
         typed = ask(f"`zkboot {options.command}` {effect}.\nType the cluster's name to go on: ")
     if typed.strip() != settings.cluster:
-        raise UsageError(f"nothing was done: to confirm, give the cluster's name: --confirm {settings.cluster}")
+        raise UsageError("nothing was done:", f"to confirm, give the cluster's name: --confirm {settings.cluster}")
 
 
 def ask(question: str) -> str:

@@ -63,7 +63,7 @@ class Stream(NamedTuple):
 
 
 class Status(NamedTuple):
-    """Everything that `zkboot status` tells. `servers` has the figures of each server by its id."""
+    """Everything that `zkboot status` tells. `servers` has the metrics of each server by its id."""
 
     turn: Turn
     servers: Mapping[int, Figures] = {}
@@ -115,7 +115,7 @@ def streamed(settings: Settings) -> Stream | None:
 
 
 def ask(servers: Iterable[Server], timeout: float) -> dict[int, Figures]:
-    """Ask all servers at once for their figures. `timeout` is in seconds, for each of two words."""
+    """Ask all servers at once for their metrics. `timeout` is in seconds, for each of two words."""
     endpoints = {server.id: (server.address, server.client_port) for server in servers}
     states = fourletter.send_word(b"srvr", endpoints.values(), timeout)
     counts = fourletter.send_word(b"mntr", endpoints.values(), timeout)

@@ -1,1 +1,1 @@
-"""Monitoring: a node sends its figures and its journal to CloudWatch."""
+"""Monitoring: a node sends its metrics and its journal to CloudWatch."""

@@ -1,10 +1,10 @@
-"""Writes a turn's figures into the journal, as one line, which `zkboot ship` sends to CloudWatch; for Prometheus into a file.
+"""Writes a turn's metrics into the journal, as one line, which `zkboot ship` sends to CloudWatch; for Prometheus into a file.
 
-Each node reports what it sees itself. Only the leader reports the figures of the whole ensemble, because its own server knows
+Each node reports what it sees itself. Only the leader reports the metrics of the whole ensemble, because its own server knows
 which members are in step. So an alarm can use the best value that any node reports: a minority that is cut off does not hide a
 quorum, and if there is no leader, no node reports that all is well.
 
-The quick check of each minute writes the figures, so this module imports nothing slow and asks nothing but the servers.
+The quick check of each minute writes the metrics, so this module imports nothing slow and asks nothing but the servers.
 """
 
 import contextlib
@@ -50,7 +50,7 @@ HEALTHY = Verdict(6, "healthy", quorum=True, halted=False)
 
 
 def write(settings: "Settings", verdict: Verdict) -> None:
-    """Write the figures into the journal, as one line, if the settings name a log group; and into a file, for Prometheus.
+    """Write the metrics into the journal, as one line, if the settings name a log group; and into a file, for Prometheus.
 
     If the journal is missing or full, nothing is written: a turn never waits for the journal.
     """
@@ -71,7 +71,7 @@ def write(settings: "Settings", verdict: Verdict) -> None:
 
 
 def last(settings: "Settings") -> str:
-    """The path of the file with the last figures."""
+    """The path of the file with the last metrics."""
     return f"{settings.node.run_dir}/figures.json"
 
 
@@ -141,7 +141,7 @@ def _lag(settings: "Settings", address: str) -> float | None:
 
 
 def _since_before(settings: "Settings", server: Mapping[str, str]) -> Iterator[tuple[str, float | None]]:
-    """What the server has counted since the previous figures.
+    """What the server has counted since the previous metrics.
 
     The previous sums are in a file that is kept until the next boot.
     """

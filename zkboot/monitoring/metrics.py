@@ -35,7 +35,7 @@ METRICS: Mapping[str, Metric] = {
         "None", "1 if the stream does not go on from the last verified backup, else 0; not sent if it is unknown"
     ),
     "CertificateDays": Metric(
-        "Count", "days until this node's certificate ends, or until the authorities must be renewed; not sent without TLS"
+        "Count", "days until this node's certificate expires, or until the CAs must be renewed; not sent without TLS"
     ),
     "Halted": Metric("None", "1 if zkboot has halted and an operator must decide, else 0"),
     "ZxidLag": Metric("Count", "transactions by which this server is behind the leader", each=True),

@@ -1,4 +1,4 @@
-"""Shows this instance's metrics to Prometheus, on one page: zkboot's figures of the last minute, and all of ZooKeeper's own.
+"""Shows this instance's metrics to Prometheus, on one page: zkboot's metrics of the last minute, and all of ZooKeeper's own.
 
 The page is there without a server too, so that Prometheus learns that zkboot has halted. zookeeper.metrics_port is its port.
 Format: "Exposition formats" in Prometheus's documentation, version 0.0.4.
@@ -24,7 +24,7 @@ from zkboot.settings.loading import load
 
 UNITS = {"Seconds": "_seconds", "Milliseconds": "_milliseconds", "Percent": "_percent"}
 WRITTEN = "zkboot_figures_timestamp_seconds"
-OLD = 5  # recover intervals after which figures are not shown any more: they could say that all is well
+OLD = 5  # recover intervals after which metrics are not shown any more: they could say that all is well
 TIMEOUT = 5.0  # seconds, for the server's part and for each client
 
 
@@ -47,7 +47,7 @@ def _own(settings: Settings) -> Iterator[str]:
     if "_aws" not in told:
         return
     written = told["_aws"]["Timestamp"] / 1000
-    yield _gauge(WRITTEN, "when zkboot wrote its figures, in seconds since 1970", written)
+    yield _gauge(WRITTEN, "when zkboot wrote its metrics, in seconds since 1970", written)
     if clock.NodeClock().now() - written > OLD * settings.timing.recover_interval:
         return
     for metric, about in METRICS.items():

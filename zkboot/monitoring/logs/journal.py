@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from zkboot.errors import ZkbootError
 from zkboot.monitoring import figures
 
-METRICS = "metrics"  # the stream of the figures, which operators do not read line by line
+METRICS = "metrics"  # the stream of the metrics, which operators do not read line by line
 KERNEL, SYSTEM = "kernel", "system"
 OURS = ("zkboot-", "zookeeper", "cloud-")  # all entries of these units are sent
 NOTICE, WARNING, INFO = 5, 4, 6  # syslog(3)

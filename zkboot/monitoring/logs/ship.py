@@ -129,7 +129,7 @@ class Shipper:
             self._keep_place()
 
     def _keep_place(self) -> None:
-        """Store the place. If that fails, shipping goes on: the figures that tell of a full disk are sent this way, too."""
+        """Store the place. If that fails, shipping goes on: the metrics that tell of a full disk are sent this way, too."""
         try:
             keep_place(self._path, self._place)
             self._not_kept = ""
