@@ -197,6 +197,7 @@ def _past(options: Namespace) -> tuple[Settings, Store, str]:
     option("--adopt-cluster-id", "allow the backup of another cluster"),
     option("--path PATH", "bring only this znode back, and everything below it, while the ensemble serves"),
     option("--delete-newer", "with --path: delete the znodes that came later"),
+    option("--reuse-numbers", "with --path: do not let parents count on; quicker, but sequence numbers are given out again"),
     option("--dry-run", "with --path: show what would be written; write nothing"),
     *NEW_GENERATION,
 )
@@ -219,13 +220,13 @@ def restore(options: Namespace) -> int:
     from zkboot.restore.moment import point_of
 
     settings = settings_of(options)
+    show_progress(options)
     if options.path is not None:
         return _restore_path(options, settings)
-    if options.delete_newer or options.dry_run:
-        raise UsageError("--delete-newer and --dry-run work only with --path")
+    if options.delete_newer or options.dry_run or options.reuse_numbers:
+        raise UsageError("--reuse-numbers, --delete-newer and --dry-run work only with --path")
     if options.abort:
         return new_generation(options, "restore", "")
-    show_progress(options)
     asked = whole.Asked(options.name, point_of(options.before), options.adopt_cluster_id)
     with nothing_done(), advice_on_damage("nothing was done; zkboot backups lists the other backups"):
         chosen = whole.choose(world(settings), bucket_of(settings), settings, asked, speaker(options))
@@ -237,12 +238,12 @@ def _restore_path(options: Namespace, settings: Settings) -> int:
     from zkboot.restore import restore_path
 
     if options.before is None or options.abort or options.replace_live or options.adopt_cluster_id:
-        raise UsageError("--path works with --before, --delete-newer, --dry-run and --confirm only, and needs --before")
+        raise UsageError("--path needs --before, and does not work with --abort, --replace-live or --adopt-cluster-id")
     path, here = restore_path.checked(options.path), world(settings)
     with nothing_done():
         living = restore_path.Living.of(here, settings)
         past = restore_path.past_of(here, bucket_of(settings), settings, options.before)
-        found = restore_path.compare(living, past, path, options.delete_newer)
+        found = restore_path.compare(living, past, path, options.delete_newer, options.reuse_numbers)
     print_as(options, found, restore_path.as_text, restore_path.as_json)
     if found.plan.empty or options.dry_run:
         return DONE
