@@ -290,6 +290,9 @@ def test_a_request_that_fails_does_not_end_what_is_followed(
 SERVER, BOOT = "i-1/zookeeper", "i-1/cloud-init-main"
 AT = "2026-12-23 15:07:26,235 [myid:1]"
 TROUBLE = (
+    (BOOT, "zkboot: the settings have 2 problems:"),
+    (BOOT, "  /etc/zkboot/zkboot.toml:9: zookeeper.tick_time: must be from 50 to 60000"),
+    (BOOT, "2026-12-23 15:07:03,001 - cc_scripts_user.py[WARNING]: Failed to run module scripts_user"),
     (BOOT, "2026-12-23T15:07:02Z joined as server 4, replacing 2 (i-0abc is terminated)"),
     ("i-1/zkboot-recover", "2026-12-23T15:07:12Z restarted the server: it did not serve for 60 s"),
     (SERVER, f"{AT} WARN  [SyncThread:1:o.a.z.s.p.FileTxnLog@448] fsync-ing the write ahead log took 2219ms"),
@@ -299,6 +302,10 @@ TROUBLE = (
     ("i-1/kernel", "Out of memory: Killed process 700 (java)"),
 )
 REST = (
+    (BOOT, "Generating locales (this might take a while)..."),
+    (BOOT, "new group: name=admin, GID=1000"),
+    (BOOT, "-----BEGIN SSH HOST KEY FINGERPRINTS-----"),
+    ("i-1/cloud-final", "Completed socket interaction for boot stage final"),
     (SERVER, f"{AT} INFO  [main:o.a.z.s.ZooKeeperServer@588] Snapshot taken in 7 ms"),
     (SERVER, "\tat java.base/java.lang.Thread.run(Thread.java:840)"),
     (SERVER, "\t... 5 more"),

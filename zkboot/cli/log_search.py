@@ -16,11 +16,12 @@ from zkboot.monitoring.logs.journal import METRICS
 from zkboot.settings.forms import NAME
 from zkboot.settings.keys import Aws, Settings
 from zkboot.settings.loading import DEFAULT_PATH, load
-from zkboot.text import SECONDS, instant_in_ms, of_instant
+from zkboot.text import SECONDS, instant_in_ms, of_instant, readable
 
-# Lines that show neither a decision nor a problem: ZooKeeper's lines below WARN, the frames of a stack trace, and cloud-init's
-# lines about the setup of the machine.
-ASIDE = re.compile(r"\S+ \S+ \[myid:\S*\] (TRACE|DEBUG|INFO) |\s+(at |\.\.\. \d+ more)|ci-info: |Cloud-init v\. ")
+# Lines that show neither a decision nor a problem: ZooKeeper's lines below WARN, and the frames of a stack trace.
+ASIDE = re.compile(r"\S+ \S+ \[myid:\S*\] (TRACE|DEBUG|INFO) |\s+(at |\.\.\. \d+ more)")
+# Of cloud-init's units only these lines matter: zkboot's own, its problems with the settings, and what sounds like trouble.
+OF_THE_BOOT = re.compile(r"^[-\d]+T[:\d]+Z |zkboot[:.]|warn|error|critical|fail|traceback|cannot|not found|denied|killed", re.I)
 AGAIN = 2.0  # with --follow: seconds between two requests for new events
 LATE = 300_000  # with --follow: milliseconds by which an event may arrive late and still be shown
 
@@ -104,7 +105,7 @@ def tell(asked: Asked) -> Iterator[StoredEvent]:
 
 def as_text(told: StoredEvent) -> str:
     instance, unit = _parts(told)
-    return f"{instant_in_ms(told.time / 1000)} {instance} {unit}: {told.message}"
+    return readable(f"{instant_in_ms(told.time / 1000)} {instance} {unit}: {told.message}", "\n\t")  # clients wrote parts of it
 
 
 def as_json(told: StoredEvent) -> str:
@@ -146,7 +147,8 @@ def _wanted(asked: Asked, told: StoredEvent) -> bool:
         return False
     if asked.unit:
         return unit == asked.unit
-    return unit != METRICS and (asked.all or not ASIDE.match(told.message))
+    routine = not OF_THE_BOOT.search(told.message) if unit.startswith("cloud-") else ASIDE.match(told.message)
+    return unit != METRICS and (asked.all or not routine)
 
 
 def _parts(told: StoredEvent) -> tuple[str, str]:
