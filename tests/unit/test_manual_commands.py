@@ -13,8 +13,7 @@ from botocore import xform_name
 from botocore.exceptions import UnknownServiceError
 from botocore.utils import ArgumentGenerator
 
-from zkboot.cli.help import COMMANDS
-from zkboot.cli.parser import parse
+from zkboot.cli.parser import COMMANDS, parse
 from zkboot.settings.keys import KEYS, SECTIONS
 
 CHECKOUT = Path(__file__).parents[2]

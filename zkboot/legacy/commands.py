@@ -10,7 +10,7 @@ import sys
 
 from zkboot.__main__ import main
 from zkboot.cli import parser as cli
-from zkboot.cli.help import EXIT_CODES
+from zkboot.cli.parser import EXIT_CODES
 from zkboot.errors import UnknownFact, UsageError
 from zkboot.settings.loading import load, missing
 

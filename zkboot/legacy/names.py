@@ -43,7 +43,6 @@ cli legacy.constants LATER
 cli.boot_result host.logs look=where_to_look
 cli.boot_result legacy.constants RECOVERY SERVER
 cli.commands cli.bucket BESIDE_A_SERVER backup backups history import_ prune show verify
-cli.parser cli.help COMMANDS EXIT_CODES Help
 cli.parser legacy.constants LATER
 cli_commands cli.commands *
 cli_shared cli.shared *
