@@ -25,8 +25,7 @@ NO_REGISTRY = 'provider_installation {{\n  filesystem_mirror {{\n    path = "{}"
 def environment(region: FullRegion) -> dict[str, str]:
     """Return the environment of an operator whose AWS is this region. Raises NotPossibleHere without Terraform's provider."""
     try:
-        with region.network.outside():
-            copy = copied(region.path / "provider", EXAMPLE)
+        copy = copied(region.path / "provider", EXAMPLE)
     except NoTerraform as error:
         raise NotPossibleHere(str(error)) from None
     # The region's network does not lead to a registry.
