@@ -59,13 +59,19 @@ def _truth(value: bool) -> str:
 
 
 WRITTEN = frozenset(lines(Level.ALONE, "", required=True))
+# Servers without TLS have these too. With zkboot's own value, they are no sign of TLS set up by hand. In lower case.
+HARMLESS = {
+    name.lower(): lines(Level.ALONE, "", required=False)[name].lower()
+    for name in ("fips-mode", "serverCnxnFactory", "leader.closeSocketAsync", "learner.closeSocketAsync")
+}
 
 
 def by_hand(zookeeper: "Zookeeper") -> Iterator[tuple[str, str]]:
     """The properties for TLS that the operator has set: the setting with the property, and the property's name."""
     own = {name.lower(): name for name in WRITTEN}
-    given = [(f"zookeeper.extra.{name}", name) for name in zookeeper.extra]
-    given += [("zookeeper.jvm_flags", flag.removeprefix("-D").partition("=")[0]) for flag in zookeeper.jvm_flags]
-    for key, name in given:
-        if written := own.get(name.removeprefix("zookeeper.").lower()):
-            yield key, written
+    given = [(f"zookeeper.extra.{name}", f"{name}={value}") for name, value in zookeeper.extra.items()]
+    given += [("zookeeper.jvm_flags", flag.removeprefix("-D")) for flag in zookeeper.jvm_flags]
+    for key, line in given:
+        name, _, value = line.removeprefix("zookeeper.").lower().partition("=")
+        if name in own and HARMLESS.get(name) != value:
+            yield key, own[name]
