@@ -1,7 +1,5 @@
 """The stage of booted instances: one region and one ensemble of three, which all tests here share."""
 
-import os
-import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -13,6 +11,7 @@ from tests.lab.full.ec2 import Image
 from tests.lab.full.image import ensure
 from tests.lab.full.region import FullRegion
 from tests.lab.group import Group
+from tests.lab.isolation import download
 from tests.lab.machines import CHECKOUT
 
 FRESH = 240.0  # seconds
@@ -21,7 +20,7 @@ FRESH = 240.0  # seconds
 @pytest.fixture(scope="session")
 def golden() -> Image:
     """The image of this checkout. Packer builds it if it is not in the cache, which takes minutes."""
-    done = subprocess.run([str(CHECKOUT / "tests/setup/lab")], env=os.environ, capture_output=True, text=True, check=False)
+    done = download([CHECKOUT / "tests/setup/lab"])
     if done.returncode:
         why = (done.stderr.strip().splitlines() or ["tests/setup/lab failed without a word"])[-1]
         pytest.skip(f"SKIPPED, NOT PROVED: {why}")
@@ -40,7 +39,7 @@ def full_region(golden: Image) -> Iterator[FullRegion]:
 @pytest.fixture(scope="package")
 def ensemble(full_region: FullRegion) -> Group:
     # test_boot.py reads each line of their boots, so no server may be set up again because the machine is busy.
-    settings = {"zookeeper": {"metrics_port": 700}, "backup": {"stream": "on"}, "timing": {"start_limit": 60}}
+    settings = {"zookeeper": {"metrics_port": 700}, "timing": {"start_limit": 60}}
     group = full_region.group(3, settings=settings)
     group.wait_serving(3, FRESH)
     group.wait_until(lambda: all(machine.said("finished at") for machine in group.living), "cloud-init has ended", FRESH)

@@ -16,6 +16,7 @@ from pathlib import Path
 import pytest
 
 from tests.image.tools import PACKER, ROOT, need, run
+from tests.lab.isolation import download
 
 PROVISION = PACKER / "provision"
 STEPS = sorted(PROVISION.glob("[0-9]*.sh"))
@@ -269,8 +270,8 @@ def test_a_wrong_profile_is_named_in_one_line(tmp_path: Path) -> None:
 def test_the_wheel_is_the_same_each_time(tmp_path: Path) -> None:
     wheels = []
     for _ in range(2):
-        done = run(PACKER / "prepare")
-        assert done.returncode == 0, done.stdout
+        done = download([PACKER / "prepare"])
+        assert done.returncode == 0, done.stdout + done.stderr
         wheels.append([path.read_bytes() for path in (ROOT / "build/ami").glob("zkboot-*.whl")])
     assert wheels[0] == wheels[1]
     assert len(wheels[0]) == 1

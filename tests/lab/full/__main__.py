@@ -12,6 +12,7 @@ import sys
 
 from tests.lab.__main__ import HELP
 from tests.lab.errors import LabError
+from tests.lab.isolation import isolate
 from tests.lab.machines import CHECKOUT
 
 INTERRUPTED = 130
@@ -56,7 +57,7 @@ def main() -> int:
 def run(options: argparse.Namespace) -> int:
     from tests.demo import interrupts
 
-    require()
+    set_up()
     interrupts.catch()
     try:
         from tests.lab.full.tell import tell
@@ -68,7 +69,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 def image(options: argparse.Namespace) -> int:
-    require()
+    set_up()
     from tests.lab.full.image import ensure
 
     print(ensure(print).layers[-1])
@@ -78,7 +79,7 @@ def image(options: argparse.Namespace) -> int:
 def check(options: argparse.Namespace) -> int:
     from tests.demo import interrupts
 
-    require()
+    set_up()
     interrupts.catch()
     try:
         from tests.lab.full.check import check
@@ -116,10 +117,11 @@ def typed(options: argparse.Namespace) -> int:
     return enter_typed(options.arguments)
 
 
-def require() -> None:
-    """Raises LabError if the full lab cannot run here. The script has printed the reason."""
+def set_up() -> None:
+    """Install the tools, then leave this machine's network. Raises LabError if the full lab cannot run here."""
     if subprocess.run([str(CHECKOUT / "tests/setup/lab")], cwd=CHECKOUT, env=os.environ, check=False).returncode:
         raise LabError(INSTEAD)
+    isolate()
 
 
 COMMANDS = {"run": run, "image": image, "check": check, "down": down, "shell": shell, "region": region, "typed": typed}

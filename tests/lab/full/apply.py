@@ -48,8 +48,7 @@ class Applied:
         self.region = region
         region.register(region.image)
         try:
-            with region.network.outside():
-                copy = copied(root, EXAMPLE)
+            copy = copied(root, EXAMPLE)
         except NoTerraform as error:
             raise NotPossibleHere(str(error)) from None
         aws = {"AWS_ACCESS_KEY_ID": ADMIN_KEY, "AWS_SECRET_ACCESS_KEY": ADMIN_SECRET, "AWS_EC2_METADATA_DISABLED": "true"}
@@ -86,8 +85,9 @@ class Applied:
         return self.resources()
 
     def resources(self) -> list[str]:
-        """Return the addresses of the resources in the state."""
-        return [address for address in self._well("state", "list").split() if ".data." not in f".{address}"]
+        """Return the addresses of the resources in the state that exist in AWS."""
+        listed = self._well("state", "list").split()
+        return [address for address in listed if not {"data", "terraform_data"} & set(address.split("."))]
 
     def plan(self, *arguments: str) -> dict[str, dict[str, Any]]:
         """Return what `terraform plan` would change: for each resource, the changing attributes and their present values."""

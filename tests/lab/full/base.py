@@ -17,6 +17,7 @@ from pathlib import Path
 from tests.cache import CACHE
 from tests.lab.errors import NotPossibleHere
 from tests.lab.full import apt
+from tests.lab.isolation import outside
 
 RELEASE = "trixie"
 OWNER = "136693071363"  # Debian's account
@@ -57,7 +58,8 @@ def ensure(tell: Callable[[str], None]) -> Path:
     with locked(folder):
         if not folder.exists():
             tell(f"making a Debian 13 root with mmdebstrap in {folder} (about a minute, once)")
-            _make(folder)
+            with outside():
+                _make(folder)
     return folder
 
 

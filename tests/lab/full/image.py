@@ -18,6 +18,7 @@ from tests.lab.full.ec2 import Image
 from tests.lab.full.proxy import Proxy
 from tests.lab.full.region import FullRegion
 from tests.lab.iam import ACCOUNT, ADMIN_KEY, ADMIN_SECRET
+from tests.lab.isolation import outside
 from tests.lab.machines import CHECKOUT
 from tests.lab.region import REGION
 from tests.lab.settings import zookeeper_home
@@ -81,11 +82,11 @@ def build(root: Path, folder: Path, tell: Tell, *arguments: str) -> dict[str, An
 @contextmanager
 def building(region: FullRegion, root: Path, tell: Tell) -> Iterator[list[str]]:
     """Let the region build images inside this block, and yield what Packer must be told for it."""
-    with region.network.outside():
+    with outside():
         call(["packer/prepare"], os.environ, tell)
     tarball = distribution()
     region.register(Image(base.NAME, base.OWNER, (root,), {}))
-    proxy = Proxy(f"{region.network.PREFIX}.0.2", region.network.outside, base.cache() / "packages")
+    proxy = Proxy(f"{region.network.PREFIX}.0.2", base.cache() / "packages")
     variables = {
         "region": REGION,
         "endpoint": region.endpoint,

@@ -1,13 +1,12 @@
 """The region's bridge, as instances see it: their gateway, and behind it the metadata service."""
 
-import ctypes
 from collections.abc import Iterator
-from contextlib import contextmanager
 
 from moto.ec2.models.security_groups import SecurityGroup
 
 from tests.lab.full import firewall
-from tests.lab.network import CLONE_NEWNET, Namespaces, ip
+from tests.lab.isolation import ip
+from tests.lab.network import Namespaces
 
 METADATA = "169.254.169.254"
 
@@ -35,14 +34,3 @@ class Bridge(Namespaces):
         inside = ["link set lo up", f"address add {address}/16 dev eth0", "link set eth0 up"]
         ip(*inside, f"route add default via {self.PREFIX}.0.2", prefix=self.typed(init, ()))
         firewall.install(self.groups[address], f"{self.PREFIX}.0.0/16", self.typed(init, ()))
-
-    @contextmanager
-    def outside(self) -> Iterator[None]:
-        """Move this thread into the network in which the lab was started, inside this block."""
-        libc = ctypes.CDLL(None, use_errno=True)
-        with open("/proc/thread-self/ns/net", "rb") as inside:
-            libc.setns(self._outside, CLONE_NEWNET)
-            try:
-                yield
-            finally:
-                libc.setns(inside.fileno(), CLONE_NEWNET)

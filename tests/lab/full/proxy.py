@@ -10,13 +10,12 @@ import shutil
 import threading
 import urllib.error
 import urllib.request
-from collections.abc import Callable
-from contextlib import AbstractContextManager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
 from tests.lab.full import apt
+from tests.lab.isolation import outside
 
 PORT = 3128
 PASSED_ON = ("Range", "If-Range", "If-Modified-Since", "Cache-Control")
@@ -25,11 +24,10 @@ SECONDS = 60.0  # longest wait for a byte from the mirror
 
 
 class Proxy:
-    """The proxy at http://ADDRESS:3128, until closed. `outside()` moves the calling thread into this machine's own network."""
+    """The proxy at http://ADDRESS:3128, until closed."""
 
-    def __init__(self, address: str, outside: Callable[[], AbstractContextManager[None]], kept: Path) -> None:
+    def __init__(self, address: str, kept: Path) -> None:
         self.mirrors = apt.mirrors()
-        self.outside = outside
         self.kept = kept
         kept.mkdir(parents=True, exist_ok=True)
         proxy = self
@@ -101,5 +99,5 @@ class Proxy:
             shutil.copyfileobj(answer, request.wfile)
 
     def ask(self, request: BaseHTTPRequestHandler, place: str, headers: dict[str, str]) -> Any:
-        with self.outside():
+        with outside():
             return urllib.request.urlopen(urllib.request.Request(place, headers=headers), timeout=SECONDS)
