@@ -6,8 +6,10 @@ from pathlib import Path
 import pytest
 
 from tests.image.tools import PACKER, inside, run
+from zkboot.settings import sizing
 
 HIGHEST_EXPOSURE = 3.0
+IDLE_STREAM, COPIES = 70 << 20, 3.5  # the stream needs so many bytes, and so many times the size of a transaction
 UNITS = sorted(path.name for path in (PACKER / "files").iterdir() if path.suffix in (".service", ".timer", ".path"))
 SERVICES = [name for name in UNITS if name.endswith(".service")]
 
@@ -36,3 +38,18 @@ def test_none_waits_for_the_end_of_cloud_init() -> None:
         assert not re.search(
             r"^(After|Requires|Wants)=.*(cloud|network-online|multi-user)", (PACKER / "files" / unit).read_text(), re.MULTILINE
         )
+
+
+def test_none_is_stalled_at_a_soft_memory_limit() -> None:
+    assert [unit for unit in SERVICES if "\nMemoryHigh=" in (PACKER / "files" / unit).read_text()] == []
+
+
+@pytest.mark.parametrize(
+    ("memory", "jute_maxbuffer"), [(450, 1), (930, 1), (1900, 1), (7700, 1), (7700, 256)], ids=lambda size: f"{size} MiB"
+)
+def test_the_stream_has_memory_for_the_largest_transaction_of_its_server(memory: int, jute_maxbuffer: int) -> None:
+    memory, request = memory << 20, jute_maxbuffer << 20
+    largest = request + sizing.extra_size(request, sizing.bytes_of(sizing.heap(memory)))
+    (limit,) = re.findall(r"\nMemoryMax=(.+)", (PACKER / "files/zkboot-stream.service").read_text())
+    allowed = memory * int(limit[:-1]) / 100 if limit.endswith("%") else sizing.bytes_of(limit)
+    assert allowed >= IDLE_STREAM + COPIES * largest
