@@ -104,6 +104,8 @@ class Calls:
         for name in ("zkboot", "systemctl"):
             (folder / name).write_text(STANDIN.format(folder=folder))
             (folder / name).chmod(0o755)
+        (folder / "sync").write_text(f'#!/bin/sh\necho sync "$@" >>"{folder}/called"\n')
+        (folder / "sync").chmod(0o755)
 
     def run(self, **codes: int) -> tuple[list[str], int]:
         """Run the commands. Returns the zkboot calls in order, and the exit code that cloud-init reports."""
@@ -114,10 +116,11 @@ class Calls:
         script.write_text(f"#!/bin/sh\n{runcmd()}\n")  # cloud-init's runcmd writes the script in this form
         script.chmod(0o700)
         done = subprocess.run([script], env={"PATH": f"{self._folder}:/usr/bin:/bin"}, check=False)
-        enabled, enabled_too, started, *calls = (self._folder / "called").read_text().splitlines()
+        enabled, enabled_too, started, synced, *calls = (self._folder / "called").read_text().splitlines()
         assert enabled == f"--quiet enable {' '.join(timers.UNITS)} {timers.LOGS}", "what `zkboot timers` switches on"
         assert enabled_too == f"--quiet enable {timers.STREAM} {timers.METRICS}"
         assert started == "start zkboot-volume.service zkboot-logs.service"
+        assert synced == "sync", "all files are on the disk before zkboot can end the launch hook"
         return calls, done.returncode
 
 

@@ -126,13 +126,51 @@ def test_a_volume_with_other_data_is_cleared_only_by_hand(instance: Callable[[st
     assert "is blank: formatting it" in instance("vol0a", f"({by_hand}) >/dev/null 2>&1; $volume")[0]
 
 
-def test_a_volume_made_from_a_snapshot_waits_for_a_person_and_grows(instance: Callable[[str, str], list[str]]) -> None:
+def test_a_volume_made_from_a_snapshot_waits_for_a_person(instance: Callable[[str, str], list[str]]) -> None:
     assert instance("vol0a", f"$volume; cat {MARKER}")[-1].endswith("_vol0a")
     for _ in range(2):
         refused, left = instance("vol0b", f"! $volume 2>&1; ls {MARKER} || true")[-2:]
         assert "_vol0b is a copy of nvme-Amazon_Elastic_Block_Store_vol0a" in refused and "No such file" in left
-    *_, grown, named = instance("vol0b", f"$volume || rm {COPY}; $volume; $volume; cat {MARKER}")
-    assert named.endswith("_vol0b") and "was enlarged to 32 MiB" in grown
+    assert instance("vol0b", f"$volume || rm {COPY}; $volume; cat {MARKER}")[-1].endswith("_vol0b")
+
+
+def test_a_volume_that_kept_its_size_is_not_called_enlarged(instance: Callable[[str, str], list[str]]) -> None:
+    assert instance("vol0a", "$volume >/dev/null; $volume") == []
+
+
+def damage(disk: str, how: str) -> None:
+    """Damage the file system with a command of debugfs(8), and mark it as the kernel does when it finds an error."""
+    for command in (how, "set_super_value state 2"):
+        assert run("debugfs", "-w", "-R", command, disk).returncode == 0
+
+
+def test_a_file_system_with_a_small_error_is_repaired(instance: Callable[[str, str], list[str]], disk: str) -> None:
+    instance("vol0a", f"$volume; echo kept >{KEPT}")
+    damage(disk, "freei kept")
+    assert instance("vol0a", f"$volume; cat {KEPT}")[-1] == "kept"
+    assert run("e2fsck", "-fn", disk).returncode == 0
+
+
+def test_a_file_system_that_lost_a_file_waits_for_a_person(instance: Callable[[str, str], list[str]], disk: str) -> None:
+    instance("vol0a", f"$volume; echo kept >{KEPT}")
+    damage(disk, "unlink kept")
+    refused = instance("vol0a", "! $volume 2>&1; ! mountpoint --quiet /var/lib/zookeeper")[-1]
+    assert "did not pass its check" in refused
+    assert "is mounted" in instance("vol0a", f"{refused.partition('then run ')[2]} -y || true; $volume")[-1]
+
+
+def test_a_power_cut_after_the_first_mount_loses_nothing(instance: Callable[[str, str], list[str]], tmp_path: Path) -> None:
+    """A copy of a loop device's file has what was synced, and nothing from the page cache of its file system."""
+    with blank(tmp_path / "root") as root:
+        run("mkfs.ext4", "-q", root)
+        number = os.stat(root).st_rdev
+        mount = f"mknod /dev/root b {os.major(number)} {os.minor(number)}; mount /dev/root /var/lib/zkboot"
+        show = f"grep -r '' /var/lib/zkboot {MARKER} | sort"
+        cut = f"cd {tmp_path}; mkdir cut; cp root disk cut"
+        before = instance("vol0a", f"{mount}; $volume >/dev/null; {cut}; {show}")
+        back = f"cp {tmp_path}/cut/disk /dev/disk/by-id/*; mount /dev/disk/by-id/* /var/lib/zookeeper"
+        Path(root).write_bytes((tmp_path / "cut/root").read_bytes())
+        assert instance("vol0a", f"{mount}; {back}; {show}") == before
 
 
 def test_a_volume_that_this_machine_had_before_another_waits_for_a_person(instance: Callable[[str, str], list[str]]) -> None:
