@@ -1,5 +1,6 @@
 """Behaviour that only a booted machine can show."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -7,6 +8,7 @@ import pytest
 from tests.lab.full.machine import FullMachine
 from tests.lab.full.region import FullRegion
 from tests.lab.group import Group
+from tests.lab.isolation import ip
 from tests.scenarios.story import every_write_kept
 
 SYS_RESOURCE = 24  # capability.h
@@ -79,14 +81,18 @@ def test_the_page_for_prometheus_is_there_without_a_server_too(zk: Group) -> Non
     assert "\nzkboot_quorum 1\n" in page()
 
 
-def test_a_reboot_from_within_runs_no_first_boot_again(zk: Group) -> None:
+def test_a_reboot_needs_no_metadata_service_and_runs_no_first_boot_again(zk: Group) -> None:
     machine = followers(zk)[0]
     told = machine.file("/var/log/cloud-init-output.log")
     running = machine.init
     with every_write_kept(zk):
-        machine.run("systemctl", "reboot")
-        zk.wait_until(lambda: machine.init not in (0, running), "it boots again")
-        zk.wait_until(machine.answer, "its server serves again")
+        zk.region.metadata_outage(machine)
+        try:
+            machine.run("systemctl", "reboot")
+            zk.wait_until(lambda: machine.init not in (0, running), "it boots again")
+            zk.wait_until(machine.answer, "its server serves again")
+        finally:
+            zk.region.metadata_back(machine)
         zk.wait_serving(3)
     assert "zkboot" not in machine.file("/var/log/cloud-init-output.log").removeprefix(told)
 
@@ -106,3 +112,18 @@ def test_each_voter_sends_its_transactions(zk: Group) -> None:
         shown = machine.run("systemctl", "show", "--property=ActiveState,NRestarts", "zkboot-stream.service").stdout
         told = dict(line.split("=") for line in shown.splitlines())
         assert (told["ActiveState"], told["NRestarts"]) == ("active", "0"), shown
+
+
+@pytest.mark.parametrize("unit", ["zkboot-logs.service", "zkboot-metrics.service", "zookeeper-localhost.service"])
+def test_a_fixed_memory_limit_is_twice_what_the_unit_has_needed(zk: Group, unit: str) -> None:
+    """Not every host of the lab enforces the limits, so this compares the numbers."""
+    machine = followers(zk)[0]
+    pids = zk.wait_until(lambda: machine.pids_of_unit(unit), f"{unit} runs")
+    peaks = re.findall(r"VmHWM:\s+(\d+) kB", "".join(Path(f"/proc/{pid}/status").read_text() for pid in pids))
+    limit = machine.run("systemctl", "show", "--property=MemoryMax", "--value", unit).stdout
+    assert 0 < 2 * 1024 * sum(map(int, peaks)) <= int(limit)
+
+
+def test_no_route_leads_out_of_the_region(zk: Group) -> None:
+    """This thread is in the network of the instances' gateway."""
+    assert [route.split()[:3] for route in ip("route show").splitlines()] == [["10.77.0.0/16", "dev", "lab"]]

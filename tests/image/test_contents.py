@@ -42,6 +42,7 @@ COPIES = {
     "zkboot-volume.service": "etc/systemd/system/zkboot-volume.service",
     "zkboot-volume": "usr/local/sbin/zkboot-volume",
     "zkCli.sh": "usr/local/bin/zkCli.sh",
+    "cloud-init-local.conf": "etc/systemd/system/cloud-init-local.service.d/90-zkboot.conf",
     "volume.rules": "etc/udev/rules.d/90-zkboot-volume.rules",
     "tmpfiles.conf": "etc/tmpfiles.d/zkboot.conf",
     "sysctl.conf": "etc/sysctl.d/90-zkboot.conf",

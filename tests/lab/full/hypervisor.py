@@ -96,6 +96,7 @@ class Hypervisor:
             f"--hostname={self.spec['hostname']}",
             f"--network-namespace-path=/proc/{os.getpid()}/ns/net",
             f"--bind-ro={self.root}/hypervisor:/sys/hypervisor",
+            f"--bind-ro={self.root}/firmware.conf:/run/systemd/system/cloud-init-local.service.d/firmware.conf",
             *disks,
             "--resolv-conf=off",
             "--timezone=off",

@@ -20,6 +20,12 @@ VOLUME_BYTES = 2 << 30  # sparse
 RANDOM_BYTES = 4 << 20  # EC2 decrypts what was never written; here only the beginning
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 FROZEN = "/run/systemd/system/zkboot-recover.service.d"
+# The firmware of a Nitro instance has the instance's id. A container has no firmware, so the one unit that reads it gets a copy.
+FIRMWARE = """\
+[Service]
+TemporaryFileSystem=/sys/class
+BindReadOnlyPaths=/sys/hypervisor/board_asset_tag:/sys/class/dmi/id/board_asset_tag
+"""
 NAMESPACES = ("--mount", "--uts", "--ipc", "--net", "--pid", "--cgroup")
 
 
@@ -42,6 +48,8 @@ class FullMachine(Machine):
     def _build(self, site: Site) -> None:
         (self.root / "hypervisor").mkdir(parents=True)
         (self.root / "hypervisor/uuid").write_text(f"ec2{self.instance_id[-5:]}-0000-4000-8000-{self.instance_id[-12:]}\n")
+        (self.root / "hypervisor/board_asset_tag").write_text(f"{self.instance_id}\n")
+        (self.root / "firmware.conf").write_text(FIRMWARE)
         self.cgroup = f"{self.root.parent.name}/{self.instance_id}"
         spec = {
             "name": f"zkboot-lab-{self.instance_id}",
