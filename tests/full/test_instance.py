@@ -12,6 +12,7 @@ from tests.lab.isolation import ip
 from tests.scenarios.story import every_write_kept
 
 SYS_RESOURCE = 24  # capability.h
+CURL_TIMED_OUT = 28
 
 
 def has_capability(number: int) -> bool:
@@ -127,3 +128,9 @@ def test_a_fixed_memory_limit_is_twice_what_the_unit_has_needed(zk: Group, unit:
 def test_no_route_leads_out_of_the_region(zk: Group) -> None:
     """This thread is in the network of the instances' gateway."""
     assert [route.split()[:3] for route in ip("route show").splitlines()] == [["10.77.0.0/16", "dev", "lab"]]
+
+
+def test_an_address_without_an_instance_is_silent(zk: Group) -> None:
+    """On a plain bridge, the kernel would answer "no route to host" after three seconds."""
+    done = followers(zk)[0].run("curl", "--silent", "--show-error", "--connect-timeout", "4", "http://10.77.0.3:2181")
+    assert done.returncode == CURL_TIMED_OUT, done.stdout

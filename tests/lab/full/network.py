@@ -12,11 +12,10 @@ METADATA = "169.254.169.254"
 
 
 class Bridge(Namespaces):
-    """The network 10.77.0.0/16, and 169.254.169.254 on its bridge. An instance keeps its hardware address for its whole life."""
+    """The network 10.77.0.0/16, and 169.254.169.254 on its bridge."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.hardware: dict[str, str] = {}  # address -> hardware address
         self.groups: dict[str, list[SecurityGroup]] = {}  # address -> the security groups
 
     def prefixes(self) -> Iterator[str]:
@@ -29,8 +28,6 @@ class Bridge(Namespaces):
 
     def wire(self, init: int, address: str) -> None:
         """Connect an instance to the bridge. Its security groups hold as they are now."""
-        ip(f"link add m{init} type veth peer name eth0 address {self.hardware[address]} netns {init}")
-        ip(f"link set m{init} master lab up")
-        inside = ["link set lo up", f"address add {address}/16 dev eth0", "link set eth0 up"]
-        ip(*inside, f"route add default via {self.PREFIX}.0.2", prefix=self.typed(init, ()))
+        super().wire(init, address)
+        ip(f"route add default via {self.PREFIX}.0.2", prefix=self.typed(init, ()))
         firewall.install(self.groups[address], f"{self.PREFIX}.0.0/16", self.typed(init, ()))

@@ -114,7 +114,6 @@ class FullRegion(Region):
 
     def _wired(self, instance: Instance, role: str) -> FullMachine:
         address = instance.private_ip
-        self.network.hardware[address] = instance.nics[0].mac_address
         self.network.groups[address] = instance.security_groups
         self._imds[instance.id] = self.board.connect(address, InstanceMetadata(self.autoscaling, instance, role))
         site = Site(

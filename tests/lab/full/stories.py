@@ -23,7 +23,7 @@ STORIES = (
     Story(
         "terminate",
         "An instance is terminated, and replaced",
-        lambda zk: test_failures.test_an_instance_is_terminated_and_replaced(zk, reused=True),
+        lambda zk: test_failures.test_an_instance_is_terminated_and_replaced(zk, reused=False),
     ),
     Story(
         "scale",

@@ -9,8 +9,8 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from tests.demo import interrupts
-from tests.demo.narrator import Narrator
-from tests.demo.witness import SHORT, Witness
+from tests.demo.narrator import SHORT, Narrator
+from tests.demo.witness import Witness
 from tests.lab.errors import LabError, NotPossibleHere
 from tests.lab.full import image
 from tests.lab.full.apply import SCALE, STACK, Applied
