@@ -1,8 +1,10 @@
-"""Systems Manager's Run Command in the lab: SendCommand runs a shell script in a booted instance. moto only records the call."""
+"""Systems Manager's Run Command in the lab: SendCommand runs a document's script in a booted instance. moto only records it."""
 
+import json
+import re
 import subprocess
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
 from unittest.mock import patch
@@ -14,37 +16,58 @@ from tests.lab.errors import LabError
 from tests.lab.full.machine import FullMachine
 
 DOCUMENT = "AWS-RunShellScript"
-LONGEST_OUTPUT = 24_000  # characters that GetCommandInvocation returns
-
-
-class InvalidInstanceId(JsonRESTError):
-    def __init__(self) -> None:
-        super().__init__("InvalidInstanceId", "Instances not in a valid state for account")
+LONGEST_OUTPUT, LONGEST_ERRORS = 24_000, 8_000  # characters that GetCommandInvocation returns
+SECONDS = 3600  # for a script, unless its document or its caller sets a limit
 
 
 @contextmanager
 def steered(machine_of: Callable[[str], FullMachine | None]) -> Iterator[None]:
     """Carry out the commands that moto records, inside this block. The agent of an instance that is off refuses them."""
     send = SimpleSystemManagerBackend.send_command
+    get = SimpleSystemManagerBackend.get_command_invocation
+    asked: set[str] = set()
 
     def sent(backend: SimpleSystemManagerBackend, **arguments: Any) -> Command:
         machines = {name: machine_of(name) for name in arguments["instance_ids"]}
-        if arguments["document_name"] != DOCUMENT or not all(machine and machine.init for machine in machines.values()):
-            raise InvalidInstanceId()
+        script, seconds = script_of(backend, arguments["document_name"], arguments["parameters"] or {})
+        if not all(machine and machine.init for machine in machines.values()):
+            raise JsonRESTError("InvalidInstanceId", "Instances not in a valid state for account")
         command = send(backend, **arguments)
         # Without targets, moto takes every instance of the region.
         command.invocations = [invocation for invocation in command.invocations if invocation["InstanceId"] in machines]
         command.instance_ids = list(machines)
-        script = "\n".join(arguments["parameters"]["commands"])
-        seconds = float(arguments["parameters"].get("executionTimeout", ["3600"])[0])
         for invocation in command.invocations:
             invocation |= {"Status": "InProgress", "StatusDetails": "InProgress", "ResponseCode": -1}
             machine = machines[invocation["InstanceId"]]
             threading.Thread(target=carry_out, args=(machine, script, seconds, invocation), daemon=True).start()
         return command
 
-    with patch.object(SimpleSystemManagerBackend, "send_command", sent):
+    def got(backend: SimpleSystemManagerBackend, command_id: str, *more: Any, **named: Any) -> dict[str, Any]:
+        if command_id not in asked:  # Run Command is eventually consistent
+            asked.add(command_id)
+            raise JsonRESTError("InvocationDoesNotExist", "")
+        return get(backend, command_id, *more, **named)
+
+    with patch.multiple(SimpleSystemManagerBackend, send_command=sent, get_command_invocation=got):
         yield
+
+
+def script_of(backend: SimpleSystemManagerBackend, name: str, given: Mapping[str, list[str]]) -> tuple[str, float]:
+    """Return the script of a document, and its limit in seconds. As in AWS, parameters are put in without any quoting."""
+    if name == DOCUMENT:
+        return "\n".join(given["commands"]), float(given.get("executionTimeout", [SECONDS])[0])
+    document = json.loads(backend._get_documents(name).get_default_version().content)
+    rules = document.get("parameters", {})
+    if given.keys() != rules.keys() or not all(allowed(given[key][0], rule) for key, rule in rules.items()):
+        raise JsonRESTError("InvalidParameters", "")
+    (step,) = document["mainSteps"]
+    assert step["action"] == "aws:runShellScript", "the lab knows no other action"
+    script = re.sub(r"\{\{ *(\w+) *\}\}", lambda found: given[found[1]][0], "\n".join(step["inputs"]["runCommand"]))
+    return script, float(step["inputs"].get("timeoutSeconds", SECONDS))
+
+
+def allowed(value: str, rule: Mapping[str, Any]) -> bool:
+    return bool(re.search(rule.get("allowedPattern", ""), value)) and len(value) <= rule.get("maxChars", len(value))
 
 
 def carry_out(machine: FullMachine, script: str, seconds: float, invocation: dict[str, Any]) -> None:
@@ -66,6 +89,6 @@ def carry_out(machine: FullMachine, script: str, seconds: float, invocation: dic
             "StatusDetails": status,
             "ResponseCode": done.returncode,
             "StandardOutputContent": done.stdout[:LONGEST_OUTPUT],
-            "StandardErrorContent": done.stderr[:LONGEST_OUTPUT],
+            "StandardErrorContent": done.stderr[:LONGEST_ERRORS],
         }
     invocation |= told
