@@ -21,7 +21,7 @@ from tests.lab.ledger import Ledger, Report
 from tests.lab.machines import Machine
 from tests.lab.region import Region
 from tests.scenarios.story import notes_of, record
-from zkboot.policy.cluster_view import TOO_FEW
+from zkboot.policy.terms import TOO_FEW
 from zkboot.zookeeper.membership import IDENTITY_NODE
 
 

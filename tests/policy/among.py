@@ -6,7 +6,7 @@ They say which node may change the configuration, which changes are allowed, and
 from tests.policy.facts import Facts, tolerance, voters_of
 from tests.policy.invariants import invariant
 from zkboot.model import Action, Change, Decision, DiskState, Role, State, Unknown
-from zkboot.policy.cluster_view import ALONE, NO_QUORUM
+from zkboot.policy.terms import ALONE, NO_QUORUM
 
 CHANGES = (Action.RECONFIGURE, Action.LEAVE)
 

@@ -31,8 +31,8 @@ from zkboot.model import (
     State,
     Unknown,
 )
-from zkboot.policy.cluster_view import SILENT, UNSEEN, ClusterView, absent, too_few_at
-from zkboot.policy.terms import AS_GOOD
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.terms import AS_GOOD, SILENT, UNSEEN, absent, too_few_at
 
 
 class Facts:

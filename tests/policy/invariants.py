@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from tests.policy.facts import Facts, rank
 from zkboot.model import Action, Decision, DiskState, Holds, Role, State, Unknown
-from zkboot.policy.cluster_view import ACCEPTED, NO_QUORUM, SILENT, TOO_FEW, UNSEEN, too_few_at
+from zkboot.policy.terms import ACCEPTED, NO_QUORUM, SILENT, TOO_FEW, UNSEEN, too_few_at
 
 Holding = Callable[[Facts, Decision], bool]
 

@@ -33,9 +33,10 @@ from tests.policy.space import (
 from zkboot import policy
 from zkboot.model import Action, Backup, DiskState, Holds, Mode, Observation, Record, Unknown
 from zkboot.policy import decide, majority_lost, member, no_quorum, terminating
-from zkboot.policy.cluster_view import ADOPTED, TOO_FEW, ClusterView, absent
+from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.shared import not_adopted, say
 from zkboot.policy.table import ROWS, Row
+from zkboot.policy.terms import ADOPTED, TOO_FEW, absent
 
 STRIDE, MOST, DRAWN = 67, 45, 3_000
 SMALL = (alone_first_creation, alone_what_others_built, among_canaries, among_newcomers, among_what_others_built)

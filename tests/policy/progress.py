@@ -4,7 +4,7 @@ from tests.policy.among import change_of
 from tests.policy.facts import Facts, tolerance, voters_of
 from tests.policy.invariants import conflicting, invariant
 from zkboot.model import Action, Decision, DiskState, Role, State, Unknown
-from zkboot.policy.cluster_view import ALONE, NO_QUORUM
+from zkboot.policy.terms import ALONE, NO_QUORUM
 
 
 def undisturbed(f: Facts) -> bool:

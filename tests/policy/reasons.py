@@ -4,7 +4,7 @@ from tests.policy.among import change_of
 from tests.policy.facts import Facts
 from tests.policy.invariants import conflicting, invariant
 from zkboot.model import Action, Decision, DiskState, State, Unknown
-from zkboot.policy.cluster_view import UNSEEN
+from zkboot.policy.terms import UNSEEN
 
 
 @invariant()

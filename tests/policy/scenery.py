@@ -40,8 +40,7 @@ from zkboot.model import (
     State,
     Unknown,
 )
-from zkboot.policy.cluster_view import ALONE, NO_QUORUM, SILENT, UNSEEN, absent, too_few_at
-from zkboot.policy.terms import AS_GOOD
+from zkboot.policy.terms import ALONE, AS_GOOD, NO_QUORUM, SILENT, UNSEEN, absent, too_few_at
 
 CLUSTER, FOREIGN_CLUSTER = "cluster-of-ours", "cluster-of-others"
 SCOPE = Scope("1", "eu-west-1", "vpc-1", "keepers")

@@ -28,7 +28,7 @@ from operator import attrgetter
 from tests.sim.engine import Scheduler
 from tests.sim.files import Files, Renamed, Transaction
 from zkboot.model import Change, Configuration, Identity, Mode, Role
-from zkboot.policy.cluster_view import majority
+from zkboot.policy.terms import majority
 
 EPOCH_BITS = 32
 UNSYNCED = 5.0  # seconds after which ext4 has written a rename that was never synced

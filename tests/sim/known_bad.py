@@ -13,13 +13,13 @@ from tests.sim.clauses import LOST, TWO
 from tests.sim.files import NodeDisk
 from tests.sim.switches import Switch
 from zkboot import actions
-from zkboot.actions import configurations
 from zkboot.actions.context import ActionContext
 from zkboot.loop import turn
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import Seen
 from zkboot.model import Configuration, DiskState
-from zkboot.policy.cluster_view import NO_QUORUM
+from zkboot.policy import configurations
+from zkboot.policy.terms import NO_QUORUM
 from zkboot.restore.unpack import NodeBackups
 from zkboot.settings.loading import Settings
 from zkboot.stream.replay import Part, Stream

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from tests.sim.files import Files, written
 from zkboot.model import Identity, Record, State
-from zkboot.policy.cluster_view import majority
+from zkboot.policy.terms import majority
 from zkboot.record import store as records
 
 if TYPE_CHECKING:

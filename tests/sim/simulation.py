@@ -17,7 +17,7 @@ from zkboot.errors import Stale, ZkbootError
 from zkboot.loop import turn
 from zkboot.model import Action, Mode
 from zkboot.operator import commands
-from zkboot.policy.cluster_view import target
+from zkboot.policy.terms import target
 from zkboot.record import documents
 from zkboot.settings import loading
 

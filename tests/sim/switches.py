@@ -13,7 +13,7 @@ from unittest.mock import patch
 from tests.patching import everywhere
 from tests.sim.files import NodeDisk
 from zkboot import actions, policy
-from zkboot.actions import configurations, members, server, writing
+from zkboot.actions import members, server, writing
 from zkboot.actions.context import ActionContext
 from zkboot.loop import observe, turn
 from zkboot.loop.memory import Notes
@@ -34,9 +34,10 @@ from zkboot.model import (
     Unknown,
 )
 from zkboot.operator import commands
-from zkboot.policy import cluster_view, creating, majority_lost, member, no_quorum, terminating
-from zkboot.policy.cluster_view import TOO_FEW, ClusterView, absent
+from zkboot.policy import configurations, creating, majority_lost, member, no_quorum, terminating, terms
+from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.table import ROWS
+from zkboot.policy.terms import TOO_FEW, absent
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
@@ -83,7 +84,7 @@ def amending_without(*names: str) -> Switch:
 
 def claim_held(a: ActionContext) -> tuple[Record, int]:
     """Let an instance that already holds an id skip the claim, even if it has promised an empty disk."""
-    held = cluster_view.id_of(a.me.instance_id, a.record)
+    held = terms.id_of(a.me.instance_id, a.record)
     return (a.record, held) if held is not None else ORIGINAL["claim"](a)
 
 
@@ -172,10 +173,7 @@ def at_any_revision(revision: int) -> str:
 
 
 REREAD: Switch = everywhere(actions, "replace_record", replace_what_is_there)
-FOUND_AT_ANY_REVISION: Switch = [
-    (cluster_view, "too_few_at", at_any_revision),
-    *everywhere(policy, "too_few_at", at_any_revision),
-]
+FOUND_AT_ANY_REVISION: Switch = everywhere(policy, "too_few_at", at_any_revision)
 REPORTS_FIRST: Switch = [(turn, "observe", reports_first)]
 
 

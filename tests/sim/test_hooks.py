@@ -4,7 +4,7 @@ import pytest
 
 from tests.sim.director import Director
 from tests.sim.node import Link
-from zkboot.loop import turn
+from zkboot.loop import hooks
 from zkboot.world import HookWait
 
 
@@ -22,4 +22,4 @@ def test_only_an_instance_that_is_going_is_said_to_be_terminated(
     monkeypatch.setattr(Link, "wait", lambda self, hook: HookWait(0.0, 3600.0))
     (node,) = directed.grow(1)
     assert node.last is not None and node.last.observation is not None
-    assert turn.deadline(node.world, "hook", node.last.observation._replace(terminating=terminating)) == told
+    assert hooks.deadline(node.world, "hook", node.last.observation._replace(terminating=terminating)) == told

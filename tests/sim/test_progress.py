@@ -16,7 +16,7 @@ from tests.sim.simulation import Simulation
 from tests.sim.stories import create, members, wipe
 from tests.sim.sweep import FAULTS, ends_well
 from zkboot.model import State
-from zkboot.policy.cluster_view import target
+from zkboot.policy.terms import target
 
 SIZES = range(1, 8)
 MORE_WAYS = ("create and scale 1-3", "create and scale 3-5-3", "create and scale 3-1", "all wiped, with a backup")

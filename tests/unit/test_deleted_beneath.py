@@ -8,7 +8,7 @@ from tests.unit.test_cli_render import IDENTITY
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import damaged_if_deleted
 from zkboot.model import Data, Disk, DiskState, Mode
-from zkboot.policy.cluster_view import deleted_beneath
+from zkboot.policy.trust import deleted_beneath
 from zkboot.world import Peer, World
 
 SNAPSHOT = 0x200000010

@@ -1,9 +1,9 @@
 """The reports that may be deleted. A report must stay if it could be needed after the quorum is lost."""
 
 from tests.unit.test_cli_render import CONFIGURATION, DATA, IDENTITY, RECORD, SERVING
-from zkboot.actions.old_reports import is_of_no_use
 from zkboot.model import Configuration, Holds, Identity, Report
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.reports import is_of_no_use
 
 GONE = Report("i-0", "10.0.0.9", Holds.DATA, IDENTITY, 9, 17, DATA, ())
 

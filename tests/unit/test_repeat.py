@@ -9,11 +9,12 @@ import pytest
 from tests.unit.test_cli_render import SERVING
 from zkboot.errors import UnknownFact
 from zkboot.host import systemd
-from zkboot.loop import repeat
-from zkboot.loop.turn import PATIENCE, Turn, keeper
+from zkboot.loop import repeat, rest
+from zkboot.loop.hooks import PATIENCE, keeper
+from zkboot.loop.turn import Turn
 from zkboot.model import Action, ConditionAge, Decision, Group, Instance, Mode, Quorum, Unknown
 from zkboot.policy import decide
-from zkboot.policy.cluster_view import too_few_at
+from zkboot.policy.terms import too_few_at
 from zkboot.record.store import record_key, report_key
 from zkboot.settings.keys import Aws, Settings
 from zkboot.world import Listed, Peer, World
@@ -36,7 +37,7 @@ def test_a_member_that_is_taken_out_by_hand_does_not_say_that_it_is_terminated(m
 
 
 def test_the_first_pauses_are_short() -> None:
-    pauses = [repeat.pause_of(SETTINGS, times) for times in (1, 2, 3, 4, 5, 100_000)]
+    pauses = [rest.pause_of(SETTINGS, times) for times in (1, 2, 3, 4, 5, 100_000)]
     assert pauses == [0.375, 0.75, 1.5, 3, 3, 3]
 
 
@@ -46,7 +47,7 @@ def test_the_first_pauses_are_short() -> None:
 def test_a_node_looks_again_when_too_few_voters_were_found_for_long_enough(row: int, seconds: float | None, left: float) -> None:
     ages = {} if seconds is None else {too_few_at(SERVING.record.revision): ConditionAge(seconds, 0.0)}
     seen = SERVING._replace(limits=SETTINGS.limits(), condition_ages=ages)
-    assert repeat.grace(Turn(seen, Decision(row, Action.WAIT, ""), "")) == left
+    assert rest.grace(Turn(seen, Decision(row, Action.WAIT, ""), "")) == left
 
 
 @pytest.mark.parametrize(("late", "longest", "beats"), [(0, 10, 100), (25, 125, 10), (400, 500, 10)])
@@ -93,7 +94,7 @@ def test_a_started_server_ends_the_pause_when_it_serves() -> None:
     address = SERVING.me.address
     answers = Answers({address: None}, {address: Peer(Mode.NONE, 0)}, {address: Peer(Mode.LEADER, 0x100000000)})
     world: Any = SimpleNamespace(clock=answers, server=SimpleNamespace(ask=answers))  # nothing else is asked
-    repeat.rest(world, SETTINGS, Turn(SERVING, Decision(15, Action.SEED, ""), ""), 1)
+    rest.rest(world, SETTINGS, Turn(SERVING, Decision(15, Action.SEED, ""), ""), 1)
     assert answers.pauses == 2
 
 
@@ -101,7 +102,7 @@ def pauses(latest: Turn, *answers: Peer | None) -> int:
     """Return after how many pauses the next turn begins, if this node's own server gives these answers."""
     told = Answers(*({SERVING.me.address: answer} for answer in answers))
     world: Any = SimpleNamespace(clock=told, server=SimpleNamespace(ask=told))
-    repeat.rest(world, SETTINGS, latest, 1)
+    rest.rest(world, SETTINGS, latest, 1)
     return told.pauses
 
 
@@ -116,7 +117,7 @@ def test_a_node_that_decides_the_same_after_each_change_slows_down() -> None:
     address, clock = SERVING.me.address, SimpleNamespace(monotonic=float, sleep=rests.append)
     world: Any = SimpleNamespace(clock=clock, server=SimpleNamespace(ask=lambda asked: {address: Peer(Mode.LEADER, 0x100000001)}))
     for times in (3, 4, 1000):
-        repeat.rest(world, SETTINGS, Turn(SERVING._replace(quorum=None), Decision(17, Action.WAIT, ""), ""), times)
+        rest.rest(world, SETTINGS, Turn(SERVING._replace(quorum=None), Decision(17, Action.WAIT, ""), ""), times)
     assert rests == [pytest.approx(0.2), SETTINGS.timing.turn_pause]
 
 
@@ -129,8 +130,8 @@ def test_a_seed_waits_for_the_others_after_its_proof() -> None:
     assert isinstance(SERVING.quorum, Quorum)
     alone = SERVING._replace(quorum=SERVING.quorum._replace(serving=frozenset({SERVING.quorum.leader})))
     proved = Decision(6, Action.PROVE, "")
-    assert repeat.waits(Turn(alone, proved, "")) and not repeat.waits(Turn(SERVING, proved, ""))
-    assert not repeat.waits(Turn(alone._replace(group=Unknown("DescribeInstances: throttled")), proved, ""))
+    assert rest.waits(Turn(alone, proved, "")) and not rest.waits(Turn(SERVING, proved, ""))
+    assert not rest.waits(Turn(alone._replace(group=Unknown("DescribeInstances: throttled")), proved, ""))
     leads = [Peer(Mode.LEADER, 0x100000000 + size, 0, size) for size in (1, 1, 3)]
     assert pauses(Turn(alone, proved, "", peers={alone.me.address: leads[0]}), *leads) == 2
 
@@ -142,5 +143,5 @@ def test_the_first_instance_goes_on_when_all_have_reported_and_the_others_when_t
         world: Any = SimpleNamespace(clock=answers, store=SimpleNamespace(list=answers))
         instances = {i: Instance(i, "", "", "running", "Pending:Wait") for i in ("i-1", "i-2", "i-3")}
         seen = SERVING._replace(reports={}, group=Group(3, instances, True, 0.0), me=SERVING.me._replace(instance_id=me))
-        repeat.rest(world, SETTINGS, Turn(seen, Decision(13, Action.WAIT, ""), ""), 1)
+        rest.rest(world, SETTINGS, Turn(seen, Decision(13, Action.WAIT, ""), ""), 1)
         assert answers.pauses == 3, me

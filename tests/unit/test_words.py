@@ -1,9 +1,9 @@
 """The lines of servers. A new server listens on the ports in the settings, and a present member keeps its ports."""
 
 from tests.unit.test_cli_render import CONFIGURATION, SERVERS, SERVING
-from zkboot.actions.configurations import with_me_as_observer
 from zkboot.model import Limits, Ports, Role, Server
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.configurations import with_me_as_observer
 
 WORDS = ClusterView(SERVING._replace(limits=Limits(ports=Ports(12181, 12888, 13888))))
 

@@ -3,7 +3,7 @@
 from zkboot.actions.context import ActionContext
 from zkboot.errors import Stale
 from zkboot.model import Claim, Holds, Record, State
-from zkboot.policy.cluster_view import majority
+from zkboot.policy.terms import majority
 from zkboot.record import store as records
 from zkboot.steps import step
 

@@ -2,13 +2,15 @@
 
 from contextlib import suppress
 
-from zkboot.actions.configurations import address_of, configuration_of_seed, with_me_as_observer
 from zkboot.actions.context import ActionContext, password
 from zkboot.actions.server import archive, prepare_tls, release, start, stop
 from zkboot.actions.writing import claim, look_again, report_joining, report_membership
 from zkboot.errors import Stale, UnknownFact
 from zkboot.model import Configuration, DiskState, Identity, Mode
-from zkboot.policy.cluster_view import ClusterView, damaged_if_foreign, majority
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.configurations import address_of, configuration_of_seed, with_me_as_observer
+from zkboot.policy.terms import majority
+from zkboot.policy.trust import damaged_if_foreign
 from zkboot.steps import step
 
 

@@ -4,8 +4,9 @@ Otherwise one report would stay for each instance that ever existed. Without a q
 about each instance.
 """
 
-from zkboot.model import Configuration, Identity, Report, State
+from zkboot.model import State
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.reports import is_of_no_use
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
@@ -56,24 +57,3 @@ def delete_old_reports(world: World, settings: Settings, view: ClusterView) -> N
         if report is not None and is_of_no_use(report, view):
             with step("forget"):
                 world.store.delete(records.report_key(settings.cluster, instance_id))
-
-
-def is_of_no_use(report: Report, view: ClusterView) -> bool:
-    """Whether no later decision can need this report.
-
-    A report is needed if it alone tells which instance had a member's place. It is also needed if it has a newer configuration
-    than this node's own disk, because a node without a quorum learns the voters from the reports.
-    """
-    seen = view.seen
-    if seen.disk.data is None or seen.disk.data.committed is None or view.promised or not view.of_generation:
-        return False
-    assert view.quorum is not None
-    knowing = ClusterView(seen._replace(reports={**view.reports, report.instance_id: report}))
-    if any(knowing.instance_of(server) == report.instance_id for server in view.quorum.configuration.servers):
-        return False
-    told = report.data.committed if report.data else None
-    return told is None or told_at(report.identity, told) <= told_at(seen.disk.identity, seen.disk.data.committed)
-
-
-def told_at(identity: Identity | None, configuration: Configuration) -> tuple[int, int]:
-    return identity.generation if identity else 0, configuration.version

@@ -6,9 +6,10 @@ again, the node ends this promise in its report and in the record.
 
 from zkboot.actions.context import ActionContext
 from zkboot.actions.server import release, stop
-from zkboot.actions.writing import amend_record, report_joining, what_to_report, write_report
+from zkboot.actions.writing import amend_record, report_joining, write_report
 from zkboot.errors import Stale
 from zkboot.model import DiskState, Holds
+from zkboot.policy.reports import what_to_report
 
 
 def report_disk(a: ActionContext) -> str | None:

@@ -4,7 +4,6 @@ import secrets
 import uuid
 from contextlib import suppress
 
-from zkboot.actions.configurations import first_version
 from zkboot.actions.context import ActionContext, password
 from zkboot.actions.server import archive, fence_on_disk, prepare_tls, release, start, stop
 from zkboot.actions.writing import amend_record, claim, look_again, own_claim, replace_record, report_joining, write_report
@@ -20,6 +19,7 @@ from zkboot.model import (
     State,
 )
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.configurations import first_version
 from zkboot.policy.creating import build_seed
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings

@@ -1,10 +1,10 @@
 """Starts and stops this node's server, and archives its data."""
 
-from zkboot.actions.configurations import configuration_to_take_over, first_version
 from zkboot.actions.context import ActionContext
 from zkboot.actions.writing import look_again
 from zkboot.errors import Stale, UnknownFact
 from zkboot.model import Configuration, Level, Record
+from zkboot.policy.configurations import configuration_to_take_over, first_version
 from zkboot.steps import step
 from zkboot.zookeeper.zoo_cfg import super_digest
 

@@ -5,7 +5,8 @@ from collections.abc import Callable, Mapping
 from zkboot.actions.context import ActionContext
 from zkboot.errors import Stale, UnknownFact
 from zkboot.model import Claim, DiskState, Holds, Level, Observation, Record, Report, Unknown
-from zkboot.policy.cluster_view import ClusterView, id_of
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.terms import id_of
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
@@ -146,8 +147,3 @@ def ids_in_use(a: ActionContext) -> set[int]:
 def report_joining(a: ActionContext) -> None:
     if a.view.own_report is None or a.view.own_report.holds is not Holds.JOINING:
         write_report(a, Holds.JOINING)
-
-
-def what_to_report(seen: Observation) -> Holds:
-    """What a report says about this disk. A damaged disk is `unknown` until it is archived."""
-    return {DiskState.DATA: Holds.DATA, DiskState.EMPTY: Holds.STOPPED}.get(seen.disk.state, Holds.UNKNOWN)

@@ -28,9 +28,10 @@ from zkboot.model import (
     Unknown,
 )
 from zkboot.policy import canary, decide
-from zkboot.policy.cluster_view import ClusterView, damaged_if_foreign, deleted_beneath, majorities_meet, majority, unclaimed
+from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.table import ROWS
-from zkboot.policy.terms import PARAMETER
+from zkboot.policy.terms import PARAMETER, majority, unclaimed
+from zkboot.policy.trust import damaged_if_foreign, deleted_beneath, is_ours, is_outdated
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.world import Peer, World
@@ -268,10 +269,7 @@ def find_quorum(
         if isinstance(view, Unknown):
             found = found or Unknown(f"the leader at {address} answers, but its configuration could not be read: {view.why}")
             continue
-        own_seed = address == me.address and disk.identity == expected
-        if expected is not None and (
-            view.identity == expected or (own_seed and (view.identity is None or view.identity.generation <= expected.generation))
-        ):
+        if is_ours(view.identity, expected, own=address == me.address and disk.identity == expected):
             if is_outdated(disk, expected, view.configuration, leader.epoch):
                 continue
             if not isinstance(found, Quorum) or view.configuration.version > found.configuration.version:
@@ -283,21 +281,6 @@ def find_quorum(
             if own is not None and own.address == me.address:
                 foreign = Foreign(address, view.identity.cluster_id)
     return found, foreign
-
-
-def is_outdated(disk: Disk, expected: Identity | None, led: Configuration, epoch: int) -> bool:
-    """Whether a leader uses an outdated configuration: this disk has a newer committed one.
-
-    A power cut can undo a change of members on the leader's disk, and it then leads alone. The disk was read before the leader
-    was asked, so a change made meanwhile cannot look like that.
-
-    A leader of a later epoch is not outdated if each majority of its voters shares a voter with each majority of the newer
-    configuration. Its members then have all acknowledged writes, and this node returns to their configuration.
-    """
-    committed = disk.data.committed if disk.data is not None and disk.identity == expected else None
-    if committed is None or led.version >= committed.version:
-        return False
-    return epoch <= committed.version >> 32 or not majorities_meet(led.voters, committed.voters)
 
 
 def candidates(me: Me, disk: Disk, record: Record | None | Unknown, group: Group | Unknown) -> frozenset[str]:

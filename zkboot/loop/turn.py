@@ -1,22 +1,23 @@
 """One turn of the loop: observe, decide, act, and say it in one sentence."""
 
-import time
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
 from zkboot.actions import act
 from zkboot.actions.context import ActionContext
 from zkboot.actions.old_reports import delete_old_reports, end_dead_launches, end_their_hooks
-from zkboot.actions.writing import put_report, report_membership, what_to_report
+from zkboot.actions.writing import put_report, report_membership
 from zkboot.errors import DONE, HALTED, WAITING, Halted, SettingsError, Stale, ZkbootError
-from zkboot.host import systemd
 from zkboot.host.logs import where_to_look
 from zkboot.loop import pause
+from zkboot.loop.hooks import deadline, keep_waiting, keeper
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import NOBODY, Seen, learn, observe, with_backup
 from zkboot.model import Action, Decision, DiskState, Group, Holds, Observation, State, Unknown
 from zkboot.policy import decide
-from zkboot.policy.cluster_view import TOO_FEW, ClusterView
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.reports import refreshed, report_interval, what_to_report
+from zkboot.policy.terms import TOO_FEW
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
@@ -24,10 +25,7 @@ from zkboot.world import Peer, World
 
 Say = Callable[["Turn"], None]
 IDLE = (Action.WAIT, Action.HALT, Action.HEALTHY)
-KEEP = 10.0  # seconds between two signs of life to systemd and Auto Scaling during a long action
-SELDOM = 100.0  # seconds: the longest such time if AWS answers late or not at all. Lifecycle hooks wait longer
 STARTS = 5  # after this many failed starts in a row, the server is started less often
-PATIENCE = 600.0  # seconds without a sign of life until systemd ends zkboot; the unit allows a whole turn the same
 
 
 class Turn(NamedTuple):
@@ -211,51 +209,10 @@ def why_not_started(settings: Settings, notes: Notes, seen: Observation) -> str:
     return f"waiting: the server has ended soon after each of its last {starts} starts, and {every}; {where_to_look(settings)}"
 
 
-def keeper(world: World, hook: str) -> Callable[[], None]:
-    """A function that a long action calls often, so that systemd and Auto Scaling keep waiting for this node.
-
-    If AWS answers late or not at all, it is asked less often: the action itself must go on.
-    """
-    due = world.clock.monotonic() + KEEP
-
-    def keep() -> None:
-        nonlocal due
-        began = world.clock.monotonic()
-        if began < due:
-            return
-        systemd.ask_for_time(PATIENCE)
-        keep_waiting(world, hook)
-        now = world.clock.monotonic()
-        due = now + min(max(KEEP, 4 * (now - began)), SELDOM)
-
-    return keep
-
-
 def launching(settings: Settings, seen: Observation) -> str:
     """The launch hook, if Auto Scaling waits for this instance to serve; else ""."""
     own = seen.group.instances.get(seen.me.instance_id) if isinstance(seen.group, Group) else None
     return settings.aws.launch_hook if own is not None and own.lifecycle == "Pending:Wait" else ""
-
-
-def keep_waiting(world: World, hook: str) -> None | Unknown:
-    """Extend the lifecycle hook, if there is one."""
-    if not hook:
-        return None
-    with step("heartbeat"):
-        return learn(lambda: world.group.heartbeat(hook))
-
-
-def deadline(world: World, hook: str, seen: Observation) -> str:
-    """When AWS terminates this instance at the latest, as the end of a sentence. `hook` is the one that AWS waits for, or ""."""
-    found = learn(lambda: world.group.wait(hook)) if hook else None
-    if isinstance(found, Unknown):
-        return f"; it is unknown when AWS terminates this instance: {found.why}"
-    if found is None:
-        return ""
-    ends = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(found.ends))
-    if seen.terminating is not True:
-        return f"; if this instance is not in service at {ends}, AWS terminates it, and its data with it"
-    return f"; AWS terminates this instance, and its data with it, at {ends} at the latest"
 
 
 def hook_to_keep(settings: Settings, view: ClusterView, decision: Decision) -> str:
@@ -321,38 +278,3 @@ def register(world: World, settings: Settings, notes: Notes, found: Seen) -> See
     disk = seen.disk._replace(promised=seen.disk.promised or report.holds is Holds.STOPPED)
     seen = seen._replace(reports={**view.reports, seen.me.instance_id: report}, disk=disk)
     return Seen(with_backup(world, seen), found.etag, found.peers)  # with the new report, this turn may already compare backups
-
-
-def report_interval(view: ClusterView) -> float:
-    """How often this node writes its report: more often while too few voters remain, because the others wait for a newer one.
-
-    A report that is older than this finding does not count, so a new one is due at once.
-    """
-    limits, me = view.seen.limits, view.seen.me.instance_id
-    if view.found_too_few is None:
-        return limits.report
-    return min(limits.report, limits.staleness / 4) if view.valid(me) else 0.0
-
-
-def refreshed(seen: Observation, view: ClusterView, due: bool) -> Holds | None:
-    """What to report now; None if the present report stays."""
-    report, truth = view.own_report, what_to_report(seen)
-    if seen.server.running and seen.disk.state is not DiskState.DATA:
-        return None  # the disk is reported when its server has stopped
-    if view.record is not None and view.record.intent is not None:
-        return None
-    if report is None and seen.disk.promised:
-        return Holds.STOPPED  # the promise to stay stopped holds, even if the report or the data is gone
-    if report is None or report.holds is Holds.UNKNOWN:
-        return truth if report is None or truth is not Holds.UNKNOWN or due else None
-    if report.holds is Holds.DATA:
-        return truth if due or truth is not Holds.DATA else None
-    if report.holds is Holds.STOPPED and truth is Holds.DATA and seen.record is None and report.revision == 0:
-        return truth  # a server was set up here without zkboot since then; no new cluster may start over its data
-    if report.holds is Holds.STOPPED and seen.disk.state is DiskState.DAMAGED:
-        return Holds.STOPPED if report.data is not None else None  # the reported data is lost
-    if report.holds is Holds.STOPPED and seen.disk.state is DiskState.EMPTY:
-        # The data was archived or lost since that report. If zkboot was interrupted then, no report names the archive yet.
-        told = {archive.name for archive in report.archives}
-        return Holds.STOPPED if report.data is not None or {archive.name for archive in seen.disk.archives} - told else None
-    return None

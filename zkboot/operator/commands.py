@@ -17,10 +17,12 @@ from zkboot.errors import FAILED, Damaged, Halted, Stale, UnknownFact, ZkbootErr
 from zkboot.loop import pause
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import Seen, learn, observe
-from zkboot.loop.repeat import LISTING, bootstrap, wait_until
+from zkboot.loop.repeat import bootstrap
+from zkboot.loop.rest import LISTING, wait_until
 from zkboot.loop.turn import Say, Turn, turn
 from zkboot.model import Action, Change, Decision, DiskState, Holds, Intent, Observation, Quorum, Record, Report, State, Unknown
-from zkboot.policy.cluster_view import ACCEPTED, ClusterView, rank
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.terms import ACCEPTED, rank
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step

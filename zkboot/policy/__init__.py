@@ -5,9 +5,9 @@ table.py is the whole policy on one page. cluster_view.py has the terms that its
 
 from zkboot.model import Decision, Observation, Unknown
 from zkboot.policy import canary, joining
-from zkboot.policy.cluster_view import ALONE, NO_QUORUM, SILENT, TOO_FEW, UNSEEN, ClusterView, absent, too_few_at, unclaimed
+from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.table import ROWS, Row
-from zkboot.policy.terms import AS_GOOD
+from zkboot.policy.terms import ALONE, AS_GOOD, NO_QUORUM, SILENT, TOO_FEW, UNSEEN, absent, too_few_at, unclaimed
 
 
 def decide(seen: Observation, rows: tuple[Row, ...] | None = None) -> Decision:

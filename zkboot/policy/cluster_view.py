@@ -6,52 +6,8 @@ quorum serves. Use a property only if the facts that it needs are known. The pol
 
 from functools import cached_property
 
-from zkboot.model import Disk, DiskState, Holds, Identity, Record, Server, Unknown
+from zkboot.model import Holds, Server
 from zkboot.policy.survivors import Survivors
-from zkboot.policy.terms import (
-    ACCEPTED,
-    ADOPTED,
-    ALONE,
-    NO_QUORUM,
-    REGISTERED,
-    SILENT,
-    TOO_FEW,
-    UNCOUNTED,
-    UNSEEN,
-    absent,
-    id_of,
-    majorities_meet,
-    majority,
-    rank,
-    target,
-    tolerance,
-    too_few_at,
-    unclaimed,
-)
-
-__all__ = [
-    "ACCEPTED",
-    "ADOPTED",
-    "ALONE",
-    "NO_QUORUM",
-    "REGISTERED",
-    "SILENT",
-    "TOO_FEW",
-    "UNCOUNTED",
-    "UNSEEN",
-    "ClusterView",
-    "absent",
-    "damaged_if_foreign",
-    "deleted_beneath",
-    "id_of",
-    "majorities_meet",
-    "majority",
-    "rank",
-    "target",
-    "tolerance",
-    "too_few_at",
-    "unclaimed",
-]
 
 
 class ClusterView(Survivors):
@@ -134,32 +90,3 @@ class ClusterView(Survivors):
 
     def names(self, servers: tuple[Server, ...]) -> str:
         return ", ".join(self.name(s) for s in servers) or "none"
-
-
-def damaged_if_foreign(disk: Disk, record: Record | None | Unknown, instance_id: str) -> Disk:
-    """The disk, marked as damaged if it belongs to another server of the generation.
-
-    That happens if an operator clones or attaches another server's volume. ZooKeeper would start as that server, and writes that
-    this server has acknowledged could be missing.
-    """
-    if not isinstance(record, Record) or disk.state is not DiskState.DATA or disk.server_id is None:
-        return disk
-    mine = id_of(instance_id, record)
-    if mine in (None, disk.server_id) or disk.identity != Identity(record.cluster_id, record.generation):
-        return disk
-    return disk._replace(state=DiskState.DAMAGED, why=f"it is server {disk.server_id}'s, and this node is server {mine}")
-
-
-def deleted_beneath(disk: Disk, served: int) -> str:
-    """Which files were deleted while the server ran, so that the disk lacks what the server has served; "" if none is known.
-
-    `served` is the last zxid that the server has served. A new leader has the first zxid of its epoch, which is no transaction.
-    A server writes a snapshot before it serves, and a log with its first transaction. It never deletes the newest of either.
-    """
-    if disk.identity is None or not served & 0xFFFFFFFF:
-        return ""
-    if disk.state is DiskState.EMPTY:
-        return "all snapshots and logs were deleted while the server ran"
-    if disk.state is DiskState.DATA and not disk.logged and disk.data is not None and disk.data.zxid < served:
-        return "all transaction logs were deleted while the server ran"
-    return ""

@@ -1,10 +1,10 @@
 """Rows 12 to 16: before the first quorum of a cluster, or of a generation."""
 
 from zkboot.model import Action, Decision, DiskState, State
-from zkboot.policy.cluster_view import ACCEPTED, ClusterView
+from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.conflicts import versions
 from zkboot.policy.shared import TERMINATING, say
-from zkboot.policy.terms import PARAMETER
+from zkboot.policy.terms import ACCEPTED, PARAMETER
 
 
 def halt_record_lost(w: ClusterView) -> Decision:

@@ -2,7 +2,7 @@
 
 from zkboot.model import Action, Change, Decision, DiskState, Role, Server, Unknown
 from zkboot.policy.canary import no_longer_wanted
-from zkboot.policy.cluster_view import ALONE, REGISTERED, ClusterView
+from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.pending import without_lost_proposal
 from zkboot.policy.shared import (
     TERMINATING,
@@ -14,6 +14,7 @@ from zkboot.policy.shared import (
     to_be_adopted,
     why_it_cannot_follow,
 )
+from zkboot.policy.terms import ALONE, REGISTERED
 
 
 def wait_for_fact(w: ClusterView) -> Decision:

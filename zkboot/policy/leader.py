@@ -2,8 +2,9 @@
 
 from zkboot.model import Action, Change, Decision, Quorum, Role, Server
 from zkboot.policy.canary import about_others
-from zkboot.policy.cluster_view import ClusterView, majority, tolerance
+from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.shared import TERMINATING, as_voters, say
+from zkboot.policy.terms import majority, tolerance
 
 
 def why_it_stays(w: ClusterView) -> str:

@@ -1,9 +1,10 @@
 """Rows 17 to 22: the quorum is lost."""
 
 from zkboot.model import Action, Backup, Data, Decision, DiskState, Holds, Report, Server, State
-from zkboot.policy.cluster_view import ClusterView, majority, rank
+from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.creating import adopting
 from zkboot.policy.shared import TERMINATING, say
+from zkboot.policy.terms import majority, rank
 
 
 def wait_for_election(w: ClusterView) -> Decision:

@@ -2,12 +2,13 @@
 
 from zkboot.model import Action, Decision, DiskState, Record, Role, State, Unknown
 from zkboot.policy import canary
-from zkboot.policy.cluster_view import ClusterView, majority
+from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.joining import undecided
 from zkboot.policy.leader import next_change, why_it_stays
 from zkboot.policy.pending import without_lost_proposal
 from zkboot.policy.shared import hung, not_adopted, not_serving_for, replaced_generation, say, to_be_adopted, why_it_cannot_follow
 from zkboot.policy.terminating import leave, way_out
+from zkboot.policy.terms import majority
 
 
 def restore_record(w: ClusterView) -> Decision:

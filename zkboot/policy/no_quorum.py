@@ -1,10 +1,11 @@
 """Rows 9 to 11: without a quorum, what this node may do on its own."""
 
 from zkboot.model import Action, Decision, DiskState, Holds, State, Unknown
-from zkboot.policy.cluster_view import NO_QUORUM, UNSEEN, ClusterView
+from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.creating import beside_seed
 from zkboot.policy.pending import cannot_commit, leads_in_vain, without_lost_proposal
 from zkboot.policy.shared import hung, lasting, not_serving_for, replaced_generation, say
+from zkboot.policy.terms import NO_QUORUM, UNSEEN
 
 
 def too_soon_to_tell(w: ClusterView) -> bool:

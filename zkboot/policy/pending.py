@@ -5,7 +5,8 @@ majority of the proposed voters too, and these may be gone for good. The functio
 """
 
 from zkboot.model import Configuration, Decision, Holds, Mode, Server, Unknown
-from zkboot.policy.cluster_view import UNSEEN, ClusterView, majorities_meet, majority
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.terms import UNSEEN, majorities_meet, majority
 
 
 def without_lost_proposal(w: ClusterView, found: Decision) -> Decision:

@@ -1,7 +1,8 @@
 """Functions that several modules of the policy use."""
 
 from zkboot.model import Action, Change, Decision, DiskState, Role, Server, Unknown
-from zkboot.policy.cluster_view import SILENT, ClusterView
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.terms import SILENT
 
 TERMINATING = "Auto Scaling is terminating this instance"
 

@@ -1,8 +1,9 @@
 """Row 2: Auto Scaling is terminating this instance."""
 
 from zkboot.model import Action, Change, Decision, DiskState, Role, Server, State, Unknown
-from zkboot.policy.cluster_view import NO_QUORUM, ClusterView, majority
+from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.shared import TERMINATING, as_voters, lasting, not_adopted, say
+from zkboot.policy.terms import NO_QUORUM, majority
 
 
 def can_go(w: ClusterView) -> bool:

@@ -1,9 +1,20 @@
 """Which configuration a server starts with."""
 
-from zkboot.actions.context import ActionContext
+from typing import Protocol
+
 from zkboot.errors import Stale
-from zkboot.model import Configuration, Record, Role, Server, Unknown
-from zkboot.policy.cluster_view import ClusterView, majority, rank
+from zkboot.model import Configuration, Decision, Record, Role, Server, Unknown
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.terms import majority, rank
+
+
+class Decided(Protocol):
+    """A decision, and the view on which it was made."""
+
+    @property
+    def view(self) -> ClusterView: ...
+    @property
+    def decision(self) -> Decision: ...
 
 
 def first_version(record: Record) -> int:
@@ -26,7 +37,7 @@ def with_me_as_observer(known: Configuration, me: Server) -> Configuration:
     return Configuration(max(known.version - 1, 0), (*others, mine._replace(role=Role.OBSERVER)))
 
 
-def configuration_of_seed(a: ActionContext, record: Record) -> Configuration:
+def configuration_of_seed(a: Decided, record: Record) -> Configuration:
     """The configuration for a server that joins the seed: it contains the seed alone."""
     found = next(((i, c) for i, c in record.members.items() if c.instance_id == record.seed), None)
     if found is None:
@@ -34,7 +45,7 @@ def configuration_of_seed(a: ActionContext, record: Record) -> Configuration:
     return Configuration(first_version(record), (a.view.line(found[0], found[1].address),))
 
 
-def configuration_to_take_over(a: ActionContext, own: Configuration) -> Configuration | None:
+def configuration_to_take_over(a: Decided, own: Configuration) -> Configuration | None:
     """The configuration that replaces the committed one on this disk before a start; None if the committed one stays.
 
     `own` is the committed configuration. It has no servers if the root disk was replaced.
@@ -44,7 +55,7 @@ def configuration_to_take_over(a: ActionContext, own: Configuration) -> Configur
     return found if found != own else None
 
 
-def to_elect(a: ActionContext, own: Configuration) -> Configuration:
+def to_elect(a: Decided, own: Configuration) -> Configuration:
     """The configuration to elect a leader with, if no quorum is seen.
 
     This disk's own configuration can be outdated. If all other members were replaced meanwhile, the server would wait for the old
@@ -78,18 +89,18 @@ def committed_without_me(w: ClusterView) -> Configuration | None:
     return mine.pending if as_much >= majority(len(mine.pending.voters)) else None
 
 
-def with_my_vote(a: ActionContext, known: Configuration) -> Configuration:
+def with_my_vote(a: Decided, known: Configuration) -> Configuration:
     """The known configuration, with this node as a voter if a proposal makes it one.
 
     The proposal may have been committed before a power cut undid that on this disk. The other members then count this server's
     vote. As an observer it would vote for anybody, whatever data it has itself. And a server that is missing in its own
     configuration does not start. With one voter more, each majority still contains a former voter.
     """
-    mine, data = a.view.is_own(known), a.seen.disk.data
+    mine, data = a.view.is_own(known), a.view.seen.disk.data
     if mine is not None and (mine.role is Role.PARTICIPANT or a.view.vote is None or a.decision.aside):
         return known
     assert a.view.own_id is not None
-    vote = a.view.vote or a.view.line(a.view.own_id, a.me.address)
+    vote = a.view.vote or a.view.line(a.view.own_id, a.view.seen.me.address)
     others = (s for s in known.servers if s.id != vote.id and s.address != vote.address)
     # Other members may know this server as an observer, and taking over their configuration would make it one again. So the
     # version stays. A server that was never a member must take theirs over (`with_me_as_observer`), so its version is lower.
@@ -98,9 +109,9 @@ def with_my_vote(a: ActionContext, known: Configuration) -> Configuration:
     return Configuration(version, tuple(sorted((*others, vote))))
 
 
-def newest_reported(a: ActionContext) -> Configuration | None:
+def newest_reported(a: Decided) -> Configuration | None:
     """The newest committed configuration that a member of this generation reported; None if record or reports are unknown."""
-    readable = a.view.record is not None and not isinstance(a.seen.reports, Unknown)
+    readable = a.view.record is not None and not isinstance(a.view.seen.reports, Unknown)
     return a.view.newest if readable else None
 
 

@@ -1,0 +1,65 @@
+"""What this node reports and when, and which reports nobody needs any more."""
+
+from zkboot.model import Configuration, DiskState, Holds, Identity, Observation, Report
+from zkboot.policy.cluster_view import ClusterView
+
+
+def what_to_report(seen: Observation) -> Holds:
+    """What a report says about this disk. A damaged disk is `unknown` until it is archived."""
+    return {DiskState.DATA: Holds.DATA, DiskState.EMPTY: Holds.STOPPED}.get(seen.disk.state, Holds.UNKNOWN)
+
+
+def report_interval(view: ClusterView) -> float:
+    """How often this node writes its report: more often while too few voters remain, because the others wait for a newer one.
+
+    A report that is older than this finding does not count, so a new one is due at once.
+    """
+    limits, me = view.seen.limits, view.seen.me.instance_id
+    if view.found_too_few is None:
+        return limits.report
+    return min(limits.report, limits.staleness / 4) if view.valid(me) else 0.0
+
+
+def refreshed(seen: Observation, view: ClusterView, due: bool) -> Holds | None:
+    """What to report now; None if the present report stays."""
+    report, truth = view.own_report, what_to_report(seen)
+    if seen.server.running and seen.disk.state is not DiskState.DATA:
+        return None  # the disk is reported when its server has stopped
+    if view.record is not None and view.record.intent is not None:
+        return None
+    if report is None and seen.disk.promised:
+        return Holds.STOPPED  # the promise to stay stopped holds, even if the report or the data is gone
+    if report is None or report.holds is Holds.UNKNOWN:
+        return truth if report is None or truth is not Holds.UNKNOWN or due else None
+    if report.holds is Holds.DATA:
+        return truth if due or truth is not Holds.DATA else None
+    if report.holds is Holds.STOPPED and truth is Holds.DATA and seen.record is None and report.revision == 0:
+        return truth  # a server was set up here without zkboot since then; no new cluster may start over its data
+    if report.holds is Holds.STOPPED and seen.disk.state is DiskState.DAMAGED:
+        return Holds.STOPPED if report.data is not None else None  # the reported data is lost
+    if report.holds is Holds.STOPPED and seen.disk.state is DiskState.EMPTY:
+        # The data was archived or lost since that report. If zkboot was interrupted then, no report names the archive yet.
+        told = {archive.name for archive in report.archives}
+        return Holds.STOPPED if report.data is not None or {archive.name for archive in seen.disk.archives} - told else None
+    return None
+
+
+def is_of_no_use(report: Report, view: ClusterView) -> bool:
+    """Whether no later decision can need this report.
+
+    A report is needed if it alone tells which instance had a member's place. It is also needed if it has a newer configuration
+    than this node's own disk, because a node without a quorum learns the voters from the reports.
+    """
+    seen = view.seen
+    if seen.disk.data is None or seen.disk.data.committed is None or view.promised or not view.of_generation:
+        return False
+    assert view.quorum is not None
+    knowing = ClusterView(seen._replace(reports={**view.reports, report.instance_id: report}))
+    if any(knowing.instance_of(server) == report.instance_id for server in view.quorum.configuration.servers):
+        return False
+    told = report.data.committed if report.data else None
+    return told is None or told_at(report.identity, told) <= told_at(seen.disk.identity, seen.disk.data.committed)
+
+
+def told_at(identity: Identity | None, configuration: Configuration) -> tuple[int, int]:
+    return identity.generation if identity else 0, configuration.version

@@ -1,0 +1,56 @@
+"""Which leader and which disk this node trusts."""
+
+from zkboot.model import Configuration, Disk, DiskState, Identity, Record, Unknown
+from zkboot.policy.terms import id_of, majorities_meet
+
+
+def is_ours(shown: Identity | None, expected: Identity | None, own: bool) -> bool:
+    """Whether a leader with that identity znode leads this generation. `own`: it is this node's server, with a disk of it.
+
+    A seed shows the former identity, or none, until it has proved its quorum. Only its own node trusts it so long.
+    """
+    return expected is not None and (shown == expected or (own and (shown is None or shown.generation <= expected.generation)))
+
+
+def is_outdated(disk: Disk, expected: Identity | None, led: Configuration, epoch: int) -> bool:
+    """Whether a leader uses an outdated configuration: this disk has a newer committed one.
+
+    A power cut can undo a change of members on the leader's disk, and it then leads alone. The disk was read before the leader
+    was asked, so a change made meanwhile cannot look like that.
+
+    A leader of a later epoch is not outdated if each majority of its voters shares a voter with each majority of the newer
+    configuration. Its members then have all acknowledged writes, and this node returns to their configuration.
+    """
+    committed = disk.data.committed if disk.data is not None and disk.identity == expected else None
+    if committed is None or led.version >= committed.version:
+        return False
+    return epoch <= committed.version >> 32 or not majorities_meet(led.voters, committed.voters)
+
+
+def damaged_if_foreign(disk: Disk, record: Record | None | Unknown, instance_id: str) -> Disk:
+    """The disk, marked as damaged if it belongs to another server of the generation.
+
+    That happens if an operator clones or attaches another server's volume. ZooKeeper would start as that server, and writes that
+    this server has acknowledged could be missing.
+    """
+    if not isinstance(record, Record) or disk.state is not DiskState.DATA or disk.server_id is None:
+        return disk
+    mine = id_of(instance_id, record)
+    if mine in (None, disk.server_id) or disk.identity != Identity(record.cluster_id, record.generation):
+        return disk
+    return disk._replace(state=DiskState.DAMAGED, why=f"it is server {disk.server_id}'s, and this node is server {mine}")
+
+
+def deleted_beneath(disk: Disk, served: int) -> str:
+    """Which files were deleted while the server ran, so that the disk lacks what the server has served; "" if none is known.
+
+    `served` is the last zxid that the server has served. A new leader has the first zxid of its epoch, which is no transaction.
+    A server writes a snapshot before it serves, and a log with its first transaction. It never deletes the newest of either.
+    """
+    if disk.identity is None or not served & 0xFFFFFFFF:
+        return ""
+    if disk.state is DiskState.EMPTY:
+        return "all snapshots and logs were deleted while the server ran"
+    if disk.state is DiskState.DATA and not disk.logged and disk.data is not None and disk.data.zxid < served:
+        return "all transaction logs were deleted while the server ran"
+    return ""
