@@ -7,48 +7,54 @@ is not what its function returns.
 import re
 from collections.abc import Callable
 from pathlib import Path
+from textwrap import indent
 
-from docs import tables
+from docs import commands, tables
 from tests.policy.scenery import Alone, Among, observe
+from zkboot.backup.manifest import name_of
 from zkboot.cli import output
 from zkboot.cli.status import Figures, Next, Status, Stream
-from zkboot.loop.turn import Turn
+from zkboot.loop.chores import CHORES
+from zkboot.loop.turn import Turn, in_lines
 from zkboot.policy import decide
-from zkboot.policy.table import ROWS, Row, When
+from zkboot.policy.table import ROWS, RULES, Row, When
 
 HERE = Path(__file__).resolve().parent
 NOTE = "<!-- Written by docs/generate.py: change it there, then run `make docs`. -->"
 
 PARTS = {
-    1: "Before anything else",
-    3: "A quorum serves",
-    9: "No quorum is seen: continue with the data that is there",
-    12: "The cluster has no record",
-    15: "A generation is beginning",
-    17: "The quorum is lost",
+    "mend_log": "Before anything else",
+    "rewrite_record": "A quorum serves",
+    "start_own_data": "No quorum is seen: continue with the data that is there",
+    "record_lost": "The cluster has no record",
+    "build_seed": "A generation is beginning",
+    "await_election": "The quorum is lost",
 }
+POLICY = f"""# The policy
+
+{NOTE}
+
+Each turn takes **the first row whose conditions all hold** ([table.py](../zkboot/policy/table.py)). `sudo zkboot plan --why`
+shows that row, and why each row above it does not match. JSON and metrics have the row's number, which never changes.
+The terms are in the [glossary](glossary.md).
+
+- Without a quorum, a turn first writes this node's report if one is due ([reports.py](../zkboot/policy/reports.py)).
+- An action stops and says why if the facts have changed, or if something that it needs is not there yet.
+- `conflict`, `record_lost` and `operator_chooses` [halt](halted.md). So does `build_seed` if SSM names another cluster."""
 
 
 def policy() -> str:
-    """The table of zkboot/policy/table.py."""
-    lines = [
-        "# The policy",
-        "",
-        NOTE,
-        "",
-        "Each turn reads this table from the top and takes **the first row whose conditions all hold**. The table is",
-        "[zkboot/policy/table.py](../zkboot/policy/table.py); the last column is the function that decides the details and says",
-        "the sentence. `sudo zkboot plan --why` shows for this moment which row matches, and why each row above it does not.",
-        "",
-        "The terms are in the [glossary](glossary.md). After a halt (rows 1, 12 and 22), see [halted.md](halted.md).",
-        "",
-        "**Who reseeds after a lost majority?** Row 19: the living member with the newest data, which is the highest epoch, then",
-        "the highest zxid. `holdings` in [survivors.py](../zkboot/policy/survivors.py) puts them in this order.",
-    ]
+    """The tables of zkboot/policy/table.py and zkboot/loop/chores.py."""
+    lines = [POLICY]
     for row in ROWS:
-        if row.number in PARTS:
-            lines += ["", f"## {PARTS[row.number]}", "", "| row | if | then | why | code |", "|---|---|---|---|---|"]
-        lines.append(f"| {row.number} | {conditions(row)} | {row.does} | {row.why} | {code(row)} |")
+        if row.name in PARTS:
+            lines += ["", f"## {PARTS[row.name]}", "", "| row | number | if | then | why |", "|---|---|---|---|---|"]
+        lines.append(f"| {link(row.name, row.then)} | {row.number} | {conditions(row)} | {row.does} | {row.why} |")
+    lines += ["", "## Rules for every row", ""]
+    lines += [f"- {link(rule.__name__, rule)}: {does}" for rule, does in RULES.items()]
+    lines += ["", "## Chores", "", "They follow the action. If one fails, the log message says `could not …`.", ""]
+    lines += ["| chore | in which turn | what is done |", "|---|---|---|"]
+    lines += [f"| {name} | {'any' if chore.always else 'a healthy one'} | {chore.does} |" for name, chore in CHORES.items()]
     return "\n".join(lines) + "\n"
 
 
@@ -57,10 +63,25 @@ def conditions(row: Row) -> str:
     return "<br>and ".join(condition.text for condition in row.when)
 
 
-def code(row: Row) -> str:
-    """The function that decides the details, as a link to its file."""
-    module = row.then.__module__
-    return f"[{module.rpartition('.')[2]}.{row.then.__name__}](../{module.replace('.', '/')}.py)"
+def link(name: str, function: Callable[..., object]) -> str:
+    return f"[{name}](../{function.__module__.replace('.', '/')}.py)"
+
+
+# The examples come from the tests' situations, with the names that the other pages use.
+NAMES = {
+    "keepers": "orders",
+    "/zkboot/x/": "/zkboot/orders/",
+    "cluster-of-ours": "3f0c…",
+    "cluster-of-others": "9b7e…",
+    "backup-1": name_of(1_795_000_000),
+    r"\b1(?=/\w+-\w+-1/)": "123456789012",
+}
+
+
+def example(text: str) -> str:
+    for name, better in NAMES.items():
+        text = re.sub(name, better, text)
+    return text
 
 
 # The examples of halted.md: the situations in which zkboot says these sentences.
@@ -94,12 +115,12 @@ HALTS = {
 
 
 def halted() -> str:
-    """The page with each example, the line below its mark, as zkboot says it."""
+    """The page with each example, the lines below its mark, as `zkboot plan` says it."""
 
     def said(mark: re.Match[str]) -> str:
-        return f"{mark[1]}> {decide(observe(HALTS[mark[2]])).reason}"
+        return mark[1] + indent(example(in_lines(decide(observe(HALTS[mark[2]])))), "> ") + "\n"
 
-    return re.sub(r"(<!-- halt: (.*) -->\n)>.*", said, (HERE / "halted.md").read_text(encoding="utf-8"))
+    return re.sub(r"(<!-- halt: (.*) -->\n)(?:>.*\n)+", said, (HERE / "halted.md").read_text(encoding="utf-8"))
 
 
 def operations() -> str:
@@ -109,12 +130,13 @@ def operations() -> str:
     figures = {1: Figures("3.9.7", 0, 14, 86_400 * 9), 2: Figures(), 3: Figures("3.9.7", 0, 11, 86_400 * 9)}
     due = Next(backup=3600 * 13, drill=86_400 * 4, audit=240)
     told = output.status(Status(Turn(seen, decision, decision.reason), figures, next=due, stream=Stream(4.0, "")))
-    example = "".join(f"    {line}\n" for line in told.splitlines())
+    shown = indent(example(told), "    ") + "\n"
     page = (HERE / "operations.md").read_text(encoding="utf-8")
-    return re.sub(r"(<!-- status, written by `make docs` -->\n\n)(?:    .*\n)*", lambda mark: mark[1] + example, page)
+    return re.sub(r"(<!-- status, written by `make docs` -->\n\n)(?:    .*\n)*", lambda mark: mark[1] + shown, page)
 
 
 PAGES: dict[str, Callable[[], str]] = {
+    "commands.md": commands.page,
     "halted.md": halted,
     "monitoring.md": lambda: tables.page("monitoring.md"),
     "operations.md": operations,

@@ -138,9 +138,7 @@ class Record(NamedTuple):
     created: tuple[int, ...]  # the generations that were created
     zk_epoch: int  # the next seed's ZooKeeper epoch is higher
     members: Mapping[int, Claim]
-    source: str = (
-        ""  # what the seed is built from: see `zkboot.backup.source` ("" once it was given up), or an archive of the seed
-    )
+    source: str = ""  # of the seed's data: a backup (`zkboot.backup.source`; "" once it was given up), or the seed's archive
     intent: Intent | None = None
 
 
@@ -247,6 +245,7 @@ class Disk(NamedTuple):
     promised: bool = False  # the root disk's copy of an `empty` report: the server stays stopped
     archives: tuple[Archive, ...] = ()
     logged: bool = True  # there is a transaction log; a server creates the first one with its first transaction
+    torn: bool = False  # the damage is a torn log, which can be mended
 
 
 class Level(IntEnum):
@@ -366,6 +365,15 @@ class Limits(NamedTuple):
     canary: float = 60.0  # how long the canary is compared with the others; 0 is off
 
 
+class Places(NamedTuple):
+    """What a decision may have to name."""
+
+    launch_hook: str = ""
+    termination_hook: str = ""
+    archives: str = ""  # the folder
+    logs: str = ""  # which log to read, in words
+
+
 class Observation(NamedTuple):
     """All facts of one turn."""
 
@@ -377,7 +385,7 @@ class Observation(NamedTuple):
     reports: Mapping[str, Report] | Unknown
     group: Group | Unknown
     witnesses: tuple[str, ...] | Unknown  # traces of a cluster outside its record ("SSM parameter /zkboot/a/cluster-id")
-    backup: Backup | None | Unknown  # the newest verified one; read only if the decision needs it
+    backup: Backup | None | Unknown  # the newest one; read only if the decision needs it
     disk: Disk
     server: Process
     quorum: Quorum | None | Unknown
@@ -386,7 +394,12 @@ class Observation(NamedTuple):
     condition_ages: Mapping[str, ConditionAge] = {}
     restarts: int = 0  # restarts of this node's server since it last served in a quorum
     comparison: Comparison | None | Unknown = None  # read only if this node is the canary
-    bucket: str = ""  # which has the record, for sentences
+    bucket: str = ""  # which has the record, for messages
+    places: Places = Places()
+    pause: str = ""  # until when the cluster is paused, in words; read only if a pause would hold the decision back
+    starts: int = 0  # starts of this node's server that followed each other within `Limits.start`
+    since_start: float = float("inf")  # seconds since the last of them
+    since_report: float = float("inf")  # seconds since this node last wrote a report that was due
 
 
 class Action(StrEnum):
@@ -415,6 +428,8 @@ class Action(StrEnum):
     STOP = "stop"  # stop a server that runs on data that it may not use
     RESEED = "reseed"
     RESTORE = "restore"
+    MEND = "mend"  # a torn log
+    ARCHIVE = "archive"  # a damaged disk
 
 
 class Change(NamedTuple):
@@ -435,3 +450,9 @@ class Decision(NamedTuple):
     aside: bool = False  # set a pending configuration aside before the start
     back_up: bool = False  # make a last backup before the termination continues
     conditions: tuple[str, ...] = ()
+    name: str = ""  # of the row
+    choices: tuple[str, ...] = ()  # for the operator after a halt; the reason ends with them
+    marks: bool = False  # first mark the disk as replaced
+    report: Holds | None = None  # first write this report
+    hook: str = ""  # the lifecycle hook to extend
+    pausable: bool = False  # a pause holds it back

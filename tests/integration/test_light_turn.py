@@ -1,6 +1,7 @@
 """The quick check with a real server. It ends healthy without an AWS call, and without the imports of a whole turn."""
 
 import json
+import os
 import socket
 import subprocess
 import sys
@@ -68,12 +69,14 @@ class Node:
             cluster = "demo"
             [aws]
             bucket = "demo-bucket"
+            log_group = "/zkboot/demo"
             metadata_endpoint = "{metadata}"
             endpoint_url = "http://127.0.0.1:1"  # nothing answers there
             [node]
             service = "process"
             conf_dir = "{root}/conf"
             data_dir = "{root}/data"
+            run_dir = "{root}/run"
             state_dir = "{root}/state"
             [zookeeper]
             client_port = {client}
@@ -134,8 +137,8 @@ class Node:
             assert time.monotonic() < deadline, (self.root / "zookeeper.log").read_text()[-4000:]
             time.sleep(0.05)
 
-    def recover(self, *options: str, journal: str = "/nowhere") -> tuple[bool, str, set[str]]:
-        """Run `recover`.
+    def recover(self, journal: str = "/nowhere") -> tuple[bool, str, set[str]]:
+        """Run the timer's `recover`.
 
         Returns whether the quick check ended the command, its output, and the imported top-level modules. `journal` is a socket
         for its figures.
@@ -146,8 +149,8 @@ class Node:
             f"figures.JOURNAL = {journal!r}\nended = quick_check.ends_here(sys.argv[1:])\n"
             "print(ended, *{name.partition('.')[0] for name in sys.modules})"
         )
-        command = [sys.executable, "-c", code, "recover", "--config", str(self.config), *options]
-        *said, last = subprocess.run(command, capture_output=True, text=True, check=True, timeout=DEADLINE).stdout.splitlines()
+        command, env = [sys.executable, "-c", code, "recover", "--quiet"], os.environ | {"ZKBOOT_CONFIG": str(self.config)}
+        *said, last = subprocess.check_output(command, env=env, text=True, timeout=DEADLINE).splitlines()
         ended, *modules = last.split()
         return ended == "True", "\n".join(said), set(modules)
 
@@ -168,13 +171,13 @@ def node(tmp_path: Path, metadata: str, provider: str) -> Iterator[Node]:
 
 def test_a_healthy_node_needs_no_aws_and_no_dear_import(node: Node, tree: dict[str, str]) -> None:
     ended, said, modules = node.recover()
-    assert ended and said.endswith(" healthy: server 1 serves as leader in generation 1")
+    assert ended and not said
     assert modules & DEAR == set()
-    assert json.loads(node.recover("--json")[1])["message"] == "healthy: server 1 serves as leader in generation 1"
 
-    command = [sys.executable, "-m", "zkboot", "recover", "--config", str(node.config)]
+    command = [sys.executable, "-m", "zkboot", "recover", "--json", "--config", str(node.config)]
     whole = subprocess.run(command, capture_output=True, text=True, check=False, timeout=DEADLINE)
-    assert (whole.returncode, whole.stderr) == (0, "") and whole.stdout.endswith("in generation 1\n")
+    assert (whole.returncode, whole.stderr) == (0, "")
+    assert json.loads(whole.stdout)["message"] == "healthy: server 1 serves as leader in generation 1"
 
     tree[STATE] = "Terminated"
     assert node.recover()[:2] == (False, "")
@@ -204,10 +207,9 @@ def test_its_figures_are_one_line_to_the_journal_and_as_light(node: Node, tmp_pa
         path = f"{folder}/journal"  # pytest's own folders have too long names for a socket
         journal.bind(path)
         journal.settimeout(10)
-        options = ["--set", "aws.log_group=/zkboot/demo", "--set", f"node.run_dir={tmp_path}/run"]
         told = []
         for _ in range(2):
-            ended, _, modules = node.recover(*options, journal=path)
+            ended, _, modules = node.recover(journal=path)
             assert ended and modules & DEAR == set()
             told.append(dict(line.split("=", 1) for line in journal.recv(65536).decode().splitlines()))
     assert [(entry["SYSLOG_IDENTIFIER"], entry["PRIORITY"]) for entry in told] == [("zkboot-metrics", "7")] * 2
@@ -266,4 +268,4 @@ def test_a_journal_that_is_full_keeps_no_turn_waiting(node: Node, tmp_path: Path
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as other, pytest.raises(BlockingIOError):
             while True:
                 other.sendto(b"x" * 4096, f"{folder}/journal")
-        assert node.recover("--set", "aws.log_group=/zkboot/demo", journal=f"{folder}/journal")[0]
+        assert node.recover(journal=f"{folder}/journal")[0]

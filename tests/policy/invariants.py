@@ -23,7 +23,7 @@ class Invariant(NamedTuple):
 
 
 ALL: list[tuple[Invariant, frozenset[Action]]] = []
-EVERY = frozenset(Action)
+EVERY = frozenset(Action) - {Action.MEND, Action.ARCHIVE}  # a repair comes before all else, and has its own invariants
 STARTS = (Action.START, Action.RESTART)
 PASSIVE = (Action.WAIT, Action.HALT, Action.HEALTHY)
 NEW_GENERATION = (Action.RESEED, Action.RESTORE)
@@ -53,6 +53,23 @@ def breaks(invariant: Invariant, facts: Facts, decision: Decision) -> bool:
 def by_action() -> dict[Action, list[Invariant]]:
     """Return the invariants that are checked for a decision with each action."""
     return {action: [i for i, actions in ALL if action in actions] for action in Action}
+
+
+# --- repairs
+
+
+@invariant(*Action)
+def a_torn_log_is_mended_first(f: Facts, d: Decision) -> bool:
+    """A torn log is mended before anything else is done, and only while the server is stopped."""
+    return (d.action is Action.MEND) == (f.disk.torn and not f.running)
+
+
+@invariant(*Action)
+def nobody_waits_for_a_damaged_disk(f: Facts, d: Decision) -> bool:
+    """Without a quorum, a stopped server's damaged disk is archived if its report says `data`. No other disk is."""
+    known = f.seen.quorum is None and not f.unknown.keys() & {"record", "reports"} and not (f.record and f.record.intent)
+    may = known and f.disk.state is DiskState.DAMAGED and not f.disk.torn and not f.running
+    return may if d.action is Action.ARCHIVE else not (may and f.me in f.reports and f.reports[f.me].holds is Holds.DATA)
 
 
 # --- an unknown fact is not an absent fact

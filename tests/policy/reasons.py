@@ -7,11 +7,15 @@ from zkboot.model import Action, Decision, DiskState, State, Unknown
 from zkboot.policy.terms import UNSEEN
 
 
-@invariant()
+@invariant(*Action)
 def a_decision_gives_its_reason(f: Facts, d: Decision) -> bool:
     """Every decision has a row and one line of reason."""
     return (
-        1 <= d.row <= 22 and len(d.reason) > 10 and "\n" not in d.reason and "None" not in d.reason and "Unknown(" not in d.reason
+        bool(d.row and d.name)
+        and len(d.reason) > 10
+        and "\n" not in d.reason
+        and "None" not in d.reason
+        and "Unknown(" not in d.reason
     )
 
 
@@ -41,7 +45,7 @@ def waiting_with_what_is_over_says_so(f: Facts, d: Decision) -> bool:
 
     It also names the generation. This applies while the record cannot be read.
     """
-    if d.row not in (4, 11) or not f.disk.over or f.running or not isinstance(f.seen.record, Unknown):
+    if d.name not in ("member_stopped", "fact_unknown") or not f.disk.over or f.running or not isinstance(f.seen.record, Unknown):
         return True
     assert f.disk.identity is not None
     return f"generation {f.disk.identity.generation}, which was replaced" in d.reason
@@ -166,7 +170,7 @@ def waiting_for_reports_names_the_silent(f: Facts, d: Decision) -> bool:
 @invariant(Action.WAIT)
 def waiting_for_the_seed_names_it(f: Facts, d: Decision) -> bool:
     """If a node waits for a seed, its sentence names the seed and its generation."""
-    if d.row != 16 or f.record is None:
+    if d.name != "await_seed" or f.record is None:
         return True
     return f.record.seed in d.reason and str(f.record.generation) in d.reason
 

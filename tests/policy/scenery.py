@@ -318,6 +318,7 @@ def disk_of(name: str, configuration: str, promised: bool, archive: bool, kept: 
         "damaged": Disk(
             DiskState.DAMAGED, "log.200000001: a checksum is wrong", OURS, kept, data=data, promised=promised, archives=archives
         ),
+        "torn": full._replace(state=DiskState.DAMAGED, why="log.200000001: torn", torn=True),
         "data": full,
         "data, built by me, unfenced": full._replace(seeded=True),
         "data, built by me, fenced": full._replace(seeded=True, fenced=True),
@@ -396,7 +397,7 @@ BACKUP: dict[str, Backup | None | Unknown] = {
     "none": None,
     "behind": Backup("backup-1", OLDER, 1, 0x100000005, 100.0),
     "ahead": Backup("backup-1", OURS, 2, 0x2000000FF, 100.0),
-    "ahead, too old": Backup("backup-1", OURS, 2, 0x2000000FF, 100_000.0),
+    "ahead, too old": Backup("backup-1", OURS, 2, 0x2000000FF, 5_412.0),
     "ahead, made without a quorum": Backup("backup-1", OURS, 2, 0x2000000FF, None),
     "ahead, of an older generation": Backup("backup-1", OLDER, 2, 0x2000000FF, 100.0),
     "unknown": Unknown("S3: AccessDenied listing the backups"),

@@ -286,7 +286,7 @@ def alone_first_creation(record: str) -> Iterator[Alone]:
 def alone_conflicts(record: str) -> Iterator[Alone]:
     """Yield conflicts: another scope, cluster or generation, an operator command, or a foreign leader."""
     for disk, own, server, conflict, quorum in product(
-        (*DISKS, "data of another cluster", "data of a newer generation"),
+        (*DISKS, "torn", "data of another cluster", "data of a newer generation"),
         ("nothing", "data"),
         ("stopped", "young", "follows"),
         ("none", "scope", "intent", "foreign"),

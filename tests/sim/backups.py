@@ -1,6 +1,6 @@
 """The backups of a simulated region, and each node's access to them.
 
-zkboot's own code finds out what the bucket has. Simplified: each backup is verified when it is made, and is undamaged until the
+zkboot's own code finds out what the bucket has. Two backups of three are verified. Simplified: each is undamaged until the
 schedule damages it. A download takes no time, except if the schedule delays it.
 """
 
@@ -117,7 +117,8 @@ class Backups:
             zkboot="",
             zookeeper="",
         )
-        for ending, body in ((ARCHIVE, b""), (MANIFEST, manifests.to_json(made)), (VERIFIED, b"{}")):
+        parts = [(ARCHIVE, b""), (MANIFEST, manifests.to_json(made)), (VERIFIED, b"{}")]
+        for ending, body in parts[:2] if len(self.made) % 3 == 2 else parts:
             self.objects.put(f"{self.prefix}{name}{ending}", body)
         self.made.append(Copied(unpack.of_manifest(made, 0.0), list(files.log)))
         node.tell(f"backup {name} is made, up to {files.zxid:#x}")
@@ -127,7 +128,8 @@ class Backups:
         changes, then, found = self._newest.get(cluster_id, (-1, 0.0, None))
         now = float(int(self._sim.now))
         if changes != self.objects.changes:
-            then, found = now, find(cluster_id)
+            changes, then, found = self.objects.changes, now, find(cluster_id)
+            assert changes == self.objects.changes, "looking for the newest backup wrote into the bucket"
             self._newest[cluster_id] = self.objects.changes, then, found
         return found._replace(age=found.age + now - then) if found and found.age is not None else found
 

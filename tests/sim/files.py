@@ -184,7 +184,7 @@ class NodeDisk:
             return about
         data = Data(f.current_epoch, f.accepted_epoch, f.zxid, f.committed, f.pending)
         if f.damaged:
-            return about._replace(state=DiskState.DAMAGED, why="log.1: checksum", data=data)
+            return about._replace(state=DiskState.DAMAGED, why="log.1: checksum", data=data, torn=f.torn)
         return about._replace(state=DiskState.DATA, data=data)
 
     def mend(self) -> bool:

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 from tests.patching import everywhere
-from tests.sim import schedule, switches
+from tests.sim import planned, schedule, switches
 from tests.sim.clauses import LOST, TWO
 from tests.sim.files import NodeDisk
 from tests.sim.switches import Switch
@@ -16,7 +16,7 @@ from zkboot import actions
 from zkboot.actions.context import ActionContext
 from zkboot.loop import turn
 from zkboot.loop.memory import Notes
-from zkboot.loop.observe import Seen
+from zkboot.loop.observe import Seen, observe
 from zkboot.model import Configuration, DiskState
 from zkboot.policy import configurations
 from zkboot.policy.terms import NO_QUORUM
@@ -48,13 +48,14 @@ class Loss(NamedTuple):
     found: str
 
 
-REGISTER: Any = turn.register
+UNWATCHED: Switch = [(planned, "READS", ("",)), (planned, "differences", lambda node, made: ())]
 REACHABLE: Any = Stream.reachable
 TO_TAKE_OVER: Any = configurations.configuration_to_take_over
 
 
-def wipes_when_alone(world: World, settings: Settings, notes: Notes, found: Seen) -> Seen:
+def wipes_when_alone(world: World, settings: Settings, notes: Notes) -> Seen:
     """If a server has run for a while and seen no leader, start again with an empty disk."""
+    found = observe(world, settings, notes)
     seen = found.observation
     alone = seen.condition_ages.get(NO_QUORUM)
     waited = min(alone.seconds, seen.server.age) if alone else 0.0
@@ -63,8 +64,7 @@ def wipes_when_alone(world: World, settings: Settings, notes: Notes, found: Seen
         assert isinstance(world.disk, NodeDisk)
         world.disk.wipe()
         found = Seen(seen._replace(disk=world.disk.read(), server=world.server.process()), found.etag)
-    registered: Seen = REGISTER(world, settings, notes, found)
-    return registered
+    return found
 
 
 def voters_that_answer(a: ActionContext, own: Configuration) -> Configuration | None:
@@ -80,7 +80,7 @@ def to_the_end_of_an_epoch(self: Stream, parts: Iterable[Part]) -> list[Part]:
 
 
 BAD: tuple[Bad, ...] = (
-    Bad("wipes its disk when it sees no leader", [(turn, "register", wipes_when_alone)], LOST, seen=300),
+    Bad("wipes its disk when it sees no leader", [(turn, "observe", wipes_when_alone), *UNWATCHED], LOST, seen=300),
     Bad("takes whoever does not answer for dead", switches.SILENT_IS_DEAD, TWO, seen=18),
     Bad("knows no generation, nor a promise of one", switches.ANY_GENERATION + switches.NO_PROMISE, TWO, seen=32),
     Bad("counts `empty` reports that are no longer true", switches.JOINED_UNREPORTED + switches.NO_PROMISE, LOST, seen=486),

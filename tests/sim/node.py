@@ -45,6 +45,8 @@ class Node:
         self.wish = ""  # its setting zookeeper.tls
         self.booted = 0.0
         self.last: Turn | None = None
+        self.planned: Turn | None = None  # by the running turn
+        self.calls: list[str] | None = None  # the points of the running turn
         self.last_at = 0.0
         self.said = ""
         self.kept_by_others: set[int] = set()  # writes that others held when the stopped node last checked before it left
@@ -76,7 +78,11 @@ class Node:
     def point(self, name: str) -> None:
         """Let the schedule interfere with this node's turn."""
         sim = self.sim
-        if (sim.odds or sim.script) and sim.current is self:
+        if sim.current is not self:
+            return
+        if self.calls is not None:
+            self.calls.append(name)
+        if sim.odds or sim.script:
             sim.interfere(self, name)
 
     def tell(self, text: str) -> None:
@@ -102,10 +108,10 @@ class Link:
     """One node's Store, GroupApi, Metadata, ServerApi and Clock."""
 
     def __init__(self, node: Node) -> None:
-        self._node, self._sim = node, node.sim
+        self.node, self._sim = node, node.sim
 
     def asked(self, name: str) -> None:
-        node = self._node
+        node = self.node
         node.point(name)
         if not node.aws:
             raise UnknownFact(f"{name}: timeout")
@@ -114,9 +120,9 @@ class Link:
 
     def _answer(self, name: str) -> None:
         """Pass the moment between an effect and its answer. The schedule may kill or pause the turn there, or lose the answer."""
-        self._node.point(f"{name} done")
+        self.node.point(f"{name} done")
         if self._sim.chance("lost answer"):
-            self._node.tell(f"the answer of {name} is lost")
+            self.node.tell(f"the answer of {name} is lost")
             raise UnknownFact(f"{name}: the connection was lost")
 
     # --- Store
@@ -128,10 +134,10 @@ class Link:
     def put(self, key: str, body: bytes, match: str | None) -> str:
         self.asked(f"put {key}")
         if self._sim.chance("stale"):
-            self._node.tell(f"stands still before its write of {key}")
-            self._sim.hold(self._node, self._sim.random.choice((3.0, 12.0, 40.0)))
+            self.node.tell(f"stands still before its write of {key}")
+            self._sim.hold(self.node, self._sim.random.choice((3.0, 12.0, 40.0)))
         if self._sim.chance("late write"):
-            self._sim.land_later(self._node, key, body, match)
+            self._sim.land_later(self.node, key, body, match)
             raise Killed
         etag = self._sim.bucket.put(key, body, match)
         self._answer(f"put {key}")
@@ -160,22 +166,22 @@ class Link:
 
     def describe(self, instance_ids: frozenset[str]) -> model.Group:
         self.asked("describe")
-        return self._sim.fleet.describe(self._node.id, instance_ids)
+        return self._sim.fleet.describe(self.node.id, instance_ids)
 
     def complete(self, hook: str, instance_id: str = "") -> bool:
         self.asked(f"complete {hook}")
-        completed = self._sim.fleet.complete(instance_id or self._node.id, hook)
+        completed = self._sim.fleet.complete(instance_id or self.node.id, hook)
         if completed:
-            self._node.tell(f"hook {hook} completed")
-        if self._node.gone:
+            self.node.tell(f"hook {hook} completed")
+        if self.node.gone:
             raise Killed
         self._answer(f"complete {hook}")
         return completed
 
     def abandon(self, hook: str, instance_id: str = "") -> bool:
         self.asked(f"abandon {hook}")
-        abandoned = self._sim.fleet.abandon(instance_id or self._node.id)
-        if self._node.gone:
+        abandoned = self._sim.fleet.abandon(instance_id or self.node.id)
+        if self.node.gone:
             raise Killed
         return abandoned
 
@@ -191,39 +197,39 @@ class Link:
     # --- Metadata
 
     def me(self) -> Me:
-        return Me(self._node.id, self._node.address, self._node.machine.zone, SCOPE)
+        return Me(self.node.id, self.node.address, self.node.machine.zone, SCOPE)
 
     def terminating(self) -> bool:
-        self._node.point("taken")
-        return self._node.machine.lifecycle.startswith("Terminating")
+        self.node.point("taken")
+        return self.node.machine.lifecycle.startswith("Terminating")
 
     # --- ServerApi
 
     def process(self) -> model.Process:
-        self._node.point("process")
-        found = self._node.process()
+        self.node.point("process")
+        found = self.node.process()
         if found is None:
             return model.Process()
         return model.Process(True, self._sim.now - found.started, self._sim.ensemble.mode(found))
 
     def start(self) -> None:
-        self._node.point("server start")
-        self._sim.ensemble.start(self._node.id, self._node.address, self._node.files)
-        self._sim.ledger.started(self._node)
+        self.node.point("server start")
+        self._sim.ensemble.start(self.node.id, self.node.address, self.node.files)
+        self._sim.ledger.started(self.node)
 
     def stop(self) -> None:
-        self._node.point("server stop")
-        self._sim.ensemble.end(self._node.address, silent=False)
+        self.node.point("server stop")
+        self._sim.ensemble.end(self.node.address, silent=False)
 
     def ask(self, addresses: frozenset[str]) -> dict[str, Peer | None]:
-        self._node.point("ask")
-        if self._node.machine.lifecycle == "Terminating:Wait" and not self._node.process():
-            self._node.kept_by_others = self._sim.ledger.kept_without(self._node)
+        self.node.point("ask")
+        if self.node.machine.lifecycle == "Terminating:Wait" and not self.node.process():
+            self.node.kept_by_others = self._sim.ledger.kept_without(self.node)
         return {a: self._peer(a) for a in sorted(addresses)}
 
     def _peer(self, address: str) -> Peer | None:
         found = self._sim.ensemble.processes.get(address)
-        if found is None or found.state is State.STARTING or not self._sim.reach(self._node.address, address):
+        if found is None or found.state is State.STARTING or not self._sim.reach(self.node.address, address):
             return None
         mode = self._sim.ensemble.mode(found)
         if mode is not Mode.LEADER:
@@ -234,12 +240,12 @@ class Link:
 
     def _serving(self, address: str) -> Process:
         found = self._sim.ensemble.processes.get(address)
-        if found is None or not self._sim.reach(self._node.address, address) or self._sim.ensemble.mode(found) is Mode.NONE:
+        if found is None or not self._sim.reach(self.node.address, address) or self._sim.ensemble.mode(found) is Mode.NONE:
             raise UnknownFact(f"{address}:2181 does not serve")
         return found
 
     def view(self, address: str) -> View:
-        self._node.point("view")
+        self.node.point("view")
         found = self._serving(address)
         leader = self._sim.ensemble.leader_of(found)
         if leader is not None and self._sim.ensemble.in_vain(leader):
@@ -255,23 +261,23 @@ class Link:
         return Comparison("3.9.7", "3.9.7", after.behind(before), 0)
 
     def reconfigure(self, address: str, password: str, change: Change) -> Configuration:
-        self._node.point("reconfigure request")
+        self.node.point("reconfigure request")
         found = self._serving(address)
-        dies = any(s.address == self._node.address for s in change.joining) and self._sim.chance("dies joining")
+        dies = any(s.address == self.node.address for s in change.joining) and self._sim.chance("dies joining")
         try:
             self._sim.ensemble.reconfigure(found, change, set(self._sim.ensemble.processes) if dies else ())
         except Refused as e:
             raise Stale(str(e)) from e
         except Lost as e:
             if dies:
-                self._sim.fleet.terminate(self._node.machine)
+                self._sim.fleet.terminate(self.node.machine)
                 raise Killed from e
             raise UnknownFact("reconfigure: the connection was lost") from e
         self._answer("reconfigure")
         return self._serving(address).committed
 
     def prove(self, address: str, password: str, identity: Identity, former: Identity | None = None) -> None:
-        self._node.point("prove request")
+        self.node.point("prove request")
         leader = self._sim.ensemble.leader_of(self._serving(address))
         if leader is None or not self._sim.ensemble.can_acknowledge(leader):
             raise UnknownFact("prove: no answer in time")
@@ -280,7 +286,7 @@ class Link:
         self._answer("prove")
 
     def confirm(self, address: str, identity: Identity) -> None:
-        self._node.point("prove request")
+        self.node.point("prove request")
         leader = self._sim.ensemble.leader_of(self._serving(address))
         if leader is None or not self._sim.ensemble.can_acknowledge(leader):
             raise UnknownFact("confirm: no answer in time")
@@ -290,13 +296,13 @@ class Link:
     # --- Clock
 
     def now(self) -> float:
-        return self._sim.now + self._node.skew
+        return self._sim.now + self.node.skew
 
     def monotonic(self) -> float:
-        return self._sim.now - self._node.booted
+        return self._sim.now - self.node.booted
 
     def boot_id(self) -> str:
-        return f"{self._node.id}/{self._node.boots}"
+        return f"{self.node.id}/{self.node.boots}"
 
     def sleep(self, seconds: float) -> None:
-        self._sim.hold(self._node, seconds)
+        self._sim.hold(self.node, seconds)

@@ -1,4 +1,4 @@
-"""Changes that make the real code faster in the simulation, without changing its behaviour."""
+"""Changes that make the real code faster in the simulation, or watch it, without changing its behaviour."""
 
 import json
 from collections.abc import Callable, Iterable, Iterator
@@ -7,6 +7,7 @@ from functools import lru_cache, partial
 from typing import Any
 
 from tests.patching import unlock
+from tests.sim import planned
 from zkboot import parallel, policy
 from zkboot.loop import observe, repeat, turn
 from zkboot.model import Configuration, Data, Record, Report
@@ -129,6 +130,7 @@ class Last:
 
 WORDS, ETAGS = Last(ClusterView), Last(etags)
 PATCHES: tuple[tuple[object, str, Any], ...] = (
+    (turn, "observe_and_decide", planned.looking),
     (parallel, "read", in_turn),
     (records, "_report", stored_report),
     (records, "report_etags", report_etags),

@@ -5,6 +5,7 @@ from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any
 
+from tests.sim import planned
 from tests.sim.aws import Bucket, Fleet, Machine
 from tests.sim.backups import Backups
 from tests.sim.engine import Killed, Odds, Scheduler
@@ -148,9 +149,11 @@ class Simulation(Scheduler):
             self.current, documents.SCHEMA = before, schema
 
     def _turn(self, node: Node, boots: int) -> None:
-        began = self.now
+        began, node.planned, node.calls = self.now, None, []
         try:
             made = turn.turn(node.world, node.settings)
+            for difference in planned.differences(node, made):
+                self.ledger.broken(f"{node.id}: {difference}, but the plan was {node.planned and node.planned.decision}")
         except Killed:
             node.tell("zkboot is killed")
             self.wake_again(node, boots, REST)
@@ -159,11 +162,13 @@ class Simulation(Scheduler):
             self.ledger.broken(f"{node.id}: a turn raised: {traceback.format_exc()}")
             self.wake_again(node, boots, REST)
             return
+        finally:
+            node.calls = None
         node.last, node.last_at = made, began
         pause = PAUSES.get(made.decision.action, AFTER_A_CHANGE)
         if made.sentence != node.said:
             node.said, node.pause = made.sentence, pause
-            node.tell(f"[{made.decision.row}] {made.sentence}")
+            node.tell(f"[{made.decision.name}] {made.sentence}")
         elif pause < LONGEST and not self.script:
             pause = node.pause = min(node.pause * AGAIN, LONGEST)
         self.wake_again(node, boots, pause)
@@ -344,7 +349,7 @@ class Simulation(Scheduler):
             living += 1
             built = node.files.generation
             held = node.files.loadable and (built is None or built.identity.generation >= last)
-            if node.last is None or node.last.decision.row != 22 or held:
+            if node.last is None or node.last.decision.name != "operator_chooses" or held:
                 return False
             ways = ("`zkboot reseed` on", "`zkboot backup` on")
             if node.files.writes() & self.ledger.promised and not any(way in node.said for way in ways):

@@ -34,7 +34,7 @@ from zkboot.model import (
     Unknown,
 )
 from zkboot.operator import commands
-from zkboot.policy import configurations, creating, majority_lost, member, no_quorum, terminating, terms
+from zkboot.policy import configurations, creating, majority_lost, member, no_quorum, reports, terminating, terms
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.table import ROWS
 from zkboot.policy.terms import TOO_FEW, absent
@@ -51,7 +51,7 @@ ORIGINAL: dict[str, Any] = {
     "write_report": writing.write_report,
     "observe": observe.observe,
     "terminated": ClusterView.terminated,
-    "refreshed": turn.refreshed,
+    "refreshed": reports.refreshed,
     "valid": ClusterView.valid,
     "voters": getattr_static(ClusterView, "voters").func,
     "prepare_start": NodeDisk.prepare_start,
@@ -231,7 +231,7 @@ NOBODY_AWAITED: Switch = [(commands, "follow", one_turn)]
 LEADER_UNPROVED: Switch = [(actions, "EFFECTS", actions.EFFECTS | {Action.REJOIN: members.join})]
 BACKUP_FIRST: Switch = everywhere(policy, "backup_is_ahead", any_backup)
 NO_LAST_BACKUP: Switch = everywhere(policy, "to_zero", without_a_last_backup)
-NO_GRACE: Switch = [(policy, "ROWS", tuple(r._replace(when=without_grace) if r.number == 18 else r for r in ROWS))]
+NO_GRACE: Switch = [(policy, "ROWS", tuple(r._replace(when=without_grace) if r.name == "await_reports" else r for r in ROWS))]
 REPORTS_OF_ANY_AGE: Switch = [(ClusterView, "valid", at_any_age)]
 REPORTS_BY_WRITING: Switch = [(ClusterView, "valid", by_its_writing)]
 EMPTY_FRESH: Switch = [(ClusterView, "valid", fresh_even_if_empty)]
@@ -360,7 +360,7 @@ SERVES_ON: Switch = everywhere(policy, "serves_from_memory", member.serving_memb
 ANY_EPOCH: Switch = [(ClusterView, "epoch_ahead", property(never))]
 OLDEST_CONFIGURATION: Switch = everywhere(actions, "with_me_as_observer", of_the_first)
 NEWCOMERS_UNKNOWN: Switch = [(ClusterView, "newcomer_at", lambda w, address, there: None)]
-DAMAGE_NOT_REPORTED: Switch = [(turn, "refreshed", damage_not_reported)]
+DAMAGE_NOT_REPORTED: Switch = [(reports, "refreshed", damage_not_reported)]
 EMPTY_IN_VAIN: Switch = [(ClusterView, "stopped_with_data", never)]
 MEMBERS_ALONE: Switch = [(ClusterView, "living", property(members_living))]
 SHUTTING_DOWN_IS_DEAD: Switch = [(ClusterView, "terminated", dead_when_shutting_down)]

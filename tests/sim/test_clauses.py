@@ -32,7 +32,7 @@ def test_who_is_of_a_generation_before_archives_what_it_had_reported(switch: Swi
     old, told = ends[0]
     assert not played.found, "\n".join([*played.story, *played.found])
     assert ([kept.about.zxid for kept in old.files.archives] == [told]) is not bool(switch), "\n".join(played.story)
-    assert any(f"{old.id}: [9] no quorum seen" in line for line in played.story) is bool(switch)
+    assert any(f"{old.id}: [start_own_data] no quorum seen" in line for line in played.story) is bool(switch)
 
 
 @pytest.mark.parametrize("switch", ([], switches.LEADER_UNPROVED), ids=("the leader proved", "the leader not proved"))
@@ -48,4 +48,4 @@ def test_an_emptied_voter_is_no_majority_for_a_stale_leader(switch: Switch) -> N
 def test_disks_damaged_one_after_the_other_are_whole_when_the_power_goes(switch: Switch) -> None:
     played = play(Clause("", [], races.damaged_one_after_the_other, TWO), switch)
     assert not played.found, "\n".join([*played.story, *played.found])
-    assert any("[22] halted" in line for line in played.story) is bool(switch), "\n".join(played.story)
+    assert any("[operator_chooses] halted" in line for line in played.story) is bool(switch), "\n".join(played.story)

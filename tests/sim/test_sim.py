@@ -84,7 +84,7 @@ def test_a_persons_reseed_goes_on_when_aws_is_away_at_the_end_of_it(point: str) 
 def test_the_best_survivor_reseeds_after_a_majority_was_terminated() -> None:
     sim = told("a majority terminated")
     assert sim.ledger.record is not None and sim.ledger.record.generation == 2
-    assert any("[19]" in line and "it starts the next generation" in line for line in sim.story)
+    assert any("[reseed]" in line and "it starts the next generation" in line for line in sim.story)
 
 
 @pytest.mark.parametrize("name", [name for name in STORIES if "adopts" in name])

@@ -1,5 +1,6 @@
 """The result of a quick check for given facts. The check ends the turn only if all is clearly well."""
 
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -122,19 +123,12 @@ def test_the_others_audit_less_often_than_the_leader() -> None:
         assert quick_check.doubt(facts._replace(uptime=1000.0 + 3600)) == "a full check is due"
 
 
-def test_a_plain_recover_is_understood() -> None:
-    assert quick_check.understood(["recover"]) == quick_check.Command(None, {}, json=False, quiet=False)
-    argv = ["--json", "--config", "/a", "recover", "--set", "cluster=b", "--set=aws.region=c", "--debug"]
-    assert quick_check.understood(argv) == quick_check.Command("/a", {"cluster": "b", "aws.region": "c"}, json=True, quiet=False)
-
-
-@pytest.mark.parametrize(
-    "argv", [["--config", "recover", "status"], ["recover", "--help"], ["recover", "now"], ["--set", "recover"]]
-)
-def test_anything_else_is_left_to_the_command_line(argv: list[str]) -> None:
-    assert quick_check.understood(argv) is None
-
-
-def test_a_light_turn_that_cannot_learn_its_facts_is_none(tmp_path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert not quick_check.ends_here(["recover", "--config", str(tmp_path / "none.toml")])
+def test_a_light_turn_that_cannot_learn_its_facts_is_none(tmp_path, monkeypatch, capsys: pytest.CaptureFixture[str]) -> None:
+    monkeypatch.setenv("ZKBOOT_CONFIG", str(tmp_path / "none.toml"))
+    assert not quick_check.ends_here(quick_check.TIMER)
     assert capsys.readouterr() == ("", "")
+
+
+def test_the_timer_has_the_command_line_that_is_not_parsed() -> None:
+    unit = (Path(__file__).parents[2] / "packer/files/zkboot-recover.service").read_text()
+    assert f"/zkboot {' '.join(quick_check.TIMER)}\n" in unit

@@ -13,7 +13,7 @@ from zkboot.actions.lost_record import adopt
 from zkboot.actions.members import abandon, join, leave, let_go, let_in, reconfigure, rejoin
 from zkboot.actions.promises import obey, report_disk, withdraw
 from zkboot.actions.seeding import create, prove, reseed, restore, seed, set_created
-from zkboot.actions.server import restart, start_own, stop_own
+from zkboot.actions.server import archive_damaged, mend, restart, start_own, stop
 from zkboot.model import Action
 
 
@@ -45,7 +45,9 @@ EFFECTS: dict[Action, Callable[[ActionContext], str | None]] = {
     Action.WITHDRAW: withdraw,
     Action.CREATE: create,
     Action.SEED: seed,
-    Action.STOP: stop_own,
+    Action.STOP: stop,
     Action.RESEED: reseed,
     Action.RESTORE: restore,
+    Action.MEND: mend,
+    Action.ARCHIVE: archive_damaged,
 }

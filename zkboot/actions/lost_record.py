@@ -8,7 +8,7 @@ from zkboot.record import store as records
 from zkboot.steps import step
 
 
-def adopt(a: ActionContext) -> str | None:
+def adopt(a: ActionContext) -> None:
     """Write the record again from the live ensemble: ids and addresses from its configuration, instances by address."""
     quorum, group, identity = a.view.quorum, a.view.group, a.seen.disk.identity
     assert quorum is not None and identity is not None
@@ -31,7 +31,7 @@ def adopt(a: ActionContext) -> str | None:
         elif instance is not None:
             members[server.id] = Claim(instance.id, server.address, instance.zone, group.date, level)
     epochs = (a.seen.disk.data.current_epoch, a.seen.disk.data.accepted_epoch) if a.seen.disk.data else (0,)
-    # The generation counts as created only if enough voters serve; else row 6 of the policy sets that later.
+    # The generation counts as created only if enough voters serve; else a later turn sets that later.
     whole = len(a.view.voters_serving) >= majority(a.view.target)
     new = Record(
         revision=max((r.revision for r in reports), default=0),
@@ -48,4 +48,3 @@ def adopt(a: ActionContext) -> str | None:
     )
     with step("adopt"):
         records.create(a.world.store, a.settings.cluster, new)
-    return None

@@ -151,11 +151,11 @@ def expect_no_new_data(a: ActionContext) -> None:
     """
     state = a.seen.disk.state
     taken_over = state is DiskState.EMPTY and a.world.disk.read().state is not DiskState.EMPTY
-    if taken_over or (state is DiskState.DAMAGED and a.world.disk.mend()):
+    if taken_over or (state is DiskState.DAMAGED and a.world.disk.read().torn):
         raise Stale("the disk has more data than was seen while its server ran: checking again before termination continues")
 
 
-def let_go(a: ActionContext) -> str | None:
+def let_go(a: ActionContext) -> None:
     """Stop the server, make the last backup if one is due, and let the termination of this instance continue."""
     stop(a)
     expect_no_new_data(a)
@@ -171,4 +171,3 @@ def let_go(a: ActionContext) -> str | None:
         )
     with step("let go"):
         a.world.group.complete(a.settings.aws.termination_hook)
-    return None

@@ -12,12 +12,11 @@ from zkboot.model import DiskState, Holds
 from zkboot.policy.reports import what_to_report
 
 
-def report_disk(a: ActionContext) -> str | None:
+def report_disk(a: ActionContext) -> None:
     """Report the state of the disk. A server without loadable data is stopped first."""
     if a.seen.disk.state is not DiskState.DATA:
         stop_as_seen(a)
     write_report(a, what_to_report(a.seen))
-    return None
 
 
 def stop_as_seen(a: ActionContext) -> None:
@@ -28,13 +27,12 @@ def stop_as_seen(a: ActionContext) -> None:
         raise Stale(f"the disk is no longer {state}: checking again before it is reported")
 
 
-def withdraw(a: ActionContext) -> str | None:
+def withdraw(a: ActionContext) -> None:
     """End the promise of an `empty` report: report `joining`, raise the record's revision, then report the data."""
     report_joining(a)
     amend_record(a, lambda record: record, "raise")
     if a.view.of_generation:
         release(a)
-    return None
 
 
 def obey(a: ActionContext) -> str | None:

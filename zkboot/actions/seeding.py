@@ -21,6 +21,7 @@ from zkboot.model import (
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.configurations import first_version
 from zkboot.policy.creating import build_seed
+from zkboot.policy.reports import with_report
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
@@ -59,7 +60,7 @@ def seed_at_once(a: ActionContext, record: Record, etag: str, report: Report) ->
 
     If that fails, the next turn tries again, and says why.
     """
-    seen = a.seen._replace(record=record, reports={**a.view.reports, a.me.instance_id: report})
+    seen = with_report(a.seen._replace(record=record), report)
     view = ClusterView(seen)
     decision = build_seed(view)
     with suppress(ZkbootError):
@@ -69,23 +70,21 @@ def seed_at_once(a: ActionContext, record: Record, etag: str, report: Report) ->
     return None
 
 
-def reseed(a: ActionContext) -> str | None:
+def reseed(a: ActionContext) -> None:
     """Name this node, which has the newest data, as the seed of the next generation. The next turn builds its disk."""
     stop(a)  # a seed must acknowledge no write before its new disk is built
     archive = a.view.holdings[0].archive
     write_report(a, Holds.JOINING)
     replace_record(a, next_generation(a, State.RESEEDING, archive.name if archive else ""), "reseed")
-    return None
 
 
-def restore(a: ActionContext) -> str | None:
-    """Name this node as the seed, which will be built from the newest verified backup."""
+def restore(a: ActionContext) -> None:
+    """Name this node as the seed, which will be built from the newest backup."""
     backup = a.seen.backup
     assert isinstance(backup, Backup)
     stop(a)
     write_report(a, Holds.JOINING)
     replace_record(a, restoring(a, backup, a.settings.backup.prefix + backup.source), "restore")
-    return None
 
 
 def restoring(a: ActionContext, backup: Backup, source: str) -> Record:
@@ -206,11 +205,10 @@ def put_secrets(world: World, settings: Settings, record: Record) -> None:
             world.store.create_secret(settings.aws.secret, secrets.token_urlsafe(32))
 
 
-def prove(a: ActionContext) -> str | None:
+def prove(a: ActionContext) -> None:
     """Prove the quorum with a write of the identity znode."""
     with step("prove"):
         a.world.server.prove(a.me.address, password(a), Identity(a.record.cluster_id, a.record.generation), former(a))
-    return None
 
 
 def former(a: ActionContext) -> Identity | None:
@@ -223,10 +221,9 @@ def former(a: ActionContext) -> Identity | None:
         return None  # deleted meanwhile: then only this cluster's own identity may be overwritten
 
 
-def set_created(a: ActionContext) -> str | None:
+def set_created(a: ActionContext) -> None:
     """Mark the generation as created in the record. Several nodes may try; the first one does it."""
     amend_record(a, created, "set created")
-    return None
 
 
 def created(record: Record) -> Record:

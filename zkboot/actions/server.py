@@ -23,6 +23,17 @@ def archive(a: ActionContext) -> None:
         a.world.disk.archive()
 
 
+def mend(a: ActionContext) -> None:
+    with step("mend"):
+        a.world.disk.mend()
+
+
+def archive_damaged(a: ActionContext) -> str:
+    with step("archive damaged"):
+        made = a.world.disk.archive()
+    return a.decision.reason + (f"/{made.name}" if made else "")
+
+
 def release(a: ActionContext) -> None:
     with step("release"):
         a.world.disk.release()
@@ -93,8 +104,3 @@ def stop(a: ActionContext) -> None:
     """Stop the server. An operator may have started it since this turn observed it."""
     with step("stop"):
         a.world.server.stop()
-
-
-def stop_own(a: ActionContext) -> str | None:
-    stop(a)
-    return None

@@ -6,6 +6,7 @@ from zkboot.actions.context import ActionContext
 from zkboot.errors import Stale, UnknownFact
 from zkboot.model import Claim, DiskState, Holds, Level, Observation, Record, Report, Unknown
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.reports import report_of
 from zkboot.policy.terms import id_of
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
@@ -56,26 +57,9 @@ def write_report(a: ActionContext, holds: Holds) -> Report:
 
 def put_report(world: World, settings: Settings, seen: Observation, view: ClusterView, holds: Holds) -> Report:
     """Write this node's report by compare-and-set. For `empty`, the promise is first written to the root disk."""
-    disk, old = seen.disk, view.own_report
-    data = disk.data if holds in (Holds.DATA, Holds.STOPPED) else None
     if holds is Holds.STOPPED:
         world.disk.promise()
-    report = Report(
-        instance_id=seen.me.instance_id,
-        address=seen.me.address,
-        holds=holds,
-        identity=disk.identity,
-        server_id=view.own_id,
-        revision=view.record.revision if view.record else 0,
-        data=data.for_report if data else None,
-        archives=disk.archives,
-        read=seen.date,
-        ids=data.ids if data else (),
-        tls=world.tls.level(),
-        observers=True,
-        etag=old.etag if old else "",
-    )
-    return records.write_report(world.store, settings.cluster, report)
+    return records.write_report(world.store, settings.cluster, report_of(seen, view, holds)._replace(tls=world.tls.level()))
 
 
 def report_membership(world: World, settings: Settings, seen: Observation, view: ClusterView) -> None:

@@ -3,12 +3,37 @@
 Durations are measured by the clock since boot. So a new boot forgets them and keeps only the facts in `KEPT_OVER_BOOTS`.
 """
 
-from typing import Any
+from typing import Any, Literal, TypedDict, cast
 
 from zkboot.model import ConditionAge, Me, Scope
 from zkboot.world import World
 
 KEPT_OVER_BOOTS = ("me", "copied", "created", "let_in", "server_id", "address", "version")
+Moment = Literal["audited", "deleted", "reported", "started"]
+
+
+class Noted(TypedDict, total=False):
+    """The content of state.json. Other versions of zkboot read it too, so a key keeps its meaning, and unknown keys stay."""
+
+    boot: str
+    me: list[Any]  # the fields of `Me`
+    copied: str  # the instance of whose disk this one is a copy
+    held: dict[str, list[float]]  # when each condition was first found: seconds since boot, and S3's date
+    reporters: list[str]  # instances to ask EC2 about
+    paused: list[Any]  # the last pause that was read: its end in seconds since boot, `until` and `by`
+    restarts: int
+    starts: int
+    started: float  # each `Moment` is in seconds since boot
+    reported: float
+    deleted: float
+    audited: float  # this and what follows is for the quick check
+    healthy: bool
+    let_in: bool  # the launch hook is completed
+    created: int  # the generation
+    server_id: int
+    address: str
+    met_version: int  # of the configuration, in the last healthy turn
+    version: int  # in the last two
 
 
 class Notes:
@@ -16,11 +41,9 @@ class Notes:
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._read: dict[str, Any] = dict(world.disk.load())
-        self.state: dict[str, Any] = dict(self._read)
-        boot = world.clock.boot_id()
-        if self.state.get("boot") != boot:
-            self.state = {k: v for k, v in self.state.items() if k in KEPT_OVER_BOOTS} | {"boot": boot}
+        self._read, boot = world.disk.load(), world.clock.boot_id()
+        kept = self._read if self._read.get("boot") == boot else {k: v for k, v in self._read.items() if k in KEPT_OVER_BOOTS}
+        self.state = cast(Noted, kept | {"boot": boot})
 
     def condition_ages(self) -> dict[str, ConditionAge]:
         now = self._world.clock.monotonic()
@@ -49,15 +72,15 @@ class Notes:
             self.state = {"boot": self.state["boot"], "copied": known.instance_id}
         self.state["me"] = [me.instance_id, me.address, me.zone, list(me.scope)]
 
-    def since(self, name: str) -> float:
+    def since(self, name: Moment) -> float:
         """Seconds since `mark(name)`; infinite if that was not called since boot."""
         at = self.state.get(name)
         return float("inf") if at is None else self._world.clock.monotonic() - at
 
-    def mark(self, name: str) -> None:
+    def mark(self, name: Moment) -> None:
         self.state[name] = self._world.clock.monotonic()
 
     def save(self) -> None:
         if self.state != self._read:
-            self._world.disk.save(self.state)
+            self._world.disk.save(dict(self.state))
             self._read = dict(self.state)

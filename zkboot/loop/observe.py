@@ -1,14 +1,16 @@
-"""Gathers the facts of one turn. It decides nothing. A fact that could not be learned is `Unknown`.
+"""Gathers the facts of one turn. It decides nothing and writes nothing. A fact that could not be learned is `Unknown`.
 
 The order matters: first the record, then this node's disk, then EC2, then all reports twice until both passes return the same
 ETags. A decision is then written by compare-and-set against the same revision of the record. So no node that was counted as lost
 can have started again meanwhile.
 """
 
+import os
 from collections.abc import Callable, Mapping
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from zkboot.errors import UnknownFact
+from zkboot.host.logs import where_to_look
 from zkboot.loop.memory import Notes
 from zkboot.model import (
     SERVING,
@@ -21,23 +23,22 @@ from zkboot.model import (
     Me,
     Mode,
     Observation,
+    Places,
     Quorum,
     Record,
     Report,
     Server,
     Unknown,
 )
-from zkboot.policy import canary, decide
+from zkboot.policy import canary, plan
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.table import ROWS
+from zkboot.policy.table import BY_NUMBER
 from zkboot.policy.terms import PARAMETER, majority, unclaimed
 from zkboot.policy.trust import damaged_if_foreign, deleted_beneath, is_ours, is_outdated
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.world import Peer, World
 from zkboot.zookeeper.fourletter import WHITELIST
-
-LAST_WITHOUT_BACKUP = min(row.number for row in ROWS if row.compares_backups) - 1  # neither it nor a row above it compares them
 
 PASSES = 4  # over the reports, until two agree: several nodes often report at the same time
 
@@ -46,13 +47,12 @@ NOBODY: Mapping[str, Peer | None] = {}
 T = TypeVar("T")
 
 
-class Seen:
+class Seen(NamedTuple):
     """An observation, the ETag of its record for a later compare-and-set, and the servers' answers by address."""
 
-    def __init__(self, observation: Observation, etag: str, peers: Mapping[str, Peer | None] = NOBODY) -> None:
-        self.observation = observation
-        self.etag = etag
-        self.peers = peers
+    observation: Observation
+    etag: str
+    peers: Mapping[str, Peer | None] = NOBODY
 
 
 def learn(ask: Callable[[], T]) -> T | Unknown:
@@ -85,6 +85,7 @@ def observe(world: World, settings: Settings, notes: Notes) -> Seen:
     reports = read_reports(world, settings, me, quorum, strangers, isinstance(group, Group) and me.instance_id in group.observers)
     if not isinstance(reports, Unknown):
         notes.state["reporters"] = reporters(reports, quorum, strangers)
+    archives = f"{os.path.dirname(settings.node.data_dir)}/archive"
     seen = Observation(
         me=me,
         limits=settings.limits(),
@@ -101,8 +102,12 @@ def observe(world: World, settings: Settings, notes: Notes) -> Seen:
         foreign=foreign,
         date=date,
         condition_ages=notes.condition_ages(),
-        restarts=int(notes.state.get("restarts", 0)),
+        restarts=notes.state.get("restarts", 0),
         bucket=settings.aws.bucket,
+        places=Places(settings.aws.launch_hook, settings.aws.termination_hook, archives, where_to_look(settings)),
+        starts=notes.state.get("starts", 0),
+        since_start=notes.since("started"),
+        since_report=notes.since("reported"),
     )
     if record is None:
         # The record is written before all other traces of a cluster. So these count only if there is still no record afterwards.
@@ -157,7 +162,7 @@ def backup_decides(seen: Observation) -> bool:
         return False
     if seen.terminating is True and view.group.desired == 0:
         return True
-    return seen.quorum is None and decide(seen).row > LAST_WITHOUT_BACKUP
+    return seen.quorum is None and BY_NUMBER[plan(seen).row].compares_backups
 
 
 def named_in(record: Record) -> frozenset[str]:

@@ -10,19 +10,13 @@ from typing import NamedTuple
 from zkboot.errors import FAILED, Stale, UnknownFact, ZkbootError
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import learn
-from zkboot.model import Action, Observation, Unknown
+from zkboot.model import Unknown
 from zkboot.record import store as records
 from zkboot.steps import step
 from zkboot.text import instant
 from zkboot.world import Store, Stored, World
 
 SCHEMA = 1
-# What waits during a pause, as does a member that would leave only to join again. Everything else only reports, ends what was
-# begun, or stops what must not run.
-HELD = (
-    *(Action.ADOPT, Action.START, Action.REJOIN, Action.RESTART, Action.RECONFIGURE, Action.JOIN),
-    *(Action.CREATE, Action.SEED, Action.RESEED, Action.RESTORE),
-)
 
 
 class Pause(NamedTuple):
@@ -30,7 +24,7 @@ class Pause(NamedTuple):
 
     until: float  # seconds since 1970, by the store's clock
     left: float  # seconds
-    by: str  # the instance on which it was typed
+    by: str  # where it was typed: by default this instance
 
     def __str__(self) -> str:
         return f"paused until {instant(self.until)} (typed on {self.by})"
@@ -61,22 +55,22 @@ def read(store: Store, cluster: str) -> Pause | None:
     return Pause(until, until - stored.date, by) if until > stored.date else None
 
 
-def begin(world: World, cluster: str, seconds: float) -> Pause:
+def begin(world: World, cluster: str, seconds: float, by: str = "") -> Pause:
     """Pause the cluster from now on, or change how long it is paused. Raises Stale, UnknownFact, NotPaused without a record."""
     found = records.read_dated(world.store, cluster)
     if found is None:
         raise NotPaused(f"cluster {cluster} has no record yet: there is nothing to pause")
-    pause = Pause(found[2] + seconds, seconds, world.metadata.me().instance_id)
+    pause = Pause(found[2] + seconds, seconds, by or world.metadata.me().instance_id)
     _write(world.store, cluster, pause.until, pause.by, world.store.get(key_of(cluster)))
     return pause
 
 
-def end(world: World, cluster: str) -> None:
+def end(world: World, cluster: str, by: str = "") -> None:
     """End the pause. Raises NotPaused, Stale, UnknownFact."""
     stored = world.store.get(key_of(cluster))
     if stored is None:
         raise NotPaused(f"cluster {cluster} is not paused: there is nothing to resume")
-    _write(world.store, cluster, 0.0, world.metadata.me().instance_id, stored)
+    _write(world.store, cluster, 0.0, by or world.metadata.me().instance_id, stored)
 
 
 def _write(store: Store, cluster: str, until: float, by: str, stored: Stored | None) -> None:
@@ -89,12 +83,6 @@ def _write(store: Store, cluster: str, until: float, by: str, stored: Stored | N
             raise Stale(f"nothing was done, because somebody else has just typed `zkboot pause` or `resume` ({error})") from error
 
 
-def holding(world: World, cluster: str, notes: Notes, seen: Observation, action: Action) -> Pause | None:
-    """The pause that holds this action back, if any."""
-    joins_again = action is Action.LEAVE and seen.terminating is not True
-    return current(world, cluster, notes) if action in HELD or joins_again else None
-
-
 def current(world: World, cluster: str, notes: Notes) -> Pause | None:
     """The pause of the cluster, as far as this node knows; None if there is none."""
     found = learn(lambda: read(world.store, cluster))
@@ -103,5 +91,4 @@ def current(world: World, cluster: str, notes: Notes) -> Pause | None:
         end, until, by = notes.state.get("paused", (0.0, 0.0, ""))
         return Pause(until, end - now, by) if end > now else None
     notes.state["paused"] = [now + found.left, found.until, found.by] if found else [0.0, 0.0, ""]
-    notes.save()
     return found

@@ -1,7 +1,7 @@
 """The quick check: `recover` ends at once if this node is healthy, without asking AWS.
 
 It asks the local server and the instance metadata, and reads the configuration and the notes of earlier turns. Any doubt and any
-error leads to a full turn. It only writes the metrics' figures, so it takes no lock.
+error leads to a full turn. It only writes the metrics, so it takes no lock.
 
 A healthy node runs this every minute, so no slow module may be imported here.
 """
@@ -9,16 +9,22 @@ A healthy node runs this every minute, so no slow module may be imported here.
 import json
 import time
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
+from zkboot import files
+from zkboot.aws.imds import Imds
+from zkboot.errors import ZkbootError
+from zkboot.host.clock import NodeClock
+from zkboot.loop.memory import Noted
 from zkboot.model import SERVING, Configuration, Mode, Role
+from zkboot.monitoring import figures
+from zkboot.settings.keys import Settings
+from zkboot.settings.loading import load
 from zkboot.tls.status import is_late
+from zkboot.world import Peer
+from zkboot.zookeeper import configuration, fourletter, tls_folder
 
-if TYPE_CHECKING:
-    from zkboot.settings.keys import Settings
-    from zkboot.world import Peer
-
-
+TIMER = ["recover", "--quiet"]
 OTHERS_AUDIT = 6  # the other members do a full turn this many times less often than the leader
 ELECTION = 0.6  # seconds; the voters usually elect a leader in less, and then there is nothing to repair
 ASK_AGAIN = 0.05  # seconds
@@ -28,65 +34,35 @@ class Facts(NamedTuple):
     """The facts of a quick check. `uptime` and `audit_interval` are in seconds."""
 
     terminating: bool
-    state: Mapping[str, Any]  # what full turns left (`zkboot.loop.memory`)
+    state: Noted
     generation: Mapping[str, Any]  # the generation file
     configuration: Configuration | None  # beside zoo.cfg
-    answer: "Peer | None"  # of the own server
+    answer: Peer | None  # of the own server
     boot_id: str
     uptime: float
     audit_interval: float
     stored: bool = True  # the disk has a snapshot and a transaction log
-    certificate_days: float | None = None  # until this node's certificate or the authorities must be renewed; None without TLS
-
-
-class Command(NamedTuple):
-    """The options that a quick check understands."""
-
-    config: str | None
-    overrides: Mapping[str, str]
-    json: bool
-    quiet: bool
+    certificate_days: float | None = None  # until this node's certificate or the CAs must be renewed; None without TLS
 
 
 def ends_here(argv: list[str]) -> bool:
-    """Whether this command line is done: the node is healthy, and the sentence is printed."""
-    command = understood(argv)
-    if command is None:
-        return False
+    """Whether this is the timer's command line, and the node is healthy. The command line is then not even parsed."""
     try:
-        settings = _load(command)
+        return argv == TIMER and bool(healthy(load(None, {})))
+    except ZkbootError:
+        return False  # the command meets the same error and reports it
+
+
+def healthy(settings: Settings) -> str:
+    """The message of a healthy node, after its metrics are written; "" if a full turn is needed."""
+    try:
         facts = _gather(settings)
-        if doubt(facts):
-            return False
-        _write_figures(settings)
+        if doubt(facts) or facts.answer is None:
+            return ""
+        figures.write(settings, figures.HEALTHY)
     except Exception:
-        # The full turn meets the same error and reports it.
-        return False
-    if not command.quiet:
-        _tell(command, facts)
-    return True
-
-
-def understood(argv: list[str]) -> Command | None:
-    """The options of a plain `recover`; None for anything else."""
-    config, overrides, as_json, quiet, commands = None, {}, False, False, []
-    words = iter(argv)
-    for word in words:
-        option, _, value = word.partition("=")
-        if option in ("--config", "--set"):
-            value = value or next(words, "")
-            if option == "--config":
-                config = value
-            else:
-                key, _, text = value.partition("=")
-                overrides[key] = text
-        elif word == "--json":
-            as_json = True
-        elif word == "--quiet":
-            quiet = True
-        elif word != "--debug":
-            commands.append(word)
-    return Command(config, overrides, as_json, quiet) if commands == ["recover"] else None
+        return ""  # the full turn meets the same error and reports it
+    return f"healthy: server {facts.state['server_id']} serves as {facts.answer.mode} in generation {facts.state['created']}"
 
 
 def doubt(facts: Facts) -> str:
@@ -123,7 +99,7 @@ def _not_member(facts: Facts, mode: Mode) -> str:
     return ""
 
 
-def _not_in_step(answer: "Peer") -> str:
+def _not_in_step(answer: Peer) -> str:
     """How many voters are in step, if some are not. Only the leader knows that."""
     if answer.mode is Mode.LEADER and answer.synced_followers + 1 != answer.quorum_size:
         return f"{answer.synced_followers + 1} of {answer.quorum_size} voters are in step"
@@ -136,36 +112,20 @@ def _unaudited(facts: Facts, mode: Mode) -> str:
     return "a full check is due" if due else ""
 
 
-def until_audit(state: Mapping[str, Any], boot_id: str, uptime: float, audit_interval: float, mode: Mode) -> float:
+def until_audit(state: Noted, boot_id: str, uptime: float, audit_interval: float, mode: Mode) -> float:
     """Seconds until a full turn is due, although all seems well; 0 if it is due now. `mode` is that of the own server."""
     interval = audit_interval * (1 if mode is Mode.LEADER else OTHERS_AUDIT)
     audited = state.get("audited") if state.get("boot") == boot_id else None
     if audited is None or uptime < audited:
         return 0.0
-    return float(max(audited + interval - uptime, 0.0))
+    return max(audited + interval - uptime, 0.0)
 
 
-def _load(command: Command) -> "Settings":
-    from zkboot.settings.loading import load
-
-    return load(command.config, command.overrides)
-
-
-def _write_figures(settings: "Settings") -> None:
-    from zkboot.monitoring import figures
-
-    figures.write(settings, figures.HEALTHY)
-
-
-def _gather(settings: "Settings") -> Facts:
+def _gather(settings: Settings) -> Facts:
     """The facts, cheapest first. Raises any exception if a fact cannot be learned."""
-    from zkboot import files
-    from zkboot.aws.imds import Imds
-    from zkboot.host.clock import NodeClock
-    from zkboot.zookeeper import configuration, fourletter, tls_folder
 
     node = settings.node
-    state = _read_json(f"{node.state_dir}/state.json")
+    state = cast(Noted, _read_json(f"{node.state_dir}/state.json"))
     server = (state["address"], settings.zookeeper.client_port)
     clock = NodeClock()
     return Facts(
@@ -183,7 +143,7 @@ def _gather(settings: "Settings") -> Facts:
     )
 
 
-def _settled(ask: Callable[[], "Peer | None"]) -> "Peer | None":
+def _settled(ask: Callable[[], Peer | None]) -> Peer | None:
     """The server's answer. While it looks for a leader it serves nobody, so it is asked until an election should be over."""
     end = time.monotonic() + ELECTION
     while (answer := ask()) is not None and answer.mode is Mode.NONE and time.monotonic() < end:
@@ -197,12 +157,3 @@ def _read_json(path: str) -> dict[str, Any]:
     if not isinstance(content, dict) or content.get("schema", 1) != 1:
         raise ValueError(path)
     return content
-
-
-def _tell(command: Command, facts: Facts) -> None:
-    from zkboot.loop import say
-
-    assert facts.answer is not None
-    sentence = f"healthy: server {facts.state['server_id']} serves as {facts.answer.mode} in generation {facts.state['created']}"
-    tell = say.as_json if command.json else say.as_text
-    print(tell(time.time(), sentence, {}))

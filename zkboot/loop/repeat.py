@@ -3,12 +3,11 @@
 from collections import Counter
 from collections.abc import Callable
 
-from zkboot.errors import DONE, FAILED, HALTED, WAITING, SettingsError, ZkbootError
-from zkboot.loop.memory import Notes
+from zkboot.errors import DONE, FAILED, HALTED, WAITING
 from zkboot.loop.observe import learn
 from zkboot.loop.rest import GLANCE, WAITS_FOR_INSTANCES, rest, waits
-from zkboot.loop.turn import IDLE, Say, Turn, observe_and_decide, turn
-from zkboot.model import Action, Decision, Unknown
+from zkboot.loop.turn import IDLE, Say, Turn, turn
+from zkboot.model import Action, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.shared import TERMINATING
 from zkboot.policy.table import Awaits, awaiting
@@ -17,7 +16,7 @@ from zkboot.world import World
 
 ASK_GROUP = 30.0  # seconds until the group's activity log is read again
 TAKEN_OUT = "`zkboot leave` takes out this instance"  # said instead of TERMINATING
-BEFORE_ALL = (0, *awaiting(Awaits.FACTS, Awaits.INSTANCES))  # 0 is an error. A boot with no other row created nothing
+BEFORE_ALL = (0, *awaiting(Awaits.DISK, Awaits.FACTS, Awaits.INSTANCES))  # these rows create nothing; 0 is an error
 
 
 def repeat(world: World, settings: Settings, say: Say, seconds: float, done: Callable[[Turn], bool]) -> Turn:
@@ -43,13 +42,7 @@ def wait(world: World, settings: Settings, say: Say) -> int:
     """Wait until the group's desired number of instances is registered, or a record or a quorum exists."""
     begun, tell = world.clock.monotonic(), naming_the_missing(world, say)
     while True:
-        try:
-            found, decision = observe_and_decide(world, settings, Notes(world))
-            latest = Turn(found.observation, decision, decision.reason)
-        except SettingsError:
-            raise
-        except ZkbootError as e:
-            latest = Turn(None, Decision(row=0, action=Action.WAIT, reason=str(e)), str(e))
+        latest = turn(world, settings, only=(Action.MEND, Action.ARCHIVE))  # a damaged disk is reported only after these
         if latest.decision.action is Action.HALT:
             say(latest)
             return HALTED

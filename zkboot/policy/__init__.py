@@ -1,13 +1,36 @@
-"""The policy: `decide` turns one observation into one decision. It does no I/O, waits for nothing and reads no clock.
+"""The policy: `plan` turns one observation into one decision. It does no I/O, waits for nothing and reads no clock.
 
 table.py is the whole policy on one page. cluster_view.py has the terms that its conditions use.
 """
 
-from zkboot.model import Decision, Observation, Unknown
+from zkboot.model import Decision, DiskState, Holds, Observation, Unknown
 from zkboot.policy import canary, joining
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.table import ROWS, Row
+from zkboot.policy.reports import due_report, report_of, with_report
+from zkboot.policy.table import BY_NUMBER, ROWS, RULES, Row, why_not
 from zkboot.policy.terms import ALONE, AS_GOOD, NO_QUORUM, SILENT, TOO_FEW, UNSEEN, absent, too_few_at, unclaimed
+
+
+def plan(seen: Observation) -> Decision:
+    """Everything that a turn does with these facts."""
+    report, after = reported(seen)
+    decision, view = decide(after)._replace(report=report), ClusterView(after)
+    for rule in RULES:
+        decision = rule(view, decision)
+    return decision
+
+
+def explain(seen: Observation) -> list[tuple[Row, str]]:
+    """Each row above the one that matches, and its first condition that does not hold."""
+    after = reported(seen)[1]
+    return [(BY_NUMBER[number], text) for number, text in why_not(ClusterView(after), decide(after).row)]
+
+
+def reported(seen: Observation) -> tuple[Holds | None, Observation]:
+    """The report that a turn writes first, and the facts after that, on which the table decides."""
+    view = ClusterView(seen)
+    holds = None if seen.disk.state is DiskState.DAMAGED else due_report(view)  # a damaged disk is archived before
+    return holds, seen if holds is None else with_report(seen, report_of(seen, view, holds))
 
 
 def decide(seen: Observation, rows: tuple[Row, ...] | None = None) -> Decision:
@@ -15,7 +38,7 @@ def decide(seen: Observation, rows: tuple[Row, ...] | None = None) -> Decision:
     view = ClusterView(seen)
     for row in rows or ROWS:
         if row.when(view):
-            return row.then(view)._replace(row=row.number, conditions=conditions(view))
+            return row.then(view)._replace(row=row.number, name=row.name, conditions=conditions(view))
     raise AssertionError("the last row must match everything")
 
 

@@ -1,4 +1,4 @@
-"""Row 1: data or records of two clusters meet, or an operator command is in progress."""
+"""Data or records of two clusters meet, or an operator command is in progress."""
 
 from zkboot.model import Action, Decision
 from zkboot.policy.cluster_view import ClusterView

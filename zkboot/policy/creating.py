@@ -1,20 +1,21 @@
-"""Rows 12 to 16: before the first quorum of a cluster, or of a generation."""
+"""Before the first quorum of a cluster, or of a generation."""
 
 from zkboot.model import Action, Decision, DiskState, State
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.conflicts import versions
-from zkboot.policy.shared import TERMINATING, say
+from zkboot.policy.shared import TERMINATING, halt, say
 from zkboot.policy.terms import ACCEPTED, PARAMETER
 
 
 def halt_record_lost(w: ClusterView) -> Decision:
-    lost = f"cluster {w.seen.cluster} has no record, but there is {remains(w)}"
     deleted = "If that cluster was deleted on purpose, delete the parameter too: a new, empty cluster then begins. Else the"
-    return say(
-        Action.HALT,
-        f"halted: {lost}. {deleted if only_parameter_left(w) else 'The'} record is lost, and zkboot never creates a cluster over "
-        f"existing data. Put the record back: {versions(w)}. If only backups are left, or this is a new region, run "
-        f"`zkboot restore --adopt-cluster-id` on one node: it continues from the newest backup{adopting(w, '. If ')}",
+    return halt(
+        f"cluster {w.seen.cluster} has no record, but there is {remains(w)}. {deleted if only_parameter_left(w) else 'The'} "
+        "record is lost, and zkboot never creates a cluster over existing data. An operator must choose:",
+        f"put the record back: {versions(w)}",
+        "if only backups are left, or this is a new region, run `zkboot restore --adopt-cluster-id` on one node: "
+        "it continues from the newest backup",
+        *filter(None, [adopting(w, "if ")]),
     )
 
 
@@ -119,7 +120,9 @@ def build_seed(w: ClusterView) -> Decision:
     seed = f"this node is the seed of generation {w.record.generation} ({w.record.state})"
     if buildable(w):
         of = f" from the backup {w.record.source}" if w.record.state is State.RESTORING else ""
-        return say(Action.SEED, f"{seed}: building its disk{of}, then starting its server")
+        in_the_way = w.record.source and w.seen.disk.state is not DiskState.EMPTY
+        old = "; other data on its disk is archived first" if in_the_way else ""
+        return say(Action.SEED, f"{seed}: building its disk{of}, then starting its server{old}")
     but = "the backup it was to restore is damaged" if w.given_up else f"its disk is {w.seen.disk.state} now"
     return say(Action.REPORT, f"{seed}, but {but}: what the disk holds is reported, so that others may go on")
 

@@ -1,4 +1,4 @@
-"""Rows 7 and 8: a quorum serves, and this node joins it."""
+"""A quorum serves, and this node joins it."""
 
 from zkboot.model import Action, Change, Decision, DiskState, Role, Server, Unknown
 from zkboot.policy.canary import no_longer_wanted
@@ -55,10 +55,7 @@ def join(w: ClusterView) -> Decision:
         text = f"{w.names(older)} may run an older zkboot, which could make this observer a voter"
         return say(Action.WAIT, f"waiting: {text}; it joins when all members are upgraded and have reported")
     if not runs_as_joiner(w):
-        state = w.seen.disk.state
-        kept = state is DiskState.EMPTY or (w.of_generation and state is not DiskState.DAMAGED and not w.epoch_ahead)
-        old = "" if kept else f"; {what_is_archived(w)} is archived first"
-        return begin(w, f"joining the ensemble led by server {w.quorum.leader}{old}")
+        return begin(w, f"joining the ensemble led by server {w.quorum.leader}")
     if not w.in_step(w.seen.me.address):
         if hung(w):
             return begin(w, f"server {w.own_id} has run {not_serving_for(w):.0f} s without following: set up again and restarted")
@@ -80,6 +77,9 @@ def older_members(w: ClusterView) -> tuple[Server, ...]:
 
 def begin(w: ClusterView, text: str) -> Decision:
     """Join, or join again. If this disk has accepted a later epoch, the leader must first prove its quorum."""
+    state = w.seen.disk.state
+    kept = state is DiskState.EMPTY or (w.of_generation and state is not DiskState.DAMAGED and not w.epoch_ahead)
+    text += "" if kept else f"; {what_is_archived(w)} is archived first"
     if w.epoch_ahead:
         return say(Action.REJOIN, f"{text}; {why_it_cannot_follow(w)}")
     found = say(Action.JOIN, text)

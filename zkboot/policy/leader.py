@@ -1,4 +1,4 @@
-"""The leader's part of row 6: one change of the ensemble's members per turn."""
+"""The leader's part of `member_serving`: one change of the ensemble's members per turn."""
 
 from zkboot.model import Action, Change, Decision, Quorum, Role, Server
 from zkboot.policy.canary import about_others

@@ -1,9 +1,9 @@
-"""Rows 17 to 22: the quorum is lost."""
+"""The quorum is lost."""
 
 from zkboot.model import Action, Backup, Data, Decision, DiskState, Holds, Report, Server, State
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.creating import adopting
-from zkboot.policy.shared import TERMINATING, say
+from zkboot.policy.shared import TERMINATING, halt, say
 from zkboot.policy.terms import majority, rank
 
 
@@ -153,14 +153,11 @@ def halt_with_choices(w: ClusterView) -> Decision:
         of = archive.identity.generation if archive.identity else 0
         ways.append(f"`zkboot reseed` on {i} goes back to {archive.zxid:#x} of generation {of}, in its archive {archive.name}")
     ways.append("`zkboot create --accept-data-loss` begins with an empty tree")
-    return say(
-        Action.HALT,
-        f"halted: too few voters of cluster {cluster} remain (lost: {lost}), and an operator must choose: {'; '.join(ways)}",
-    )
+    return halt(f"too few voters of cluster {cluster} remain (lost: {lost}), and an operator must choose:", *ways)
 
 
 def aged(backup: Backup) -> str:
-    return f"{backup.age:.0f} s old" if backup.age is not None else "made without a quorum, so it may lack the last writes"
+    return f"{backup.age:.0f} s old" if backup.age is not None else "which may lack the last writes (`zkboot backups` says why)"
 
 
 def compared_with_members(w: ClusterView) -> str:

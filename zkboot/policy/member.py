@@ -1,4 +1,4 @@
-"""Rows 3 to 6: a quorum serves, and this node is one of its members."""
+"""A quorum serves, and this node is one of its members."""
 
 from zkboot.model import Action, Decision, DiskState, Record, Role, State, Unknown
 from zkboot.policy import canary
@@ -80,7 +80,8 @@ def wait_or_restart(w: ClusterView) -> Decision:
     if disk.state is DiskState.UNKNOWN or w.record is None:
         return say(Action.WAIT, f"waiting: {text}, and it is unknown {undecided(w)}")
     held = "of another generation" if disk.state is DiskState.DATA else disk.state
-    return say(Action.REJOIN, f"{text}, and its disk is {held}: it joins again")
+    old = "" if disk.state is DiskState.EMPTY else ", after the disk is archived"
+    return say(Action.REJOIN, f"{text}, and its disk is {held}: it joins again{old}")
 
 
 def serve(w: ClusterView) -> Decision:

@@ -1,4 +1,4 @@
-"""Rows 9 to 11: without a quorum, what this node may do on its own."""
+"""Without a quorum, what this node may do on its own."""
 
 from zkboot.model import Action, Decision, DiskState, Holds, State, Unknown
 from zkboot.policy.cluster_view import ClusterView

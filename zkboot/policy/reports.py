@@ -1,12 +1,47 @@
 """What this node reports and when, and which reports nobody needs any more."""
 
-from zkboot.model import Configuration, DiskState, Holds, Identity, Observation, Report
+from zkboot.model import Configuration, DiskState, Holds, Identity, Observation, Report, Unknown
 from zkboot.policy.cluster_view import ClusterView
 
 
 def what_to_report(seen: Observation) -> Holds:
     """What a report says about this disk. A damaged disk is `unknown` until it is archived."""
     return {DiskState.DATA: Holds.DATA, DiskState.EMPTY: Holds.STOPPED}.get(seen.disk.state, Holds.UNKNOWN)
+
+
+def report_of(seen: Observation, view: ClusterView, holds: Holds) -> Report:
+    """This node's next report, with the ETag of the present one."""
+    disk, old = seen.disk, view.own_report
+    data = disk.data if holds in (Holds.DATA, Holds.STOPPED) else None
+    return Report(
+        instance_id=seen.me.instance_id,
+        address=seen.me.address,
+        holds=holds,
+        identity=disk.identity,
+        server_id=view.own_id,
+        revision=view.record.revision if view.record else 0,
+        data=data.for_report if data else None,
+        archives=disk.archives,
+        read=seen.date,
+        ids=data.ids if data else (),
+        observers=True,
+        etag=old.etag if old else "",
+    )
+
+
+def with_report(seen: Observation, report: Report) -> Observation:
+    """The facts after this node has written that report."""
+    assert not isinstance(seen.reports, Unknown)
+    disk = seen.disk._replace(promised=seen.disk.promised or report.holds is Holds.STOPPED)
+    return seen._replace(reports={**seen.reports, report.instance_id: report}, disk=disk)
+
+
+def due_report(view: ClusterView) -> Holds | None:
+    """What to report while there is no quorum; None if nothing is due. Only a row ends an `empty` or a `joining` report."""
+    seen = view.seen
+    if seen.quorum is not None or isinstance(seen.reports, Unknown) or isinstance(seen.record, Unknown):
+        return None
+    return refreshed(seen, view, seen.since_report >= report_interval(view))
 
 
 def report_interval(view: ClusterView) -> float:

@@ -11,6 +11,10 @@ def say(action: Action, reason: str, change: Change | None = None) -> Decision:
     return Decision(row=0, action=action, reason=reason, change=change)
 
 
+def halt(why: str, *choices: str) -> Decision:
+    return Decision(0, Action.HALT, f"halted: {why} {'; '.join(choices)}", choices=choices)
+
+
 def lasting(w: ClusterView, condition: str, seconds: float) -> bool:
     held = w.seen.condition_ages.get(condition)
     return held is not None and held.seconds > seconds

@@ -1,7 +1,7 @@
 """The whole policy on one page. A turn reads the table from the top and takes the first row whose conditions all hold.
 
-`zkboot plan --why` and docs/policy.md are made from this table. Rows 9 to 22 apply when no quorum is seen. What a row then says
-and does in detail is in the module that `then` names.
+`zkboot plan --why` and docs/policy.md are made from this table. What a row says and does in detail is in the module that `then`
+names. The `RULES` below the table apply to the decision of every row.
 
 Every row keeps one rule. A server starts from nothing in two ways only: as the seed of a generation, which the record names; or
 as a joining server, which cannot vote until the ensemble lets it in. And a generation is replaced only when too few of its voters
@@ -15,7 +15,7 @@ from enum import Enum
 from typing import NamedTuple
 
 from zkboot.model import Decision, DiskState, State
-from zkboot.policy import conflicts, creating, joining, majority_lost, member, no_quorum, terminating
+from zkboot.policy import conflicts, creating, damage, joining, majority_lost, member, no_quorum, reports, rules, terminating
 from zkboot.policy.cluster_view import ClusterView
 
 
@@ -38,7 +38,7 @@ class When(tuple[Condition, ...]):
 
 
 class Awaits(Enum):
-    """What a turn waits for in a row. The pause after the turn can end as soon as that changes."""
+    """What a turn waits for in a row. The rest after the turn can end as soon as that changes."""
 
     NOTHING = 0
     FACTS = 1  # something that is unknown now
@@ -46,30 +46,54 @@ class Awaits(Enum):
     SEED = 3  # the first write, by which the seed proves its quorum
     INSTANCES = 4
     REPORTS = 5
+    DISK = 6  # its own repair
 
 
 class Row(NamedTuple):
     """One row of the table."""
 
-    number: int
+    number: int  # in JSON and metrics, so it never changes. A new row gets the next number, wherever it stands
     when: Callable[[ClusterView], bool]
     does: str
     why: str
     then: Callable[[ClusterView], Decision]
     awaits: Awaits = Awaits.NOTHING
     compares_backups: bool = False  # so the turn must look for the newest backup
+    name: str = ""
 
 
 def when(*conditions: tuple[str, Callable[[ClusterView], bool]]) -> When:
     return When(Condition(*condition) for condition in conditions)
 
 
+def named(**rows: Row) -> tuple[Row, ...]:
+    return tuple(row._replace(name=name) for name, row in rows.items())
+
+
+STOPPED = ("this node's server is stopped", lambda w: not w.seen.server.running)
+DAMAGED = ("the disk is damaged", lambda w: w.seen.disk.state is DiskState.DAMAGED)
 QUORUM = ("a quorum of this generation serves", lambda w: w.quorum is not None)
 MEMBER = ("its configuration contains this node", lambda w: w.own_server is not None)
 NO_RECORD = ("the cluster has no record", lambda w: w.seen.record is None)
 
-ROWS = (
-    Row(
+ROWS = named(
+    mend_log=Row(
+        23,
+        when(("a transaction log is torn", lambda w: w.seen.disk.torn), STOPPED),
+        "Mend the log.",
+        "ZooKeeper cannot load a log that a full disk has torn, although it holds every write.",
+        damage.mend,
+        awaits=Awaits.DISK,
+    ),
+    archive_damaged=Row(
+        24,
+        when(DAMAGED, STOPPED, ("there is no quorum, and a report is due", lambda w: reports.due_report(w) is not None)),
+        "Move the data to an archive. The next turn reports an empty disk.",
+        "The other members must not wait for a vote that cannot come.",
+        damage.archive,
+        awaits=Awaits.DISK,
+    ),
+    conflict=Row(
         1,
         when(
             (
@@ -81,7 +105,7 @@ ROWS = (
         "Data of two clusters must never mix, and a command needs every member to stand still.",
         conflicts.halt_or_obey,
     ),
-    Row(
+    terminating=Row(
         2,
         when(
             ("Auto Scaling is terminating this instance", lambda w: w.seen.terminating is True),
@@ -94,14 +118,14 @@ ROWS = (
         "The ensemble must keep its quorum while instances go. The last ones make a backup first.",
         terminating.go,
     ),
-    Row(
+    rewrite_record=Row(
         3,
         when(QUORUM, NO_RECORD),
         "Write the record again from the live ensemble.",
         "A quorum that serves is the proof of what the record must say.",
         member.restore_record,
     ),
-    Row(
+    member_stopped=Row(
         4,
         when(
             QUORUM,
@@ -113,7 +137,7 @@ ROWS = (
         "A member with its own data can go on. One without may not vote.",
         member.start,
     ),
-    Row(
+    member_silent=Row(
         5,
         when(QUORUM, MEMBER, ("its server runs but does not serve", lambda w: w.seen.server.running and not w.serves)),
         "Wait. Restart the server if that lasts longer than a start may take.",
@@ -121,7 +145,7 @@ ROWS = (
         member.wait_or_restart,
         awaits=Awaits.SERVERS,
     ),
-    Row(
+    member_serving=Row(
         6,
         when(QUORUM, MEMBER, ("its server serves", lambda w: w.serves)),
         "Healthy. A new instance comes into service, a canary only after its comparison. The leader also makes one change of "
@@ -130,7 +154,7 @@ ROWS = (
         member.serve,
         awaits=Awaits.SERVERS,
     ),
-    Row(
+    join_unknown=Row(
         7,
         when(QUORUM, ("a fact that decides this node's place is unknown", lambda w: bool(joining.undecided(w)))),
         "Wait, and name the fact.",
@@ -138,7 +162,7 @@ ROWS = (
         joining.wait_for_fact,
         awaits=Awaits.FACTS,
     ),
-    Row(
+    join=Row(
         8,
         when(QUORUM),
         "Join: claim a server id, copy the data from the leader, then become a voter or a spare.",
@@ -146,7 +170,7 @@ ROWS = (
         joining.join,
         awaits=Awaits.SERVERS,
     ),
-    Row(
+    start_own_data=Row(
         9,
         when(
             ("no quorum is seen", lambda w: w.quorum is None and not no_quorum.too_soon_to_tell(w)),
@@ -166,7 +190,7 @@ ROWS = (
         "After a reboot or a power cut the voters elect a leader from what they hold.",
         no_quorum.start_with_own_data,
     ),
-    Row(
+    correct_report=Row(
         10,
         when(
             (
@@ -178,7 +202,7 @@ ROWS = (
         "Other nodes decide by this report whether the data is lost.",
         no_quorum.correct_report,
     ),
-    Row(
+    fact_unknown=Row(
         11,
         when(("a fact that decides is unknown", lambda w: bool(no_quorum.unknown(w)))),
         "Wait, and name the fact.",
@@ -186,14 +210,14 @@ ROWS = (
         no_quorum.wait_for_fact,
         awaits=Awaits.FACTS,
     ),
-    Row(
+    record_lost=Row(
         12,
         when(NO_RECORD, ("something of an older ensemble exists", lambda w: bool(creating.remains(w)))),
         "Halt, and say how to put the record back.",
         "A lost record must never lead to a new, empty cluster.",
         creating.halt_record_lost,
     ),
-    Row(
+    await_instances=Row(
         13,
         when(
             NO_RECORD,
@@ -204,14 +228,14 @@ ROWS = (
         creating.wait_for_instances,
         awaits=Awaits.INSTANCES,
     ),
-    Row(
+    create=Row(
         14,
         when(NO_RECORD),
-        "Create the cluster: write its record and name one node as the seed.",
+        "Create the cluster: write its record with this node as the seed, and go on as `build_seed` does.",
         "The record is written by compare-and-set, so only one node can be the seed.",
         creating.create,
     ),
-    Row(
+    build_seed=Row(
         15,
         when(
             (
@@ -229,15 +253,15 @@ ROWS = (
         "Once the record says so, no other node can take the seed's place.",
         creating.build_seed,
     ),
-    Row(
+    await_seed=Row(
         16,
         when(("another node is the seed and can still finish", lambda w: creating.beside_seed(w))),
-        "Wait for the seed. A node without data starts its server now and joins later.",
+        "Wait for the seed, without a limit: if it never leads, terminate it. A node without data starts its server now.",
         "Data of an older generation is kept until the new one serves.",
         creating.wait_for_seed,
         awaits=Awaits.SEED,
     ),
-    Row(
+    await_election=Row(
         17,
         when(("enough voters remain to elect a leader", lambda w: not w.too_few)),
         "Wait for their election.",
@@ -245,7 +269,7 @@ ROWS = (
         majority_lost.wait_for_election,
         awaits=Awaits.SERVERS,
     ),
-    Row(
+    await_reports=Row(
         18,
         when(("too few voters were found only just now, or a report is missing", lambda w: majority_lost.too_early(w))),
         "Wait until every living member has reported.",
@@ -253,26 +277,26 @@ ROWS = (
         majority_lost.wait_for_reports,
         awaits=Awaits.REPORTS,
     ),
-    Row(
+    reseed=Row(
         19,
         when(
             ("a living member holds data that counts", lambda w: bool(w.holdings)),
             ("no backup is newer", lambda w: not majority_lost.backup_is_ahead(w)),
         ),
-        "The member with the newest data becomes the seed of a new generation.",
+        "The member with the newest data (the highest epoch, then the highest zxid) becomes the seed of a new generation.",
         "Everything that any survivor holds is kept.",
         majority_lost.reseed,
         compares_backups=True,
     ),
-    Row(
+    restore=Row(
         20,
-        when(("a verified backup is newer, and young enough for `auto_restore`", lambda w: majority_lost.may_restore(w))),
+        when(("a backup is newer, and young enough for `auto_restore`", lambda w: majority_lost.may_restore(w))),
         "Restore that backup into a new generation.",
         "The operator has set how much age is acceptable.",
         majority_lost.restore,
         compares_backups=True,
     ),
-    Row(
+    create_again=Row(
         21,
         when(("the cluster was never created, and no data of it exists", lambda w: majority_lost.nothing_was_written(w))),
         "Create the cluster again.",
@@ -280,7 +304,7 @@ ROWS = (
         majority_lost.create_again,
         compares_backups=True,
     ),
-    Row(
+    operator_chooses=Row(
         22,
         when(("no row above applies", lambda w: True)),
         "Halt, and list the commands that an operator can choose from.",
@@ -289,6 +313,14 @@ ROWS = (
         compares_backups=True,
     ),
 )
+BY_NUMBER = {row.number: row for row in ROWS}
+
+RULES = {
+    rules.pause: "During a pause, wait instead of starting a server, changing the members or touching the data.",
+    rules.crash_loop: "If the server has ended soon after five starts in a row, wait half of `timing.start_limit` for the next.",
+    rules.keep_hook: "Extend the lifecycle hook if this instance cannot go yet, or is new and has data, restores or is paused.",
+    rules.mark_replaced: "If the disk's generation was replaced, first note that on the disk: S3 may be away at the next start.",
+}
 
 
 def awaiting(*what: Awaits) -> tuple[int, ...]:
@@ -298,10 +330,10 @@ def awaiting(*what: Awaits) -> tuple[int, ...]:
 
 def failing(number: int, w: ClusterView) -> str:
     """The first condition of that row that does not hold, in words; "" if all hold."""
-    found = ROWS[number - 1].when
+    found = BY_NUMBER[number].when
     return (found.missing(w) or "") if isinstance(found, When) else ""
 
 
 def why_not(w: ClusterView, row: int) -> list[tuple[int, str]]:
     """For each row above the one that matched: its number, and the condition that does not hold."""
-    return [(number, failing(number, w)) for number in range(1, row)]
+    return [(above.number, failing(above.number, w)) for above in ROWS[: ROWS.index(BY_NUMBER[row])]]

@@ -1,4 +1,4 @@
-"""Row 2: Auto Scaling is terminating this instance."""
+"""Auto Scaling is terminating this instance."""
 
 from zkboot.model import Action, Change, Decision, DiskState, Role, Server, State, Unknown
 from zkboot.policy.cluster_view import ClusterView

@@ -120,7 +120,7 @@ class Reader:
         except tree.Obstacle as obstacle:
             return self._examine({**obstacles, snapshot.zxid: obstacle})
         current, accepted, wrong = self._epochs(zxid)
-        torn = isinstance(damage, txnlog.Torn)
+        torn = isinstance(damage, txnlog.Torn) and any(txnlog.is_mendable(log.path, self.largest) for log in following)
         paths = tuple(path for zxid, path in formats.named(self.snapshots, formats.SNAPSHOT) if zxid in obstacles)
         return Contents(zxid, current, accepted, snapshot, str(damage) if damage else wrong, torn, paths, bool(logs))
 

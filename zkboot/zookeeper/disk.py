@@ -64,13 +64,14 @@ class NodeDisk:
         generation, build = Generation.read(self._data_dir), Build.read(self._data_dir)
         held = self._contents.read()
         if build is not None and not build.finished(generation):
-            return build.as_it_was(held)._replace(over=generation is not None and generation.over)
+            return build.as_it_was(held)._replace(over=generation is not None and generation.over, torn=held.torn)
         disk = Disk(
             state=DiskState.EMPTY if held.empty else DiskState.DAMAGED if held.damage else DiskState.DATA,
             why=self._archives.lack_of_room() if held.empty else held.damage,
             marked=files.exists(self._marker),
             data=None if held.empty else self._data(held),
             logged=held.logged,
+            torn=held.torn,
         )
         if generation is None:
             return disk._replace(myid=configuration.own_id(self._data_dir))

@@ -1,0 +1,59 @@
+"""`zkboot plan` says what the next turn does, and writes nothing. `planned.py` checks the rest in every turn."""
+
+import pytest
+
+from tests.sim.director import Director
+from zkboot.loop import pause, repeat
+from zkboot.loop.turn import plan, say_nothing, turn
+from zkboot.model import Action, Holds
+
+
+@pytest.mark.parametrize("paused", [False, True], ids=["", "paused"])
+@pytest.mark.parametrize(
+    ("disk", "action", "said"),
+    [
+        ("whole", Action.START, "started server"),
+        ("torn", Action.MEND, "it is mended"),
+        ("damaged", Action.ARCHIVE, "(log.1: checksum): its data is moved to an archive in /var/lib/zookeeper/archive"),
+    ],
+)
+def test_all_servers_are_stopped(directed: Director, paused: bool, disk: str, action: Action, said: str) -> None:
+    node, *_ = nodes = directed.grow(3)
+    if paused:
+        pause.begin(node.world, "c", 3600)
+    for each in nodes:
+        directed.sim.ensemble.end(each.address, silent=False)
+    node.files.damaged, node.files.torn = disk != "whole", disk == "torn"
+
+    def stored() -> str:
+        return repr((vars(node.files), directed.sim.bucket.list("")))
+
+    before, planned = stored(), plan(node.world, node.settings)
+    assert stored() == before
+    made = turn(node.world, node.settings)
+    assert planned.decision == made.decision and made.decision.action is (Action.WAIT if paused else action)
+    assert all(said in one.sentence and one.sentence.startswith("paused until") == paused for one in (planned, made))
+    changed = node.process() is not None or node.files.damaged != (disk != "whole")
+    assert changed != paused
+
+
+def test_a_halt_has_one_choice_a_line_for_the_operator_and_one_line_in_the_log(directed: Director) -> None:
+    (node,) = directed.grow(1)
+    directed.sim.backups.make(node)
+    directed.sim.ensemble.end(node.address, silent=False)
+    node.wipe()
+    directed.wait(lambda: node.said.startswith("halted"), "a halt")
+    head, *choices = plan(node.world, node.settings).sentence.splitlines()
+    assert head.endswith("must choose:") and [line.split()[2] for line in choices] == ["restore", "create"]
+    assert "\n" not in node.said
+
+
+def test_wait_reports_a_damaged_disk_and_starts_nothing(directed: Director) -> None:
+    (node,) = directed.grow(1)
+    directed.sim.ensemble.end(node.address, silent=False)
+    node.files.damaged, codes = True, list[int]()
+    directed.sim.command(node, "wait", lambda: codes.append(repeat.wait(node.world, node.settings, say_nothing)))
+    directed.wait(lambda: codes, "its end")
+    seen = plan(node.world, node.settings).observation
+    assert seen is not None and isinstance(seen.reports, dict)
+    assert seen.reports[node.id].holds is Holds.STOPPED and node.process() is None

@@ -1,0 +1,69 @@
+"""What a turn does after its action. No chore changes the ensemble or its data. docs/policy.md prints the table."""
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from zkboot.actions.context import ActionContext
+from zkboot.actions.old_reports import delete_old_reports, end_dead_launches, end_their_hooks
+from zkboot.actions.writing import report_membership
+from zkboot.errors import UnknownFact
+from zkboot.model import Action
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.world import World
+
+
+class Chore(NamedTuple):
+    """`do` may return an addition to the turn's message, and may raise UnknownFact."""
+
+    does: str
+    do: Callable[[ActionContext], str | None]
+    always: bool = False  # else only if the node is healthy
+    urgent: bool = False  # after a failure the next check is a full turn
+
+
+CHORES = {
+    "report the members": Chore(
+        "A member writes its report if the voters, its archives or its TLS level have changed.",
+        lambda a: report_membership(a.world, a.settings, a.seen, a.view),
+        urgent=True,
+    ),
+    "renew the certificate": Chore("A member renews its certificate if that is due.", lambda a: a.world.tls.prepare(None)),
+    "end the termination hooks of dead instances": Chore(
+        "The leader tells Auto Scaling not to wait for instances that were terminated without leaving.",
+        lambda a: end_their_hooks(a.world, a.settings, a.view),
+    ),
+    "end the launch hooks of dead instances": Chore(
+        "Any node tells Auto Scaling to replace instances that were terminated during their launch.",
+        lambda a: end_dead_launches(a.world, a.settings, a.view),
+        always=True,
+    ),
+    "delete old reports": Chore(
+        "The leader deletes the reports of instances that EC2 has forgotten, if no decision can need them.",
+        lambda a: delete_old_reports(a.world, a.settings, a.view),
+    ),
+    "update the DNS records": Chore(
+        "The leader lets them point to the members that serve.", lambda a: keep_names(a.world, a.view), always=True, urgent=True
+    ),
+}
+
+
+def do_chores(a: ActionContext) -> tuple[str, bool]:
+    """Do the chores that are due. Returns an addition to the turn's message, and whether all urgent ones were done."""
+    said, done = "", True
+    for name, chore in CHORES.items():
+        try:
+            if chore.always or a.decision.action is Action.HEALTHY:
+                said += chore.do(a) or ""
+        except UnknownFact as error:
+            said, done = f"{said}; could not {name}: {error}", done and not chore.urgent
+    return said, done
+
+
+def keep_names(world: World, view: ClusterView) -> str:
+    """Let the DNS records point to the members that serve, if this node leads them. Raises UnknownFact."""
+    quorum = view.quorum
+    if quorum is None or not view.leads:
+        return ""
+    addresses = {server.id: server.address for server in quorum.configuration.servers}
+    serving = {server_id: address for server_id, address in addresses.items() if server_id in quorum.serving}
+    return world.names.keep(serving, frozenset(addresses))

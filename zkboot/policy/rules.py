@@ -1,0 +1,49 @@
+"""What applies to the decision of any row."""
+
+from zkboot.model import Action, Decision, DiskState, State
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.member import launching
+
+STARTS = 5  # after this many failed starts in a row, the server is started less often
+# What waits during a pause. Everything else only reports, ends what was begun, or stops what must not run.
+HELD = (
+    *(Action.ADOPT, Action.START, Action.REJOIN, Action.RESTART, Action.RECONFIGURE, Action.JOIN),
+    *(Action.CREATE, Action.SEED, Action.RESEED, Action.RESTORE, Action.MEND, Action.ARCHIVE),
+)
+
+
+def pause(w: ClusterView, d: Decision) -> Decision:
+    joins_again = d.action is Action.LEAVE and w.seen.terminating is not True
+    if d.action not in HELD and not joins_again:
+        return d
+    return (waiting(d, f"{w.seen.pause}; then: {d.reason}") if w.seen.pause else d)._replace(pausable=True)
+
+
+def crash_loop(w: ClusterView, d: Decision) -> Decision:
+    seen, every = w.seen, w.seen.limits.start / 2
+    if not starts_server(w, d) or seen.starts < STARTS or seen.since_start >= every:
+        return d
+    ended = f"the server has ended soon after each of its last {seen.starts} starts"
+    return waiting(d, f"waiting: {ended}, and it is started again every {every:.0f} s; {seen.places.logs}")
+
+
+def keep_hook(w: ClusterView, d: Decision) -> Decision:
+    seen = w.seen
+    if seen.terminating is True:
+        return d if d.action is Action.LET_GO else d._replace(hook=seen.places.termination_hook)
+    if w.group is None or not launching(w) or d.action in (Action.LET_IN, Action.ABANDON):
+        return d
+    restoring = w.record is not None and w.record.state is State.RESTORING
+    return d._replace(hook=seen.places.launch_hook) if restoring or seen.pause or seen.disk.state is DiskState.DATA else d
+
+
+def mark_replaced(w: ClusterView, d: Decision) -> Decision:
+    return d._replace(marks=True) if w.generation_replaced and not w.seen.disk.over else d
+
+
+def starts_server(w: ClusterView, d: Decision) -> bool:
+    return d.action in (Action.START, Action.JOIN) and not w.seen.server.running
+
+
+def waiting(d: Decision, reason: str) -> Decision:
+    return d._replace(action=Action.WAIT, reason=reason, change=None, aside=False)
