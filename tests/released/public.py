@@ -10,14 +10,12 @@ import re
 import sys
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, get_args, get_type_hints
+from typing import Any
 
 import hcl2
 
 from zkboot import errors
 from zkboot.cli import parser
-from zkboot.legacy.names import JSON_KEYS
-from zkboot.model import Decision, Observation
 from zkboot.monitoring.metrics import METRICS
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -28,6 +26,7 @@ RELEASED = json.loads(LIST.read_text())
 def public() -> dict[str, Any]:
     terraform = blocks("terraform")
     settings = json.loads((ROOT / "terraform/settings.json").read_text())
+    schema = json.loads((ROOT / "docs/json.schema.json").read_text())
     return {
         "commands": dict(commands()),
         "exit codes": {name: getattr(errors, name) for name in ("DONE", "FAILED", "USAGE", "WAITING", "HALTED")},
@@ -39,7 +38,7 @@ def public() -> dict[str, Any]:
             path.name for path in (ROOT / "packer/files").iterdir() if path.suffix in (".service", ".timer", ".path")
         ),
         "metrics": sorted(METRICS),
-        "json keys": sorted({*keys(Observation), *keys(Decision), *JSON_KEYS}),
+        "json keys": sorted({key for kind in schema["$defs"].values() for key in kind.get("properties", ())}),
     }
 
 
@@ -69,13 +68,6 @@ def variables(found: dict[str, dict[str, Any]]) -> dict[str, dict[str, bool]]:
 def commands_of(output: dict[str, Any]) -> list[str]:
     """The keys of an output that is an object."""
     return sorted(output["value"]) if isinstance(output["value"], dict) else []
-
-
-def keys(kind: Any) -> Iterator[str]:
-    """The keys that `status --json` prints for a value of this type, and for the values in it."""
-    yield from getattr(kind, "_fields", ())
-    for part in get_type_hints(kind).values() if hasattr(kind, "_fields") else get_args(kind):
-        yield from keys(part)
 
 
 def lost(old: Any, new: Any, *path: str) -> Iterator[str]:

@@ -10,8 +10,8 @@ from zkboot.cli.status import Figures, Status
 from zkboot.loop.pause import Pause
 from zkboot.loop.turn import Turn
 from zkboot.model import Configuration, Decision, Disk, DiskState, Mode, Observation, Quorum, Report, Role, Server, Unknown
+from zkboot.policy import explain
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.table import why_not
 from zkboot.policy.terms import tolerance
 from zkboot.text import span, table
 
@@ -57,14 +57,14 @@ def plan_json(turn: Turn) -> str:
 def why(turn: Turn) -> str:
     """For each row above the one that matched, the condition that does not hold."""
     assert turn.observation is not None
-    rows = why_not(ClusterView(turn.observation), turn.decision.row)
-    return "\n".join(f"row {number:2} does not match; it requires that {text}" for number, text in rows)
+    rows = explain(turn.observation)
+    return "\n".join(f"row {row.number:2} does not match; it requires that {text}" for row, text in rows)
 
 
 def why_json(turn: Turn) -> str:
     assert turn.observation is not None
-    rows = why_not(ClusterView(turn.observation), turn.decision.row)
-    return json.dumps([{"row": number, "asks": text} for number, text in rows])
+    rows = explain(turn.observation)
+    return json.dumps([{"row": row.number, "asks": text} for row, text in rows])
 
 
 def _cluster(view: ClusterView) -> Iterator[str]:

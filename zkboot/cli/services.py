@@ -70,6 +70,12 @@ def recover(options: Namespace) -> int:
     The timer runs this command. It also runs after a reboot, and when the server ends unexpectedly. On a healthy node it needs no
     call to AWS. Otherwise it repeats turns until the node is healthy, for timing.recover_interval at most.
     """
+    from zkboot.loop import quick_check
+
+    if said := quick_check.healthy(settings_of(options)):
+        if not options.quiet:
+            speaker(options)(said)
+        return DONE
 
     def run(world: "World", settings: Settings, tell: "Say") -> int:
         from zkboot.loop import repeat  # only with the lock: while another command works, `recover` often starts in vain

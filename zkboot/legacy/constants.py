@@ -1,11 +1,16 @@
 """Constants and functions of earlier versions that zkboot itself no longer uses."""
 
+import re
+from collections import namedtuple
 from collections.abc import Iterable
+from keyword import iskeyword
 
 from zkboot.backup.source import source_of
+from zkboot.restore import difference, subtree
 from zkboot.restore.moment import point_of
 from zkboot.settings.properties import REFUSED
 from zkboot.zookeeper import fourletter
+from zkboot.zookeeper.membership import Session
 
 LATER = ("pause", "resume")  # commands that version 0.1.0 did not have yet
 RECOVERY, SERVER = "zkboot-recover", "zookeeper"
@@ -14,6 +19,11 @@ VERIFIED = ("", "gz")
 SECRET = ("password", "passwd")
 WRITTEN_PREFIXES = ("server.", "group.", "weight.")
 UNBEARABLE = {name: refusal.why for name, refusal in REFUSED.items()}
+ZXID = re.compile(r"0x[0-9a-f]{1,16}")
+RECORDED = ("reseed", "restore", "create")
+JSON_KEYS = {"taken": "terminating", "held": "condition_ages", "noted": "conditions"}
+COUNTED = 1000
+Help = namedtuple("Help", "what more example")
 
 
 def refused(endpoints: Iterable[fourletter.Endpoint], timeout: float) -> dict[fourletter.Endpoint, int]:
@@ -32,3 +42,16 @@ def split(source: str) -> tuple[str, str]:
 def instant_of(text: str | None) -> float | None:
     """The typed time in seconds since 1970. Raises UsageError."""
     return point_of(text).instant
+
+
+def function_of(command: str) -> str:
+    return f"{command}_" if iskeyword(command) else command
+
+
+def left(done: int, total: int) -> str:
+    return f"{done} of {total} znodes are written. Run the command again: it goes on from there"
+
+
+def count_on(session: Session, path: str, more: int) -> None:
+    for part in difference.transactions(difference.counting([difference.Counter(path, more, 0)], "zkboot-counts"), 1 << 19):
+        subtree.commit(session, part)

@@ -9,20 +9,27 @@ from types import ModuleType
 TABLE = """\
 actions.configurations actions.configurations seed_alone=configuration_of_seed gone_on_without_me=committed_without_me
 actions.configurations actions.configurations newest_told=newest_reported with_me_watching=with_me_as_observer
+actions.configurations policy.configurations *
 actions.given actions.context * Act=ActionContext
 actions.gone actions.old_reports * outlived=is_of_no_use
 actions.members actions.members changed=change_members expect_no_more=expect_no_new_data
 actions.members actions.members expect_successors=expect_quorum_without_me through=server_to_ask told=with_voters
 actions.old_reports actions.old_reports forget_the_gone=delete_old_reports
+actions.old_reports policy.reports told_at
+actions.server actions.server stop_own=stop
 actions.writing actions.writing says=what_to_report
+actions.writing policy.reports what_to_report
 adoptable migrate.adoptable *
 adoptions operator.adopt *
+aws.descriptions legacy.aws *
 aws.logs aws.logs Told=StoredEvent
+aws.segments legacy.aws refusal
 backup.cold upkeep.cold *
 backup.copies upkeep.copies * bring=copy_missing is_anothers=is_another_backup lacking=missing
 backup.drill restore.drill *
 backup.lease upkeep.lease * Held=LeaseTaken
 backup.making upkeep.making * needless=already_backed_up
+backup.manifest legacy.constants ZXID
 backup.node upkeep.node * look=read_node
 backup.old_archives upkeep.old_archives *
 backup.prune upkeep.prune *
@@ -42,8 +49,14 @@ cli cli.parser * STATED=RECORDED
 cli legacy.constants LATER
 cli.boot_result host.logs look=where_to_look
 cli.boot_result legacy.constants RECOVERY SERVER
-cli.commands cli.bucket BESIDE_A_SERVER backup backups history import_ prune show verify
-cli.parser legacy.constants LATER
+cli.bucket cli.migrate import_
+cli.commands cli.bucket BESIDE_A_SERVER backup backups history import_ prune show verify restore
+cli.commands cli.look config logs plan status version
+cli.commands cli.migrate adopt
+cli.commands cli.repair authority create leave pause reseed resume
+cli.commands cli.services *
+cli.help cli.parser *
+cli.parser legacy.constants LATER Help RECORDED function_of
 cli_commands cli.commands *
 cli_shared cli.shared *
 clock host.clock *
@@ -58,7 +71,7 @@ importing.given migrate.inputs *
 importing.importing migrate.importing *
 importing.loading migrate.loading *
 legacy.aws_keys settings.aws_keys *
-legacy.names cli.output JSON_KEYS
+legacy.names legacy.constants JSON_KEYS
 legacy.names legacy.names RENAMED=TABLE MOVED=TABLE
 light loop.quick_check *
 lock loop.lock *
@@ -67,10 +80,20 @@ logs.batches monitoring.logs.batches *
 logs.journal monitoring.logs.journal *
 logs.ship monitoring.logs.ship *
 logs.story monitoring.logs.story *
+loop.observe legacy.loop LAST_WITHOUT_BACKUP
 loop.observe loop.observe behind=is_outdated look=find_quorum looks_for_another=needs_second_server who=own_identity
+loop.pause legacy.loop holding
+loop.pause policy.rules HELD
+loop.quick_check legacy.loop Command understood
 loop.repeat loop.repeat gone=has_left news=without_repeats reported=may_go_on
+loop.repeat loop.rest *
 loop.say text instant instant_in_ms of_instant readable
+loop.turn legacy.loop hook_to_keep launching mark_over mended register why_not_started
+loop.turn loop.chores keep_names
+loop.turn loop.hooks KEEP PATIENCE SELDOM
 loop.turn loop.turn ends_at_once=why_not_started look=observe_and_decide settle_light=allow_quick_checks
+loop.turn policy.reports refreshed report_interval
+loop.turn policy.rules STARTS
 metrics monitoring.metrics *
 model model Held=ConditionAge
 monitoring.logs.story aws.session region_of_environment
@@ -90,10 +113,12 @@ operator.former_settings migrate.former_settings *
 operator.restore legacy.constants instant_of
 operator.restore restore.first_record begin cluster_id why_not_now who_has_data going_on=why_not_now held=who_has_data
 operator.restore restore.whole *
+operator.restore_path legacy.constants left
 operator.restore_path loop.say printable=readable
 operator.restore_path restore.moment not_yet
 operator.restore_path restore.restore_path *
 operator.restore_path zookeeper.znodes FORBIDDEN
+operator.subtree legacy.constants COUNTED count_on
 operator.subtree restore.subtree *
 policy policy noted=conditions
 policy.alone policy.no_quorum * what_it_ran_on=why_it_may_not_run
@@ -101,6 +126,8 @@ policy.alone policy.pending leads_in_vain cannot_commit
 policy.beginning policy.creating *
 policy.belonging policy.conflicts *
 policy.cluster_view policy.cluster_view held_here=damaged_if_foreign
+policy.cluster_view policy.terms *
+policy.cluster_view policy.trust damaged_if_foreign deleted_beneath
 policy.leader policy.leader duty=next_change kept_here=why_it_stays
 policy.leaving policy.terminating *
 policy.lost policy.majority_lost * outlived=replaced_data

@@ -7,7 +7,7 @@ from zkboot.policy.table import MEMBER, NO_RECORD, QUORUM, ROWS, Condition, When
 
 CONDITIONS = {row.number: row.when for row in ROWS}
 NO_QUORUM: Condition = Condition("no quorum is seen", lambda w: w.seen.quorum is None)
-UNFINISHED, ELSE = (row.when[0] for row in (ROWS[14], ROWS[21]) if isinstance(row.when, When))
+UNFINISHED, ELSE = (row.when[0] for row in (table.BY_NUMBER[15], table.BY_NUMBER[22]) if isinstance(row.when, When))
 globals().update({f"row_{row.number}": row.when for row in ROWS} | {f"then_{row.number}": row.then for row in ROWS})
 
 __all__ = ["CONDITIONS", "ELSE", "MEMBER", "NO_QUORUM", "NO_RECORD", "QUORUM", "UNFINISHED", "Condition", "failing"]

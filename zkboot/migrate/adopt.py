@@ -15,7 +15,8 @@ from zkboot.loop.repeat import bootstrap
 from zkboot.loop.turn import Say
 from zkboot.model import Claim, Disk, DiskState, Group, Identity, Me, Mode, Record, State
 from zkboot.operator.commands import Refused, context_for_command, known_record, may_serve
-from zkboot.policy.cluster_view import ADOPTED, ClusterView, id_of
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.terms import ADOPTED, id_of
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step

@@ -8,9 +8,6 @@ from functools import cached_property
 
 from zkboot.model import Holds, Server
 from zkboot.policy.survivors import Survivors
-from zkboot.policy.terms import ADOPTED, id_of
-
-__all__ = ["ADOPTED", "ClusterView", "id_of"]
 
 
 class ClusterView(Survivors):
