@@ -14,7 +14,7 @@ from zkboot.settings.keys import Settings
 from zkboot.world import World
 
 LAST_WITHOUT_BACKUP = 18
-Command = namedtuple("Command", "config overrides as_json quiet")
+Command = namedtuple("Command", "config overrides json quiet")
 
 
 def understood(argv: list[str]) -> Command | None:

@@ -119,6 +119,7 @@ operator.restore_path restore.moment not_yet
 operator.restore_path restore.restore_path *
 operator.restore_path zookeeper.znodes FORBIDDEN
 operator.subtree legacy.constants COUNTED count_on
+operator.subtree restore.difference ANYBODY
 operator.subtree restore.subtree *
 policy policy noted=conditions
 policy.alone policy.no_quorum * what_it_ran_on=why_it_may_not_run
