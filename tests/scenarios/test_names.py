@@ -84,11 +84,10 @@ def ask(shell: subprocess.Popen[str], command: str, answer: str) -> None:
     raise AssertionError(f"no {answer} after {command}")
 
 
-def expected(zk: Group) -> dict[str, set[str]]:
-    """Return the names that the members should have now."""
-    servers = zk.members()
-    each = {f"zk-{server.id}.orders.internal": {server.address} for server in servers}
-    return {NAME: {server.address for server in servers}, **each}
+def lead_to_the_members(found: dict[str, set[str]], zk: Group) -> bool:
+    addresses = {server.address for server in zk.members()}
+    numbered = {address for number in (1, 2, 3) for address in found.get(f"zk-{number}.orders.internal", ())}
+    return found.get(NAME) == addresses == numbered
 
 
 @pytest.mark.slow
@@ -96,7 +95,7 @@ def test_clients_that_know_one_name_outlive_the_replacement_of_all_members(regio
     settings = {"dns": {"zone_id": zone, "name": NAME}, "zookeeper": {"max_session_timeout": 40_000}}  # as in production
     zk = region.group(3, settings=settings)
     zk.wait_serving(3)
-    zk.wait_until(lambda: names(region, zone) == expected(zk), "the names lead to the members")
+    zk.wait_until(lambda: lead_to_the_members(names(region, zone), zk), "the names lead to the members")
     lost: list[str] = []
     client = KazooClient(hosts=f"{NAME}:2181", timeout=40.0)
     client.add_listener(lambda state: lost.append(state) if state == KazooState.LOST else None)
@@ -111,7 +110,7 @@ def test_clients_that_know_one_name_outlive_the_replacement_of_all_members(regio
                 replace_all(zk, settings)
             assert not before & {machine.address for machine in zk.living}
             ask(shell, "stat /java", "ephemeralOwner = 0x")
-        zk.wait_until(lambda: names(region, zone) == expected(zk), "the names lead to the new members")
+        zk.wait_until(lambda: lead_to_the_members(names(region, zone), zk), "the names lead to the new members")
         assert client.retry(client.exists, "/here") is not None
         assert (client.client_id, lost) == (session, [])
     finally:

@@ -1,15 +1,16 @@
 """Which names the members have in DNS."""
 
+from itertools import combinations
 from string import Template
 
 import pytest
 
 from tests.lab import iam
 from tests.lab.region import NAMES_POLICY
-from zkboot.policy.names import RecordSet, edit
+from zkboot.policy.names import LISTED, RecordSet, edit, name_of, names_of
 
 NAME = "zk.orders.internal"
-SERVING = {1: "10.0.1.4", 2: "10.0.2.4", 4: "10.0.3.4"}
+SERVING = {1: "10.0.1.4", 2: "10.0.2.4", 9: "10.0.3.4"}
 
 
 def a(name: str, *addresses: str) -> RecordSet:
@@ -20,27 +21,43 @@ WHOLE = {
     a(NAME, *SERVING.values()),
     a("zk-1.orders.internal", "10.0.1.4"),
     a("zk-2.orders.internal", "10.0.2.4"),
-    a("zk-4.orders.internal", "10.0.3.4"),
+    a("zk-3.orders.internal", "10.0.3.4"),
+    a("zk-4.orders.internal", "10.0.1.4"),
+    a("zk-5.orders.internal", "10.0.2.4"),
+    a("zk-6.orders.internal", "10.0.3.4"),
+    a("zk-9.orders.internal", "10.0.3.4"),
 }
 
 
 def test_one_name_leads_to_all_that_serve_and_each_server_has_its_own() -> None:
-    assert edit(NAME, SERVING, {1, 2, 4}, set()) == (tuple(sorted(WHOLE)), ())
+    assert edit(NAME, SERVING, {1, 2, 9}, set()) == (tuple(sorted(WHOLE)), ())
 
 
 def test_nothing_is_written_while_nothing_changes() -> None:
-    assert edit(NAME, SERVING, {1, 2, 4}, WHOLE) == ((), ())
+    assert edit(NAME, SERVING, {1, 2, 9}, WHOLE) == ((), ())
 
 
-def test_a_member_that_is_silent_leaves_the_common_name_alone_and_one_that_has_left_its_own_too() -> None:
-    serving = {1: "10.0.1.4", 2: "10.0.2.4"}
-    common = a(NAME, *serving.values())
-    assert edit(NAME, serving, {1, 2, 4}, WHOLE) == ((common,), ())
-    assert edit(NAME, serving, {1, 2}, WHOLE) == ((common,), (a("zk-4.orders.internal", "10.0.3.4"),))
+def test_a_silent_member_keeps_only_a_name_that_no_client_lists_until_it_has_left() -> None:
+    serving = {1: "10.0.1.4"}
+    write, delete = edit(NAME, serving, {1, 2, 9}, WHOLE)
+    assert set(write) == {a(name, "10.0.1.4") for name in (NAME, *(name_of(NAME, number) for number in (2, 3, 5, 6)))}
+    assert delete == ()
+    assert edit(NAME, serving, {1}, WHOLE) == (write, (a("zk-9.orders.internal", "10.0.3.4"),))
+
+
+@pytest.mark.parametrize("size", range(1, 8))
+def test_with_any_ids_the_listed_names_lead_to_different_members_that_have_them_in_their_certificates(size: int) -> None:
+    for ids in combinations(range(1, 11), size):
+        written = edit(NAME, {one: f"10.0.0.{one}" for one in ids}, set(ids), set()).write
+        server = {one.name: int(address.split(".")[3]) for one in written for address in one.addresses}
+        listed = [server[name_of(NAME, number)] for number in LISTED]
+        assert len(set(listed[:size])) == len(listed[:size]), ids
+        assert all(server[name_of(NAME, one)] == one for one in ids)
+        assert all(name in names_of(NAME, one) for name, one in server.items())
 
 
 def test_the_names_are_never_emptied() -> None:
-    assert edit(NAME, {}, {1, 2, 4}, WHOLE) == ((), ())
+    assert edit(NAME, {}, {1, 2, 9}, WHOLE) == ((), ())
 
 
 def test_each_family_of_addresses_has_its_record() -> None:

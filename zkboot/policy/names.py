@@ -1,8 +1,12 @@
 """Decides which names the members have in DNS: one that leads to all members that serve, and one for each server id."""
 
 import ipaddress
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Set
 from typing import NamedTuple
+
+# Clients list the names with these numbers, so they always exist, whichever ids the members have.
+LISTED = range(1, 7)
 
 
 class RecordSet(NamedTuple):
@@ -26,22 +30,42 @@ def name_of(name: str, server_id: int) -> str:
     return f"{first}-{server_id}.{rest}"
 
 
+def names_of(name: str, server_id: int | None) -> tuple[str, ...]:
+    """Every name that can lead to this server. Its certificate needs them all."""
+    numbers = {*LISTED, server_id} if server_id else {*LISTED}
+    return (name, *(name_of(name, number) for number in sorted(numbers)))
+
+
 def edit(name: str, serving: Mapping[int, str], members: Set[int], present: Set[RecordSet]) -> Edit:
     """What to change in `present`, the record sets of these names that exist.
 
     `serving` has the address of each member that serves, by server id. `members` has the ids of all members. The name of a member
-    that does not serve now stays as it is. If no member serves, nothing changes, so that clients find the members when they are
-    back.
+    that does not serve now stays as it is, unless clients list it. If no member serves, nothing changes, so that clients find the
+    members when they are back.
     """
     if not serving:
         return Edit((), ())
     wanted = {*_of(name, serving.values())}
-    for server_id, address in serving.items():
-        wanted.update(_of(name_of(name, server_id), [address]))
-    silent = {name_of(name, server_id) for server_id in members - serving.keys()}
+    for number, server_id in _numbered(serving.keys()).items():
+        wanted.update(_of(name_of(name, number), [serving[server_id]]))
+    silent = {name_of(name, server_id) for server_id in members - serving.keys() if server_id not in LISTED}
     places = {(one.name, one.type) for one in wanted}
     over = {one for one in present if (one.name, one.type) not in places and one.name not in silent}
     return Edit(tuple(sorted(wanted - present)), tuple(sorted(over)))
+
+
+def _numbered(serving: Set[int]) -> dict[int, int]:
+    """The server that each number leads to: the one with this id, or else one to which the fewest lower numbers lead.
+
+    So the first N names lead to N different servers, if so many serve.
+    """
+    servers = {server_id: server_id for server_id in serving}
+    for number in LISTED:
+        names = Counter(servers[lower] for lower in range(1, number))
+        # A server whose own name comes soon is taken last.
+        _, _, spare = min((names[one], -one if number < one and one in LISTED else -LISTED.stop, one) for one in serving)
+        servers.setdefault(number, spare)
+    return servers
 
 
 def _of(name: str, addresses: Iterable[str]) -> Iterator[RecordSet]:
