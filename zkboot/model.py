@@ -276,6 +276,20 @@ class Process(NamedTuple):
     running: bool = False
     age: float = 0.0
     mode: Mode = Mode.NONE
+    moved: int = 0  # bytes that it has read and written
+    out_of_memory: bool = False  # that is why it has ended
+
+
+class Pulse(NamedTuple):
+    """A test write through a server that says that it serves, and its counters afterwards (None if it does not tell them)."""
+
+    seconds: float | None  # None if the write did not come back
+    mode: Mode
+    zxid: int
+    answered: int | None = None  # writes of its clients
+    flushed: int | None = None  # flushes of its transaction log
+    mismatches: int = 0  # transactions after which the digest of its tree was not the leader's
+    deaf: bool = False  # its election port is closed
 
 
 class Quorum(NamedTuple):
@@ -363,6 +377,8 @@ class Limits(NamedTuple):
     backups: bool = False  # backups are enabled, and a last one is made when the desired capacity becomes 0
     ports: Ports = Ports()  # for new servers
     canary: float = 60.0  # how long the canary is compared with the others; 0 is off
+    any_age: bool = False  # `auto_restore` is not set, so it does not limit a restore that loses nothing
+    replace_after: float = 0.0  # a member that has not served for so long asks for its own replacement; 0 is off
 
 
 class Places(NamedTuple):

@@ -217,7 +217,21 @@ def test_its_figures_are_one_line_to_the_journal_and_as_light(node: Node, tmp_pa
     assert first["_aws"]["CloudWatchMetrics"][0]["Dimensions"] == [["Cluster"]]
     assert first["_aws"]["CloudWatchMetrics"][1]["Dimensions"] == [["Cluster"], ["Cluster", "Instance"]]
     known = {
-        name: value for name, value in second.items() if name not in ("_aws", "DiskUsed", "Connections", "Latency", "StreamAge")
+        name: value
+        for name, value in second.items()
+        if name
+        not in (
+            "_aws",
+            "Version",
+            "HeapUsed",
+            "NewGeneration",
+            "Pulse",
+            "Impaired",
+            "DiskUsed",
+            "Connections",
+            "Latency",
+            "StreamAge",
+        )
     }
     assert known == {
         "Cluster": "demo",
