@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 from botocore.exceptions import ClientError
-from botocore.loaders import Loader
 from moto.iam.models import iam_backends
 
 from tests.integration.aws import BUCKET, CLUSTER, REGION, Node, node
@@ -262,8 +261,7 @@ FORBIDDEN: dict[str, tuple[str, str, dict[str, Any]]] = {
 
 
 @pytest.mark.parametrize("deed", FORBIDDEN)
-def test_what_is_forbidden_is_denied(found: Node, deed: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(session, "_loader", Loader)  # zkboot's own descriptions have only the calls that it makes
+def test_what_is_forbidden_is_denied(found: Node, deed: str) -> None:
     service, call, parameters = FORBIDDEN[deed]
     whom = {"s3": {"Bucket": BUCKET}, "autoscaling": {"AutoScalingGroupName": "zk"}}.get(service, {})
     with pytest.raises(ClientError, match=DENIED):
