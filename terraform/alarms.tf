@@ -80,7 +80,7 @@ resource "aws_cloudwatch_metric_alarm" "ensemble" {
   alarm_description   = each.value.meaning
   namespace           = local.namespace
   metric_name         = each.value.metric
-  dimensions          = { Cluster = var.cluster }
+  dimensions          = { Cluster = local.cluster }
   statistic           = each.value.statistic
   comparison_operator = each.value.comparison
   threshold           = each.value.threshold
@@ -118,7 +118,7 @@ resource "aws_cloudwatch_metric_alarm" "no_tolerance" {
     metric {
       namespace   = local.namespace
       metric_name = "Tolerance"
-      dimensions  = { Cluster = var.cluster }
+      dimensions  = { Cluster = local.cluster }
       stat        = "Maximum"
       period      = local.period
     }

@@ -64,11 +64,13 @@ resource "aws_autoscaling_group" "this" {
   # Do not wait for instances. If Terraform waited too long, it would taint the group, and the next apply would replace it with all data.
   wait_for_capacity_timeout = "0"
 
-  # Only EC2's health check may terminate an instance, because instances hold data.
+  # Only EC2's health check may terminate an instance, because instances hold data. An impaired volume often comes back, and the
+  # EBS check would delete it, also on a majority at once. The alarm volume-impaired leaves that decision to an operator.
   health_check_type         = "EC2"
   health_check_grace_period = 300
 
-  # Rebalancing terminates healthy instances, several at a time. Launches are balanced over the zones without it.
+  # Rebalancing terminates healthy instances, several at a time. Without it, AWS launches in the zone with the fewest instances. AWS does
+  # not document how a refresh breaks a tie, so one zone may come to hold a majority: `zkboot status` warns of that.
   suspended_processes = ["AZRebalance"]
   capacity_rebalance  = false
 
@@ -142,7 +144,7 @@ resource "aws_autoscaling_group" "this" {
   }
 
   dynamic "tag" {
-    for_each = local.tags
+    for_each = local.all_tags
     content {
       key                 = tag.key
       value               = tag.value
@@ -154,9 +156,10 @@ resource "aws_autoscaling_group" "this" {
     ignore_changes = [initial_lifecycle_hook]
 
     precondition {
-      condition = terraform_data.bucket.output == { name = local.bucket_name, create = var.bucket.create }
+      # `create` is compared by itself: its change would destroy the bucket, so the plan must fail also if the name is unknown.
+      condition = terraform_data.bucket.input.create == var.bucket.create ? local.bucket_name == local.wanted_bucket : false
       error_message = join("", [
-        "bucket: the record and the backups of ${var.cluster} are in ${try(terraform_data.bucket.output.name, "another bucket")}, and a running ensemble ",
+        "bucket: the record and the backups of ${local.cluster} are in ${local.bucket_name}, and a running ensemble ",
         "cannot change its bucket: set bucket.name and bucket.create back. To move, restore a backup into an ensemble with another name. If you ",
         "have already moved all objects yourself, replace terraform_data.bucket in the same apply (-replace).",
       ])

@@ -33,7 +33,7 @@ locals {
         sparkline = true
         stat      = figure.stat
         period    = local.period
-        metrics   = [[local.namespace, figure.metric, "Cluster", var.cluster]]
+        metrics   = [[local.namespace, figure.metric, "Cluster", local.cluster]]
       }
     }],
     [for title, metric in local.dashboard_graphs : {
@@ -44,7 +44,7 @@ locals {
         title  = title
         region = local.region
         metrics = [[{
-          expression = "SEARCH('{${local.namespace},Cluster,Instance} Cluster=\"${var.cluster}\" MetricName=\"${metric}\"', 'Maximum', ${local.period})"
+          expression = "SEARCH('{${local.namespace},Cluster,Instance} Cluster=\"${local.cluster}\" MetricName=\"${metric}\"', 'Maximum', ${local.period})"
         }]]
       }
     }],
@@ -58,7 +58,7 @@ locals {
           region  = local.region
           stat    = "Maximum"
           period  = local.period
-          metrics = [[local.namespace, "Znodes", "Cluster", var.cluster]]
+          metrics = [[local.namespace, "Znodes", "Cluster", local.cluster]]
         }
       },
       {

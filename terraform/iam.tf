@@ -8,7 +8,7 @@
 locals {
   own_role = var.role.name == null
 
-  backup_prefix       = coalesce(try(var.settings.backup.prefix, null), "backups/${var.cluster}/")
+  backup_prefix       = coalesce(try(var.settings.backup.prefix, null), "backups/${local.cluster}/")
   stream_prefix       = "streams/${trimprefix(local.backup_prefix, "backups/")}" # as `prefix_of` in zkboot/stream/segments.py
   more_backup_buckets = distinct(compact([try(var.settings.backup.bucket, ""), try(var.settings.backup.copy_bucket, "")]))
   role_name           = local.own_role ? aws_iam_role.node[0].name : var.role.name
@@ -61,7 +61,7 @@ locals {
     region    = local.region
     account   = local.account
     bucket    = local.bucket_name
-    cluster   = var.cluster
+    cluster   = local.cluster
     group     = local.name
     backups   = local.backup_prefix
     streams   = local.stream_prefix
@@ -97,7 +97,7 @@ resource "aws_iam_role" "node" {
 
   # A role's name must be unique in the account, so it contains the region.
   name                 = "${local.name}-${local.region}"
-  description          = "ZooKeeper ${var.cluster}: what an instance may do"
+  description          = "ZooKeeper ${local.cluster}: what an instance may do"
   permissions_boundary = var.role.permissions_boundary
   tags                 = local.tags
   assume_role_policy = jsonencode({
@@ -108,6 +108,13 @@ resource "aws_iam_role" "node" {
       Action    = "sts:AssumeRole"
     }]
   })
+
+  # An account's automation may attach policies of its own, which would stop `terraform destroy`.
+  force_detach_policies = true
+
+  lifecycle {
+    ignore_changes = [name] # see fixed.tf
+  }
 }
 
 resource "aws_iam_role_policy" "node" {
@@ -122,4 +129,8 @@ resource "aws_iam_instance_profile" "node" {
   name = "${local.name}-${local.region}"
   role = local.role_name
   tags = local.tags
+
+  lifecycle {
+    ignore_changes = [name] # see fixed.tf
+  }
 }

@@ -79,7 +79,7 @@ locals {
   )
 
   settings = merge(var.settings, {
-    cluster = var.cluster
+    cluster = local.cluster
     aws = merge(try(var.settings.aws, {}), {
       bucket    = local.bucket_name
       group     = local.name
@@ -95,12 +95,17 @@ locals {
     })
   })
 
+  # With tags in the instance metadata, EC2 launches no instance that has other keys than these. zkboot does not need the tags there.
+  tags_fit_metadata = alltrue([
+    for key in keys(local.all_tags) : length(regexall("[^A-Za-z0-9+=.,_:@-]", key)) == 0 && !contains([".", "..", "_index"], key)
+  ])
+
   user_data = templatefile("${path.module}/../cloudinit/user-data.yaml.tftpl", { settings = local.settings })
 }
 
 resource "aws_launch_template" "this" {
   name                   = local.name
-  description            = "ZooKeeper ${var.cluster}"
+  description            = "ZooKeeper ${local.cluster}"
   image_id               = data.aws_ami.this.id
   instance_type          = var.instance_type
   key_name               = var.key_name
@@ -118,7 +123,7 @@ resource "aws_launch_template" "this" {
     http_endpoint               = "enabled"
     http_tokens                 = "required"
     http_put_response_hop_limit = 1
-    instance_metadata_tags      = "enabled" # zkboot reads the group's name there
+    instance_metadata_tags      = local.tags_fit_metadata ? "enabled" : "disabled"
   }
 
   monitoring {
@@ -153,7 +158,7 @@ resource "aws_launch_template" "this" {
     for_each = ["instance", "volume", "network-interface"]
     content {
       resource_type = tag_specifications.value
-      tags          = local.tags
+      tags          = local.all_tags
     }
   }
 

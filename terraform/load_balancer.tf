@@ -6,10 +6,10 @@ resource "aws_lb" "clients" {
   count = var.load_balancer ? 1 : 0
 
   # A name has at most 32 characters, and no hyphen at its end.
-  name               = "${trim(substr(local.name, 0, 23), "-")}-${substr(sha256(var.cluster), 0, 8)}"
+  name               = "${trim(substr(local.name, 0, 23), "-")}-${substr(sha256(local.cluster), 0, 8)}"
   internal           = true
   load_balancer_type = "network"
-  subnets            = local.zone_subnets
+  subnets            = values(merge(local.zone_subnets, terraform_data.load_balancer_subnets[0].input))
   # The members' own security groups: they allow the clients, and the load balancer itself, to connect to the client port.
   security_groups                  = local.security_group_ids
   enable_cross_zone_load_balancing = true # a zone may have no member
@@ -20,9 +20,9 @@ resource "aws_lb_target_group" "clients" {
   count = var.load_balancer ? 1 : 0
 
   name     = aws_lb.clients[0].name
-  vpc_id   = local.vpc_ids[0]
+  vpc_id   = local.vpc_id
   protocol = "TCP"
-  port     = local.ports.client
+  port     = local.fixed_ports.client
   # The server limits connections for each client address, so it must see the clients' own addresses.
   preserve_client_ip = true
   # Short, because a member waits for this before it leaves. A client's session survives the end of its connection.
@@ -42,7 +42,7 @@ resource "aws_lb_listener" "clients" {
 
   load_balancer_arn = aws_lb.clients[0].arn
   protocol          = "TCP"
-  port              = local.ports.client
+  port              = local.fixed_ports.client
   tags              = local.tags
 
   default_action {

@@ -41,7 +41,9 @@ locals {
   security_group_ids = length(var.security_group_ids) == 0 ? [aws_security_group.members.id] : var.security_group_ids
 
   # Interface endpoints and load balancers need exactly one subnet in each zone.
-  zone_subnets = [for ids in values({ for subnet in data.aws_subnet.given : subnet.availability_zone => subnet.id... }) : ids[0]]
+  zone_subnets = { for zone, ids in { for subnet in data.aws_subnet.given : subnet.availability_zone => subnet.id... } : zone => ids[0] }
+
+  ipv6_only_subnets = distinct([for subnet in concat(data.aws_subnet.given, data.aws_subnet.observers) : subnet.id if subnet.ipv6_native])
 
   proxy_port = var.http_proxy == null ? null : tonumber(regex(":([0-9]+)/?$", var.http_proxy.url)[0])
 
@@ -63,30 +65,21 @@ check "way_to_the_copies" {
   }
 }
 
-# The members' VPC. New members in another VPC could not reach them.
-resource "terraform_data" "vpc" {
-  input = local.vpc_ids[0]
-
-  lifecycle {
-    ignore_changes = [input]
-  }
-}
-
 # This group exists even if `security_group_ids` names others, because running instances stay in it until they are replaced.
 resource "aws_security_group" "members" {
   # checkov:skip=CKV2_AWS_5:the launch template attaches it, by a local value that checkov does not follow
   name        = local.name
-  description = "ZooKeeper ${var.cluster}: the members"
-  vpc_id      = local.vpc_ids[0]
+  description = "ZooKeeper ${local.cluster}: the members"
+  vpc_id      = local.vpc_id
   tags        = local.tags
 
   lifecycle {
-    # The check is here, because all other resources with the cluster's name depend on this group. So a wrong name gives only one error.
+    # The checks are here, because the rules and the instances depend on this group. A check that has to wait for the apply still stops them.
     precondition {
-      condition = terraform_data.cluster.output == var.cluster
+      condition = local.cluster == var.cluster
       error_message = join("", [
-        "cluster is \"${var.cluster}\", but this Terraform state belongs to ${terraform_data.cluster.output}, which would be destroyed: set cluster to ",
-        "\"${terraform_data.cluster.output}\". Another ensemble needs its own state, for example in a new workspace.",
+        "cluster is \"${var.cluster}\", but this Terraform state belongs to ${local.cluster}, and an ensemble cannot be renamed: set cluster to ",
+        "\"${local.cluster}\". Another ensemble needs its own state, for example in a new workspace.",
       ])
     }
 
@@ -96,10 +89,23 @@ resource "aws_security_group" "members" {
     }
 
     precondition {
-      condition = terraform_data.vpc.output == local.vpc_ids[0]
+      condition = local.vpc_id == local.vpc_ids[0]
       error_message = join("", [
-        "subnet_ids are in ${local.vpc_ids[0]}, but the members of ${var.cluster} are in ${terraform_data.vpc.output}, and new members could not ",
-        "reach them: choose subnets of ${terraform_data.vpc.output}. To move, restore a backup into an ensemble with another name.",
+        "subnet_ids are in ${local.vpc_ids[0]}, but the members of ${var.cluster} are in ${local.vpc_id}, and new members could not ",
+        "reach them: choose subnets of ${local.vpc_id}. To move, restore a backup into an ensemble with another name.",
+      ])
+    }
+
+    precondition {
+      condition     = length(local.ipv6_only_subnets) == 0
+      error_message = "The subnets ${join(", ", local.ipv6_only_subnets)} are IPv6-only, and a member needs an IPv4 address: choose IPv4 or dual-stack subnets."
+    }
+
+    precondition {
+      condition = local.fixed_ports == local.ports
+      error_message = join("", [
+        "settings.zookeeper: the members use ${join(", ", [for name, port in local.fixed_ports : "${name}_port = ${port}"])}, and other ports would cut ",
+        "them off: set the ports back. If no member uses these ports, replace terraform_data.ports in the same apply (-replace).",
       ])
     }
   }
@@ -197,8 +203,8 @@ resource "aws_security_group" "endpoints" {
   count = var.vpc_endpoints == null ? 0 : 1
 
   name        = "${local.name}-endpoints"
-  description = "ZooKeeper ${var.cluster}: the VPC endpoints"
-  vpc_id      = local.vpc_ids[0]
+  description = "ZooKeeper ${local.cluster}: the VPC endpoints"
+  vpc_id      = local.vpc_id
   tags        = merge(local.tags, { Name = "${local.name}-endpoints" })
 }
 
@@ -230,21 +236,29 @@ resource "aws_vpc_security_group_ingress_rule" "endpoint_ranges" {
 resource "aws_vpc_endpoint" "interface" {
   for_each = toset(local.endpoint_services)
 
-  vpc_id              = local.vpc_ids[0]
+  vpc_id              = local.vpc_id
   service_name        = "${contains(local.endpoint_services_cn, each.value) ? "cn." : ""}com.amazonaws.${local.region}.${each.value}"
   vpc_endpoint_type   = "Interface"
-  subnet_ids          = local.zone_subnets
+  subnet_ids          = values(local.zone_subnets)
   security_group_ids  = aws_security_group.endpoints[*].id
   private_dns_enabled = true
   tags                = merge(local.tags, { Name = "${local.name}-${each.value}" })
+
+  lifecycle {
+    ignore_changes = [service_name] # see fixed.tf
+  }
 }
 
 resource "aws_vpc_endpoint" "s3" {
   count = var.vpc_endpoints == null ? 0 : 1
 
-  vpc_id            = local.vpc_ids[0]
+  vpc_id            = local.vpc_id
   service_name      = "com.amazonaws.${local.region}.s3"
   vpc_endpoint_type = "Gateway"
   route_table_ids   = var.vpc_endpoints.route_table_ids
   tags              = merge(local.tags, { Name = "${local.name}-s3" })
+
+  lifecycle {
+    ignore_changes = [service_name] # see fixed.tf
+  }
 }

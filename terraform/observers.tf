@@ -80,7 +80,7 @@ resource "aws_autoscaling_group" "observers" {
   }
 
   dynamic "tag" {
-    for_each = local.tags
+    for_each = local.all_tags
     content {
       key                 = tag.key
       value               = tag.value

@@ -39,7 +39,7 @@ output "client_policy" {
     partition = local.partition
     region    = local.region
     account   = local.account
-    cluster   = var.cluster
+    cluster   = local.cluster
   })
 }
 
@@ -64,11 +64,11 @@ output "commands" {
     scale      = "aws autoscaling set-desired-capacity --region ${local.region} --auto-scaling-group-name ${local.name} --desired-capacity 5"
     instances  = "aws autoscaling describe-auto-scaling-groups --region ${local.region} --auto-scaling-group-names ${local.name} --query 'AutoScalingGroups[].Instances[]' --output table"
     activities = "aws autoscaling describe-scaling-activities --region ${local.region} --auto-scaling-group-name ${local.name} --max-items 10"
-    story      = "zkboot logs --cluster ${var.cluster} --region ${local.region} --since 1h"
-    boots      = "zkboot logs --cluster ${var.cluster} --region ${local.region} --since 1d --unit cloud-init-main"
+    story      = "zkboot logs --cluster ${local.cluster} --region ${local.region} --since 1h"
+    boots      = "zkboot logs --cluster ${local.cluster} --region ${local.region} --since 1d --unit cloud-init-main"
     client_certificate = (
       local.chosen["zookeeper.tls"] == "off" ? "none, as settings.zookeeper.tls is off" :
-      "(umask 077; aws ssm get-parameter --region ${local.region} --name /zkboot/${var.cluster}/client --with-decryption --query Parameter.Value --output text > client.pem)"
+      "(umask 077; aws ssm get-parameter --region ${local.region} --name /zkboot/${local.cluster}/client --with-decryption --query Parameter.Value --output text > client.pem)"
     )
     logs = "aws logs tail ${aws_cloudwatch_log_group.this.name} --region ${local.region} --since 1h --follow"
     shell = (

@@ -3,21 +3,12 @@
 locals {
   # The name depends only on cluster, account and region. So a new ensemble with the same name finds the bucket of the former one again.
   # Bucket names are unique in all of AWS, and have at most 63 characters.
-  bucket_name = coalesce(
+  wanted_bucket = coalesce(
     var.bucket.name,
     "zkboot-${var.cluster}-${substr(sha256("${local.partition}/${local.account}/${local.region}"), 0, 12)}",
   )
   bucket_arn = "arn:${local.partition}:s3:::${local.bucket_name}"
   own_bucket = var.bucket.create ? 1 : 0
-}
-
-# The bucket with the cluster record. With another bucket, the members would lose the record and Terraform would destroy this bucket.
-resource "terraform_data" "bucket" {
-  input = { name = local.bucket_name, create = var.bucket.create }
-
-  lifecycle {
-    ignore_changes = [input]
-  }
 }
 
 resource "aws_s3_bucket" "this" {
@@ -64,6 +55,7 @@ resource "aws_s3_bucket_public_access_block" "this" {
   block_public_policy     = true
   ignore_public_acls      = true
   restrict_public_buckets = true
+  skip_destroy            = true # a bucket with backups outlives `terraform destroy`
 }
 
 resource "aws_s3_bucket_ownership_controls" "this" {

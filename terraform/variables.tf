@@ -1,5 +1,5 @@
 variable "cluster" {
-  description = "The ensemble's name. It is part of the names of its AWS resources, of its keys in the bucket and of its settings. Do not change it later: another name creates another ensemble."
+  description = "The ensemble's name. It is part of the names of its AWS resources, of its keys in the bucket and of its settings. It cannot be changed later."
   type        = string
 
   validation {
@@ -595,13 +595,13 @@ variable "prometheus" {
 }
 
 variable "tags" {
-  description = "Tags for everything that this module creates. Instances show their tags in the instance metadata, so the keys may contain only letters, digits and + - = . , _ : @."
+  description = "Tags for everything that this module creates or launches, in addition to the provider's `default_tags`. If a key has a space or a slash, instances do not show their tags in the instance metadata."
   type        = map(string)
   default     = {}
 
   validation {
-    condition     = alltrue([for key in keys(var.tags) : can(regex("^[A-Za-z0-9+=.,_:@-]{1,128}$", key)) && !contains([".", "..", "_index"], key)])
-    error_message = "tags: ${join(", ", [for key in keys(var.tags) : "\"${key}\"" if !can(regex("^[A-Za-z0-9+=.,_:@-]{1,128}$", key)) || contains([".", "..", "_index"], key)])} cannot be shown in the instance metadata, and no instance could launch: use only letters, digits and + - = . , _ : @."
+    condition     = alltrue([for key in keys(var.tags) : can(regex("^[\\pL\\pZ\\pN_.:/=+@,-]{1,128}$", key))])
+    error_message = "tags: a key has 1 to 128 letters, digits, spaces and + - = . , _ : / @."
   }
 
   validation {

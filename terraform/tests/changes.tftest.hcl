@@ -64,12 +64,11 @@ run "a_slip_in_its_name_destroys_nothing" {
   expect_failures = [aws_security_group.members]
 }
 
-run "nor_does_one_beside_a_bucket_of_a_fixed_name" {
+run "other_ports_would_cut_the_members_off" {
   command = plan
 
   variables {
-    cluster = "order"
-    bucket  = { name = run.created_with_its_hooks.bucket }
+    settings = { zookeeper = { quorum_port = 12888 } }
   }
 
   expect_failures = [aws_security_group.members]

@@ -28,7 +28,7 @@ run "with_nothing_said" {
   assert {
     condition = (
       length(aws_lb.clients) + length(aws_lb_target_group.clients) + length(aws_lb_listener.clients) + length(aws_autoscaling_attachment.clients) == 0 &&
-      output.connect_string == null && aws_autoscaling_group.this.instance_refresh[0].preferences[0].instance_warmup == "0"
+      length(terraform_data.load_balancer_subnets) == 0 && output.connect_string == null && aws_autoscaling_group.this.instance_refresh[0].preferences[0].instance_warmup == "0"
     )
     error_message = "no load balancer, and no wait for one"
   }
@@ -530,6 +530,11 @@ run "with_a_name_for_clients" {
   assert {
     condition     = aws_lb.clients[0].internal && aws_lb.clients[0].enable_cross_zone_load_balancing && aws_lb.clients[0].security_groups == toset(output.security_group_ids)
     error_message = "it is for the VPC alone, leads to every zone, and admits whom the members admit"
+  }
+
+  assert {
+    condition     = aws_lb.clients[0].subnets == toset(values(terraform_data.load_balancer_subnets[0].input))
+    error_message = "its subnets are remembered"
   }
 
   assert {

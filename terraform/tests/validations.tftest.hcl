@@ -32,7 +32,7 @@ run "first" {
     kms_key_arn        = "arn:aws:kms:eu-west-1:123456789012:alias/orders"
     role               = { name = "mine", permissions_boundary = "arn:aws:iam::123456789012:policy/limits" }
     log_retention_days = 8
-    tags               = { "cost center" = "7" }
+    tags               = { "cost*center" = "7" }
   }
 
   expect_failures = [

@@ -50,6 +50,12 @@ override_data {
   values = { vpc_id = "vpc-2", availability_zone = "eu-west-1c" }
 }
 """
+IPV6_ONLY = """
+override_data {
+  target = data.aws_subnet.given[2]
+  values = { vpc_id = "vpc-1", availability_zone = "eu-west-1c", ipv6_native = true }
+}
+"""
 LARGE_IMAGE = """
 override_data {
   target = data.aws_ami.this
@@ -122,10 +128,7 @@ WRONG = {
         'tags = { "aws:team" = "7" }',
         "tags: AWS reserves keys that begin with aws: rename aws:team.",
     ),
-    "tag-with-a-space": Wrong(
-        'tags = { "cost center" = "7" }',
-        'tags: "cost center" cannot be shown in the instance metadata, and no instance could launch',
-    ),
+    "ipv6-only": Wrong("", "The subnets subnet-c are IPv6-only, and a member needs an IPv4 address", IPV6_ONLY),
     "unknown-setting": Wrong(
         "settings = { zookeeper = { tickTime = 2000 } }",
         "settings: zkboot does not know zookeeper.tickTime: settings.json lists all settings.",

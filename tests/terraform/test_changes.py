@@ -1,0 +1,127 @@
+"""No change around the module destroys anything: Terraform and OpenTofu, with the real provider, in an emulated account."""
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.terraform.account import Account, Edit, opened
+from tests.terraform.module import Stack
+
+RELEASE = "8c7f8a9"  # 0.7.0
+GROUP = "zkboot-orders"
+PLAN, APPLY = ("plan", "-refresh=false"), ("apply", "-auto-approve")
+PROVIDER, MODULE, RESOURCES = "# more of the provider", "# more of the module", "# more resources"
+SUBNETS = "[for index, _ in aws_subnet.this : local.given.subnets[index]]"
+
+CHANGES: dict[str, Edit] = {
+    "depends_on": {MODULE: "depends_on = [aws_vpc.this]", '"shop"': '"store"'},
+    "unknown inputs": {"given.input": "given.output", "revision = 1": "revision = 2"},
+    "for_each": {
+        MODULE: 'for_each = toset(["a"])',
+        RESOURCES: 'moved {\n from = module.zookeeper\n to = module.zookeeper["a"]\n}',
+    },
+    "default_tags": {PROVIDER: 'default_tags { tags = { "cost center" = "7", "example.com/team" = "shop" } }'},
+    "new zone": {"count = 3": "count = 4"},
+    "new subnet first": {
+        SUBNETS: f"concat([aws_subnet.more.id], {SUBNETS})",
+        RESOURCES: """resource "aws_subnet" "more" {
+            vpc_id            = aws_vpc.this.id
+            availability_zone = "us-west-2a"
+            cidr_block        = "10.0.128.0/20"
+        }""",
+    },
+    "zone left out": {"subnets[index]]": "subnets[index] if index != 1]", MODULE: "min_zones = 2"},
+    "new key": {MODULE: "kms_key_arn = aws_kms_key.this.arn", RESOURCES: 'resource "aws_kms_key" "this" {}'},
+    "new hosted zone": {
+        "first.zone_id": "second.zone_id",
+        RESOURCES: 'resource "aws_route53_zone" "second" { name = "orders.internal" }',
+    },
+    "new bucket for copies": {
+        "{ zookeeper =": "{ backup = { copy_bucket = aws_s3_bucket.copies.id }, zookeeper =",
+        RESOURCES: 'resource "aws_s3_bucket" "copies" {}',
+    },
+}
+UNKNOWN = CHANGES["depends_on"], CHANGES["unknown inputs"]
+
+
+def group(account: Account) -> Any:
+    return account.client("autoscaling").describe_auto_scaling_groups(AutoScalingGroupNames=[GROUP])["AutoScalingGroups"][0]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("program", ["terraform", pytest.param("tofu", marks=pytest.mark.long)])
+def test_an_upgrade_destroys_nothing_also_with_all_changes_at_once(stack: Stack, tmp_path: Path, program: str) -> None:
+    with opened(tmp_path, program, stack) as account:
+        account.use_module(RELEASE)
+        account.destroys(*APPLY)
+        account.edit(CHANGES["depends_on"])
+        assert "module.zookeeper.aws_s3_bucket.this[0]" in account.destroys(*PLAN), "this test sees that release's fault"
+        account.use_module()
+        assert account.destroys(*PLAN) == []
+        account.edit(*CHANGES.values())
+        assert account.destroys(*PLAN) == []
+
+
+@pytest.mark.long
+class TestOneStack:
+    """These tests follow each other in one state."""
+
+    @pytest.fixture(scope="class", params=["terraform", "tofu"])
+    @staticmethod
+    def account(request: pytest.FixtureRequest, stack: Stack, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Account]:
+        with opened(tmp_path_factory.mktemp("account"), request.param, stack) as account:
+            account.use_module()
+            account.edit({MODULE: "depends_on = [aws_vpc.this]"})
+            account.destroys(*APPLY)
+            yield account
+
+    def test_no_change_plans_a_destroy(self, account: Account) -> None:
+        destroyed = {}
+        for name, edit in CHANGES.items():
+            account.edit(edit)
+            destroyed[name] = account.destroys(*PLAN)
+        assert destroyed == {name: [] for name in CHANGES}
+
+    def test_values_that_turn_out_the_same_change_no_instance(self, account: Account) -> None:
+        account.client("autoscaling").set_desired_capacity(AutoScalingGroupName=GROUP, DesiredCapacity=5)
+        before = group(account)
+        account.edit(*UNKNOWN)
+        assert account.destroys(*APPLY) == []
+        after = group(account)
+        assert (after["DesiredCapacity"], after["LaunchTemplate"]) == (5, before["LaunchTemplate"])
+
+    def test_a_wrong_value_that_the_plan_cannot_see_stops_the_apply(self, account: Account) -> None:
+        rules = account.client("ec2").describe_security_group_rules()["SecurityGroupRules"]
+        account.edit(*UNKNOWN, {"port = 2181": "port = 2182"})
+        assert "set the ports back" in " ".join(account.run(*APPLY).stderr.split())
+        assert account.client("ec2").describe_security_group_rules()["SecurityGroupRules"] == rules
+
+    def test_default_tags_reach_the_group_and_what_it_launches(self, account: Account) -> None:
+        account.edit(*UNKNOWN, CHANGES["default_tags"], CHANGES["new subnet first"])
+        assert account.destroys(*APPLY) == []
+        versions = account.client("ec2").describe_launch_template_versions(LaunchTemplateName=GROUP, Versions=["$Latest"])
+        template = versions["LaunchTemplateVersions"][0]["LaunchTemplateData"]
+        tagged = {one["ResourceType"]: one["Tags"] for one in template["TagSpecifications"]} | {"group": group(account)["Tags"]}
+        for kind in ("group", "instance", "volume", "network-interface"):
+            assert {"cost center", "example.com/team", "zkboot:cluster"} <= {tag["Key"] for tag in tagged[kind]}
+        assert template["MetadataOptions"]["InstanceMetadataTags"] == "disabled", "EC2 would refuse these keys"
+
+    def test_backups_stay_protected_and_a_foreign_policy_stops_no_destroy(self, account: Account) -> None:
+        iam, s3 = account.client("iam"), account.client("s3")
+        (bucket,) = (one["Name"] for one in s3.list_buckets()["Buckets"])
+        s3.put_object(Bucket=bucket, Key="backups/orders/one")
+        policy = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "ssm:ListCommands", "Resource": "*"}]}
+        arn = iam.create_policy(PolicyName="patching", PolicyDocument=json.dumps(policy))["Policy"]["Arn"]
+        iam.attach_role_policy(RoleName=f"{GROUP}-us-west-2", PolicyArn=arn)
+
+        account.destroys("destroy", "-auto-approve", "-target=module.zookeeper.terraform_data.cluster")
+        left = [one for one in account.output("state", "list").split() if one.startswith("module.") and ".data." not in one]
+        assert [address for address in left if "bucket" not in address] == []
+        assert "TlsOnly" in s3.get_bucket_policy(Bucket=bucket)["Policy"]
+        assert s3.get_bucket_versioning(Bucket=bucket)["Status"] == "Enabled"
+
+        assert "BucketNotEmpty" in account.run("destroy", "-auto-approve").stderr
+        assert all(s3.get_public_access_block(Bucket=bucket)["PublicAccessBlockConfiguration"].values())
