@@ -13,6 +13,7 @@ from typing import Any
 import hcl2
 
 from zkboot.settings import forms, keys, properties
+from zkboot.settings.tls_properties import HARMLESS
 from zkboot.settings.tls_properties import WRITTEN as BY_TLS
 
 HERE = Path(__file__).resolve().parent
@@ -64,7 +65,7 @@ def settings() -> str:
     }
     for key, refused in ((keys.EXTRA, properties.refused()), (keys.FLAGS, properties.refused_as_flags())):
         table[key]["refused"] = {name: {k: v for k, v in why._asdict().items() if v} for name, why in refused.items()}
-    table["zookeeper.tls"]["written"] = sorted(name.lower() for name in BY_TLS)
+    table["zookeeper.tls"]["written"] = {name.lower(): HARMLESS.get(name.lower()) for name in sorted(BY_TLS)}
     return json.dumps(table, indent=2) + "\n"
 
 

@@ -129,9 +129,11 @@ locals {
       local.chosen["zookeeper.tls"] == "off" && length(flatten([local.chosen["zookeeper.tls_names"]])) > 0
     )
     "zookeeper.extra and jvm_flags must leave TLS to zkboot with tls = \"${local.chosen["zookeeper.tls"]}\"" = (
-      contains(["on", "required"], local.chosen["zookeeper.tls"]) && length(setintersection(
-        flatten([for given in local.given_to_zookeeper : given.names]), local.known_settings["zookeeper.tls"].written
-      )) > 0
+      contains(["on", "required"], local.chosen["zookeeper.tls"]) && anytrue(flatten([
+        for given in local.given_to_zookeeper : [
+          for name, harmless in local.known_settings["zookeeper.tls"].written : harmless != lower(given.value) if contains(given.names, name)
+        ]
+      ]))
     )
     "zookeeper.client_port, quorum_port and election_port must differ" = length(distinct(values(local.ports))) < 3
     "zookeeper.min_session_timeout (${local.session_timeouts.least} ms) must not be above max_session_timeout (${local.session_timeouts.most} ms)" = (

@@ -102,7 +102,7 @@ def no_settings_elsewhere(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> No
         ("observer.syncEnabled", "false", "would have a gap that ZooKeeper does not notice"),
         ("closeSessionTxn.enabled", "false", "no server could read the transaction logs"),
         ("snapshot.trust.empty", "true", "let the old servers write a snapshot"),
-        ("snapshot.compression.method", "snappy", 'could not read the snapshots; write "gz"'),
+        ("snapshot.compression.method", "snappy", 'would read the snapshots too slowly; write "gz"'),
         ("snapshot.compression.method", "GZIP", 'write "gz"'),  # ZooKeeper uses no compression for this value
         ("jute.maxbuffer.extrasize", "4194304", "set zookeeper.jute_maxbuffer"),
         ("leaderServes", "no", "would not answer zkboot either"),

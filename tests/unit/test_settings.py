@@ -8,6 +8,7 @@ from zkboot.errors import SettingsError
 from zkboot.model import Limits, Ports
 from zkboot.settings import aws_keys, loading
 from zkboot.settings.keys import EXTRA, KEYS, SECTIONS, Zookeeper
+from zkboot.settings.tls_properties import NETTY, by_hand
 from zkboot.zookeeper import zoo_cfg
 
 REQUIRED = {"cluster": "demo", "aws.bucket": "demo-bucket"}
@@ -274,6 +275,11 @@ def test_what_zkboot_writes_for_tls_is_the_operators_own_only_without(name: str)
     theirs = REQUIRED | {f"{EXTRA}.{name}": "true"}
     assert loading.load(None, theirs).zookeeper.extra == {name: True}
     assert problem(**{f"{EXTRA}.{name}": "true"}, zookeeper__tls="on").endswith('itself with tls = "on": remove it')
+
+
+def test_what_servers_without_tls_have_too_is_no_tls_by_hand() -> None:
+    assert not any(by_hand(Zookeeper(extra={"fips-mode": False}, jvm_flags=(f"-Dzookeeper.serverCnxnFactory={NETTY}",))))
+    assert any(by_hand(Zookeeper(extra={"fips-mode": True})))
 
 
 @pytest.mark.parametrize("name", ["kms_key", "copy_kms_key"])

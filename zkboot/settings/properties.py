@@ -93,7 +93,7 @@ REFUSED: Mapping[str, Refusal] = {
     "snapshot.trust.empty": Refusal(
         "for zkboot, transaction logs without a snapshot are damaged; let the old servers write a snapshot, and remove it", NO
     ),
-    "snapshot.compression.method": Refusal('zkboot could not read the snapshots; write "gz", or remove it', "|gz"),
+    "snapshot.compression.method": Refusal('zkboot would read the snapshots too slowly; write "gz", or remove it', "|gz"),
     "jute.maxbuffer.extrasize": Refusal(
         "zkboot writes it itself; set zookeeper.jute_maxbuffer, which changes both limits",
         setting="zookeeper.jute_maxbuffer",
