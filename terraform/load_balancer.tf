@@ -35,6 +35,12 @@ resource "aws_lb_target_group" "clients" {
     healthy_threshold   = 2
     unhealthy_threshold = 2
   }
+
+  # In a state from before terraform_data.ports, the port may be unknown once.
+  lifecycle {
+    ignore_changes       = [port]
+    replace_triggered_by = [terraform_data.ports]
+  }
 }
 
 resource "aws_lb_listener" "clients" {
