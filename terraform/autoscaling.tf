@@ -54,11 +54,11 @@ resource "aws_autoscaling_group" "this" {
   name                = local.name
   vpc_zone_identifier = var.subnet_ids
 
-  min_size = var.min_size
+  min_size = var.adopting ? 0 : var.min_size
   max_size = var.max_size
   desired_capacity = (
     var.desired_capacity != null ? var.desired_capacity :
-    length(data.aws_autoscaling_groups.existing.arns) > 0 ? null : var.initial_size
+    length(data.aws_autoscaling_groups.existing.arns) > 0 ? null : var.adopting ? 0 : var.initial_size
   )
 
   # Do not wait for instances. If Terraform waited too long, it would taint the group, and the next apply would replace it with all data.
@@ -71,7 +71,7 @@ resource "aws_autoscaling_group" "this" {
 
   # Rebalancing terminates healthy instances, several at a time. Without it, AWS launches in the zone with the fewest instances. AWS does
   # not document how a refresh breaks a tie, so one zone may come to hold a majority: `zkboot status` warns of that.
-  suspended_processes = ["AZRebalance"]
+  suspended_processes = concat(["AZRebalance"], var.adopting ? ["HealthCheck", "ReplaceUnhealthy", "Terminate"] : [])
   capacity_rebalance  = false
 
   # First instances with the oldest launch template, then the newest instance. That one is most likely a spare, because spares replace
@@ -112,7 +112,7 @@ resource "aws_autoscaling_group" "this" {
   # stopped ones are terminated. The policy's percentages would also apply to a refresh that is started by hand.
 
   dynamic "instance_refresh" {
-    for_each = var.instance_refresh[*]
+    for_each = var.adopting ? [] : var.instance_refresh[*]
     content {
       strategy = "Rolling"
       preferences {

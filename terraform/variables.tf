@@ -198,6 +198,17 @@ variable "max_size" {
   }
 }
 
+variable "adopting" {
+  description = "Set this while you adopt a running ensemble (docs/coming-from.md). A new group then starts empty, no apply changes its size or starts an instance refresh, and Auto Scaling terminates no instance. Remove it when all members are adopted."
+  type        = bool
+  default     = false
+
+  validation {
+    condition     = !var.adopting || (var.desired_capacity == null && var.observers == null)
+    error_message = "adopting: desired_capacity and observers would launch or terminate instances: leave them out until all members are adopted."
+  }
+}
+
 variable "observers" {
   description = "More members that serve clients and never vote, in an Auto Scaling group of their own: for clients far from the voters, or for very many that read. `size` is how many; each apply sets it again. `subnet_ids` are in the same VPC, in any zones; null takes those of the voters, and null as `instance_type` takes theirs. With `spot`, all of them run on spot instances. If all of them are lost, the ensemble goes on. null makes none. Never tried in an AWS account."
   type = object({

@@ -385,6 +385,22 @@ run "an_ensemble_that_is_to_grow_has_its_alarm_already" {
   }
 }
 
+run "while_adopting" {
+  command = plan
+
+  variables {
+    adopting = true
+  }
+
+  assert {
+    condition = (
+      aws_autoscaling_group.this.desired_capacity == 0 && aws_autoscaling_group.this.min_size == 0 &&
+      length(aws_autoscaling_group.this.instance_refresh) == 0 && contains(aws_autoscaling_group.this.suspended_processes, "Terminate")
+    )
+    error_message = "nothing is launched, replaced or terminated"
+  }
+}
+
 run "two_voters_have_no_tolerance_to_lose" {
   command = plan
 

@@ -170,14 +170,20 @@ run "seventh" {
   expect_failures = [var.data_volume, var.settings, var.vpc_endpoints]
 }
 
-run "no_domain_name" {
+run "eighth" {
   command = plan
 
   variables {
-    dns = { zone_id = "Z0000000000000000001", name = "zk" }
+    adopting            = true
+    desired_capacity    = 3
+    prometheus          = { port = 65535 }
+    alarms              = { disk_percent = 100 }
+    launch_timeout      = 7201
+    termination_timeout = 7201
+    dns                 = { zone_id = "Z0000000000000000001", name = "zk" }
   }
 
-  expect_failures = [var.dns]
+  expect_failures = [var.adopting, var.prometheus, var.alarms, var.launch_timeout, var.termination_timeout, var.dns]
 }
 
 run "a_name_of_another_zone" {
@@ -188,16 +194,6 @@ run "a_name_of_another_zone" {
   }
 
   expect_failures = [data.aws_route53_zone.names]
-}
-
-run "no_port_after_it" {
-  command = plan
-
-  variables {
-    prometheus = { port = 65535 }
-  }
-
-  expect_failures = [var.prometheus]
 }
 
 run "the_port_after_it_is_zookeepers" {
@@ -232,16 +228,6 @@ run "more_throughput_than_iops_bear" {
   expect_failures = [var.data_volume, var.log_volume]
 }
 
-run "backups_beside_the_record" {
-  command = plan
-
-  variables {
-    settings = { backup = { prefix = "control/orders/" } }
-  }
-
-  expect_failures = [var.settings]
-}
-
 # What looks at another variable stays silent while that one is refused: hence these by themselves.
 
 run "a_proxy_and_endpoints" {
@@ -266,16 +252,6 @@ run "a_proxy_and_session_manager" {
   expect_failures = [var.http_proxy]
 }
 
-run "a_disk_that_is_never_too_full" {
-  command = plan
-
-  variables {
-    alarms = { disk_percent = 100 }
-  }
-
-  expect_failures = [var.alarms]
-}
-
 run "no_time_for_a_backup" {
   command = plan
 
@@ -297,16 +273,6 @@ run "never_a_fresh_backup" {
   expect_failures = [var.alarms]
 }
 
-run "launch_timeout_beyond_aws" {
-  command = plan
-
-  variables {
-    launch_timeout = 7201
-  }
-
-  expect_failures = [var.launch_timeout]
-}
-
 run "launch_timeout_within_a_boot" {
   command = plan
 
@@ -325,16 +291,6 @@ run "launch_timeout_within_a_boot_by_the_settings" {
   }
 
   expect_failures = [var.launch_timeout]
-}
-
-run "termination_timeout_beyond_aws" {
-  command = plan
-
-  variables {
-    termination_timeout = 7201
-  }
-
-  expect_failures = [var.termination_timeout]
 }
 
 run "termination_timeout_before_a_node_notices" {
