@@ -68,9 +68,6 @@ locals {
     if device.device_name == data.aws_ami.this.root_device_name
   ]...)
 
-  volume_mount = "/var/lib/zookeeper"
-  log_mount    = "/var/lib/zookeeper/log"
-
   # The image finds the log volume by this device name. The data volume is the other one.
   volumes = merge(
     { (data.aws_ami.this.root_device_name) = { type = "gp3", size = var.root_volume.size, iops = null, throughput = null } },

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Generates the argument reference in README.md from the *.tf files, and settings.json from zkboot's settings.
+"""Generates the argument reference in README.md from the *.tf files, and the *.json files from zkboot's settings.
 
 `make docs` runs it. With --check it writes nothing, and fails if a file is outdated.
 """
@@ -13,6 +13,7 @@ from typing import Any
 import hcl2
 
 from zkboot.settings import forms, keys, properties
+from zkboot.settings.contradictions import table as contradiction_table
 from zkboot.settings.tls_properties import HARMLESS
 from zkboot.settings.tls_properties import WRITTEN as BY_TLS
 
@@ -21,25 +22,6 @@ README = HERE / "README.md"
 SETTINGS = HERE / "settings.json"
 BEGIN = "<!-- Written by reference.py from variables.tf and outputs.tf: change it there. -->"
 END = "<!-- End of what reference.py writes. -->"
-PATH = "/(/|/?[^/]+(/[^/]+)*)"  # POSIX allows two slashes at the beginning
-# Terraform checks texts with these patterns. They accept everything that zkboot accepts.
-PATTERNS = {
-    forms.NO_BUCKET: "^([a-z0-9.-]{3,63})?$",
-    forms.PATH: f"^{PATH}$",
-    forms.NO_PATH: f"^({PATH})?$",
-    forms.NO_URL: "^(https?://[^ ]+)?$",
-    forms.METADATA: "^http://[^ /]+/*$",
-    forms.WORD: "^[^ ]+$",
-    forms.NO_WORD: "^[^ ]*$",
-    forms.SERVICE: "^(systemd|process)$",
-    forms.NO_HEAP: "^([0-9]+[mMgG])?$",
-    forms.MODE: "^(hot|cold)$",
-    forms.TLS: "^(off|on|required)?$",
-    forms.HOST: "^[A-Za-z0-9.:_*-]{1,253}$",
-    forms.NO_DOMAIN: r"^([a-z0-9-]{1,59}(\.[a-z0-9-]{1,59})+)?$",
-    forms.SSE: "^(AES256|aws:kms)?$",
-    forms.FLAG: "^-($|[^X]|X$|X[^m]|Xm$|Xm[^x])",
-}
 
 
 def blocks(kind: str) -> dict[str, Mapping[str, Any]]:
@@ -60,11 +42,12 @@ def settings() -> str:
     properties that are not passed on to ZooKeeper, in lower case, with the reasons.
     """
     table = {
-        name: {"type": key.type.__name__, "default": key.default, **bounds(key), **form(key), "help": key.rule.help}
+        name: {"type": key.type.__name__, "default": key.default, **bounds(key), **form(key.rule.form), "help": key.rule.help}
         for name, key in keys.KEYS.items()
     }
     for key, refused in ((keys.EXTRA, properties.refused()), (keys.FLAGS, properties.refused_as_flags())):
         table[key]["refused"] = {name: {k: v for k, v in why._asdict().items() if v} for name, why in refused.items()}
+    table[keys.EXTRA] |= {"names": form(forms.PROPERTY_NAME), "values": form(forms.PROPERTY_VALUE)}
     table["zookeeper.tls"]["written"] = {name.lower(): HARMLESS.get(name.lower()) for name in sorted(BY_TLS)}
     return json.dumps(table, indent=2) + "\n"
 
@@ -76,9 +59,19 @@ def bounds(key: keys.Key) -> dict[str, float]:
     return {name: bound for name, bound in found.items() if bound != float("inf")}
 
 
-def form(key: keys.Key) -> dict[str, str]:
-    pattern = PATTERNS.get(key.rule.form) if key.rule.form else None
-    return {"pattern": pattern, "form": key.rule.form.words} if pattern else {}
+def form(form: forms.Form | None) -> dict[str, str]:
+    """Raises ValueError for a form that Terraform could not check."""
+    if form is None:
+        return {}
+    if not form.pattern:
+        raise ValueError(f"the form `{form.words}` has no pattern: give it one in zkboot/settings/forms.py")
+    return {"form": form.words, "pattern": f"^({form.pattern})$", **({"never": f"^({form.never})$"} if form.never else {})}
+
+
+def contradictions() -> str:
+    """The text of contradictions.json, a line for each row."""
+    rows = (json.dumps(row._replace(keys=row.keys or (row.a, row.b))._asdict()) for row in contradiction_table())
+    return "[\n" + ",\n".join(rows) + "\n]\n"
 
 
 def reference() -> str:
@@ -106,7 +99,8 @@ def readme() -> str:
 
 
 def main(arguments: list[str]) -> int:
-    stale = [(path, text) for path, text in ((README, readme()), (SETTINGS, settings())) if not is_so(path, text)]
+    texts = {README: readme(), SETTINGS: settings(), HERE / "contradictions.json": contradictions()}
+    stale = [(path, text) for path, text in texts.items() if not is_so(path, text)]
     if arguments == ["--check"]:
         for path, _ in stale:
             print(f"{path} is outdated: run `make docs`", file=sys.stderr)

@@ -1,7 +1,8 @@
-# Checks zkboot's settings as far as Terraform can. Without this, a wrong setting would show only when an instance fails to boot.
+# Checks zkboot's settings as a node does. Without this, a wrong setting would show only when an instance fails to boot.
+# The rules are those of zkboot/settings/: reference.py writes them into the JSON files, and this file only applies them.
 
 locals {
-  # All settings of zkboot, with types, defaults and conditions. reference.py writes this file from zkboot/settings/keys.py.
+  # All settings of zkboot, with types, defaults and conditions.
   known_settings = jsondecode(file("${path.module}/settings.json"))
 
   # This module sets these itself. The node's policy allows no other names for aws.secret and aws.witness.
@@ -16,6 +17,9 @@ locals {
       for value in [try(var.settings[split(".", name)[0]][split(".", name)[1]], null), known.default] : value if value != null
     ][0], null)
   }
+
+  volume_mount = "/var/lib/zookeeper"
+  log_mount    = "/var/lib/zookeeper/log"
 
   # null if the log is beside the data.
   data_log_dir = (
@@ -35,7 +39,7 @@ locals {
     str     = "^\""
     int     = "^-?[0-9]+$"
     float   = "^-?[0-9.]+$"
-    tuple   = "^\\["
+    tuple   = "^\\[(\"([^\"\\\\]|\\\\.)*\",?)*\\]$"
     Mapping = "^\\{"
   }
 
@@ -52,12 +56,14 @@ locals {
     for name, value in local.chosen : [
       for number, text in flatten([value]) :
       "${name} must be ${local.known_settings[name].form}, not ${!can(tostring(value)) ? "item ${number + 1} of the list" : can(regex("[@=]", text)) ? "what is given, which may have a password" : "\"${text}\""}"
-      if try(length(regexall(local.known_settings[name].pattern, text)) == 0, false)
+      if try(length(regexall(local.known_settings[name].pattern, text)) == 0, false) ||
+      can(regex(local.known_settings[name].never, text)) || can(regex("[^\\pL\\pM\\pN\\pP\\pS ]", value)) # not printable
     ]
   ])
 
   # The properties and JVM flags that ZooKeeper gets in addition to zkboot's own. Each flag is also split into its parts.
-  extra = try({ for name, value in local.chosen["zookeeper.extra"] : name => try(tostring(value), "") }, {})
+  extra       = try({ for name, value in local.chosen["zookeeper.extra"] : name => try(tostring(value), "") if value != null }, {})
+  extra_forms = local.known_settings["zookeeper.extra"]
   jvm_flags = {
     for flag in distinct(flatten([local.chosen["zookeeper.jvm_flags"]])) : flag => {
       name     = split("=", flag)[0]
@@ -77,10 +83,18 @@ locals {
   # `names` are the names under which zkboot/settings/properties.py may refuse a value. `wrong` is any other problem.
   given_to_zookeeper = concat(
     [for name, value in local.extra : {
-      said  = "zookeeper.extra.${name}"
+      said  = "zookeeper.extra.${split("=", name)[0]}"
       names = [lower(trimprefix(name, "zookeeper."))]
       value = value
-      wrong = startswith(name, "zookeeper.") ? "zoo.cfg has no keys that begin with zookeeper.: write ${trimprefix(name, "zookeeper.")}" : ""
+      wrong = (
+        startswith(name, "zookeeper.") ? "zoo.cfg has no keys that begin with zookeeper.: write ${trimprefix(name, "zookeeper.")}"
+        : !can(regex(local.extra_forms.names.pattern, name)) || can(regex(local.extra_forms.names.never, name))
+        ? "a key of zoo.cfg must be ${local.extra_forms.names.form}"
+        : !can(regex("^(\".*|-?[0-9]+|true|false)$", jsonencode(local.chosen["zookeeper.extra"][name])))
+        ? "must be a string, a whole number or a boolean"
+        : !can(regex(local.extra_forms.values.pattern, value)) || can(regex(local.extra_forms.values.never, value))
+        ? "must be ${local.extra_forms.values.form}" : ""
+      )
     }],
     [for flag, parts in local.jvm_flags : {
       said  = "zookeeper.jvm_flags: ${parts.name}"
@@ -110,7 +124,7 @@ locals {
     : given.wrong != ""
   ]
   in_force = merge({ for name, value in local.chosen : name => try(tostring(value), "") }, {
-    "node.data_log_dir"             = coalesce(local.data_log_dir, local.chosen["node.data_dir"])
+    "node.data_log_dir"             = local.data_log_dir == null ? local.chosen["node.data_dir"] : local.data_log_dir
     "zookeeper.min_session_timeout" = tostring(local.session_timeouts.least)
     "zookeeper.max_session_timeout" = tostring(local.session_timeouts.most)
   })
@@ -123,44 +137,44 @@ locals {
     )
   }
 
-  # The same contradictions as in zkboot/settings/problems.py.
-  contradictions = {
-    "zookeeper.tls_names needs a certificate, but with tls = \"off\" there is none" = (
-      local.chosen["zookeeper.tls"] == "off" && length(flatten([local.chosen["zookeeper.tls_names"]])) > 0
-    )
-    "zookeeper.extra and jvm_flags must leave TLS to zkboot with tls = \"${local.chosen["zookeeper.tls"]}\"" = (
-      contains(["on", "required"], local.chosen["zookeeper.tls"]) && anytrue(flatten([
-        for given in local.given_to_zookeeper : [
-          for name, harmless in local.known_settings["zookeeper.tls"].written : harmless != lower(given.value) if contains(given.names, name)
-        ]
-      ]))
-    )
-    "zookeeper.client_port, quorum_port and election_port must differ" = length(distinct(values(local.ports))) < 3
-    "zookeeper.min_session_timeout (${local.session_timeouts.least} ms) must not be above max_session_timeout (${local.session_timeouts.most} ms)" = (
-      local.session_timeouts.least > local.session_timeouts.most
-    )
-    "timing.start_limit must not be above bootstrap_timeout"         = local.chosen["timing.start_limit"] > local.bootstrap_timeout
-    "timing.turn_pause must not be above recover_interval"           = local.chosen["timing.turn_pause"] > local.recover_interval
-    "ensemble.id_offset and max_voters must not exceed 255 together" = local.chosen["ensemble.id_offset"] + local.max_voters > 255
-    "backup.kms_key and copy_kms_key need backup.sse = \"aws:kms\"" = (
-      local.chosen["backup.sse"] != "aws:kms" && anytrue([for name in ["kms_key", "copy_kms_key"] : local.chosen["backup.${name}"] != ""])
-    )
-    "backup.copy_region, copy_endpoint, copy_profile and copy_kms_key need backup.copy_bucket" = (
-      local.chosen["backup.copy_bucket"] == "" &&
-      anytrue([for name in ["region", "endpoint", "profile", "kms_key"] : local.chosen["backup.copy_${name}"] != ""])
-    )
-    "node.data_dir must lie below ${local.volume_mount}, where the data volume is" = (
-      var.data_volume != null && !startswith(local.chosen["node.data_dir"], "${local.volume_mount}/")
-    )
-    "node.data_log_dir must lie below ${local.log_mount}, where the log volume is" = (
-      var.log_volume != null && !startswith(coalesce(local.data_log_dir, "-"), "${local.log_mount}/")
-    )
-  }
+  # The values that the contradictions compare, as texts: see `_values` in zkboot/settings/contradictions.py.
+  compared = merge({ for name, value in local.chosen : name => try(join(",", flatten([value])), "") }, {
+    "node.volume"       = var.data_volume == null ? "" : local.volume_mount
+    "node.log_volume"   = var.log_volume == null ? "" : local.log_mount
+    "node.data_log_dir" = local.data_log_dir == null ? "" : local.data_log_dir
+    "log dir"           = local.in_force["node.data_log_dir"]
+    "shortest session"  = local.session_timeouts.least
+    "longest session"   = local.session_timeouts.most
+    "last voter"        = local.chosen["ensemble.id_offset"] + local.max_voters
+    "highest id"        = local.known_settings["ensemble.max_voters"].high
+  })
+  contradictions = [
+    for row in [for row in jsondecode(file("${path.module}/contradictions.json")) : merge(row, { a = local.compared[row.a], b = local.compared[row.b] })] :
+    "${row.keys[0]}: ${replace(replace(row.problem, "{a}", row.a), "{b}", row.b)}" if {
+      "equals"      = row.a == row.b
+      "exceeds"     = try(row.a > row.b, false)
+      "without"     = row.a != "" && row.b == ""
+      "without kms" = row.a != "" && row.b != "aws:kms"
+      "while off"   = row.a != "" && row.b == "off"
+      "within"      = row.b != "" && startswith("${row.a}/", "${row.b}/")
+      "nested with" = row.a != "" && (startswith(row.a, "${row.b}/") || startswith(row.b, "${row.a}/"))
+      "not above"   = row.a != "" && !startswith(row.b, "${row.a}/")
+    }[row.relation]
+  ]
+
+  tls_by_hand = flatten([
+    for given in local.given_to_zookeeper : [
+      for name, harmless in local.known_settings["zookeeper.tls"].written :
+      "${given.said}: zkboot writes it itself with tls = \"${local.chosen["zookeeper.tls"]}\": remove it"
+      if(contains(given.names, name) || contains(given.names, "-d${name}")) && harmless != lower(given.value)
+    ] if contains(["on", "required"], local.chosen["zookeeper.tls"])
+  ])
 
   unfit_settings = concat(
     local.settings_out_of_bounds,
     local.settings_out_of_form,
     local.settings_not_passed_on,
-    [for sentence, contradicts in local.contradictions : sentence if contradicts],
+    local.tls_by_hand,
+    local.contradictions,
   )
 }

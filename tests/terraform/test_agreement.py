@@ -15,8 +15,6 @@ from typing import Any
 import jmespath
 import pytest
 import yaml
-from hypothesis import given
-from hypothesis import strategies as st
 
 from tests.lab import region
 from tests.lab.full.apply import SCALE
@@ -35,25 +33,6 @@ from zkboot.upkeep.lease import lease_key
 
 CLUSTER = "orders"
 LOCALS = local_values()
-SETTINGS: dict[str, dict[str, Any]] = json.loads((MODULE / "settings.json").read_text())
-TEXTS = (
-    "",
-    "//",
-    "//a",
-    "4gb",
-    "512m",
-    "hot",
-    "cold",
-    "aws:kms",
-    "/var/lib/a b",
-    "/a//b",
-    "https://a.b:1/c",
-    "http://[::1]:80",
-    "http://10.0.1.4:80",
-    "http://7up/",
-    "http://1:2@a",
-    "my-bucket",
-)
 POLICY = (MODULE / "policies/node.json.tftpl").read_text()
 ALARM = "aws_cloudwatch_metric_alarm"
 
@@ -94,17 +73,6 @@ def test_zkboot_takes_the_settings_as_they_are_meant(planned: dict[str, dict[str
     assert on_the_node.ensemble == (3, 0, 3600.5)
     assert on_the_node.zookeeper.jvm_flags == ("-Dodd=\"%'",)
     assert on_the_node.zookeeper.extra == {"preAllocSize": 2000, "ssl.quorum.hostnameVerification": False}
-
-
-@pytest.mark.parametrize("name", [name for name, known in SETTINGS.items() if "pattern" in known])
-def test_a_plan_refuses_no_text_that_zkboot_takes(name: str) -> None:
-    fits = KEYS[name].rule.form.fits  # type: ignore[union-attr]
-
-    @given(st.one_of(st.sampled_from(TEXTS), st.text(), st.from_regex(SETTINGS[name]["pattern"])))
-    def terminating(text: str) -> None:
-        assert not fits(text) or re.search(SETTINGS[name]["pattern"], text)
-
-    terminating()
 
 
 def test_what_nobody_set_is_zkboots_default(on_the_node: Settings) -> None:

@@ -193,21 +193,14 @@ WRONG = {
         log_volume = { size = 20 }
         settings = {
           node      = { data_dir = "/data/zookeeper", data_log_dir = "/data/log" }
-          ensemble  = { id_offset = 253 }
-          zookeeper = { quorum_port = 2181, max_session_timeout = 3000, tls = "on", extra = { sslQuorum = true } }
-          timing    = { start_limit = 1801, turn_pause = 61 }
-          backup    = { kms_key = "alias/backups", copy_region = "eu-central-1" }
+          zookeeper = { quorum_port = 2181, tls = "on", extra = { sslQuorum = true } }
         }""",
-        "settings: backup.copy_region, copy_endpoint, copy_profile and copy_kms_key need backup.copy_bucket; "
-        'backup.kms_key and copy_kms_key need backup.sse = "aws:kms"; '
-        "ensemble.id_offset and max_voters must not exceed 255 together; "
-        "node.data_dir must lie below /var/lib/zookeeper, where the data volume is; "
-        "node.data_log_dir must lie below /var/lib/zookeeper/log, where the log volume is; "
-        "timing.start_limit must not be above bootstrap_timeout; "
-        "timing.turn_pause must not be above recover_interval; "
-        "zookeeper.client_port, quorum_port and election_port must differ; "
-        'zookeeper.extra and jvm_flags must leave TLS to zkboot with tls = "on"; '
-        "zookeeper.min_session_timeout (4000 ms) must not be above max_session_timeout (3000 ms): "
+        'settings: zookeeper.extra.sslQuorum: zkboot writes it itself with tls = "on": remove it; '
+        "node.volume: volume must be a folder above data_dir (/data/zookeeper), "
+        "because the archives are there too, not /var/lib/zookeeper; "
+        "node.log_volume: log_volume must be a folder above data_log_dir (/data/log), "
+        "because the archives are there too, not /var/lib/zookeeper/log; "
+        "zookeeper.client_port: client_port and quorum_port are both 2181: "
         "no instance could boot with these settings.",
     ),
     "a-volume-that-the-image-would-not-find": Wrong(

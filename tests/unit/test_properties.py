@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab.settings import zookeeper_home
+from tests.settings_cases import DEFAULT_PROPERTIES, FLAGS_BESIDE_EXTRA, FLAGS_BESIDE_HEAP, HARMFUL_PROPERTIES
 from zkboot.errors import SettingsError
 from zkboot.settings import loading, properties, sizing
 from zkboot.settings.keys import KEYS, Aws, Node, Settings, Zookeeper
@@ -85,63 +86,14 @@ def no_settings_elsewhere(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> No
     monkeypatch.setattr(loading, "DEFAULT_PATH", str(tmp_path / "none.toml"))
 
 
-@pytest.mark.parametrize(
-    ("name", "value", "says"),
-    [
-        ("tickTime", "3000", "zkboot writes tickTime itself: set zookeeper.tick_time instead"),
-        ("TICKTIME", "3000", "set zookeeper.tick_time instead"),
-        (
-            "standaloneEnabled",
-            "true",
-            "zkboot writes standaloneEnabled itself: other servers must be able to join a single server",
-        ),
-        ("server.1", "a:2888:3888", "members join and leave by themselves"),
-        ("forceSync", "no", "a power cut could destroy acknowledged writes"),
-        ("skipACL", "yes", "everyone could read and change every znode"),
-        ("syncEnabled", "false", "would have a gap that ZooKeeper does not notice"),
-        ("observer.syncEnabled", "false", "would have a gap that ZooKeeper does not notice"),
-        ("closeSessionTxn.enabled", "false", "no server could read the transaction logs"),
-        ("snapshot.trust.empty", "true", "let the old servers write a snapshot"),
-        ("snapshot.compression.method", "snappy", 'would read the snapshots too slowly; write "gz"'),
-        ("snapshot.compression.method", "GZIP", 'write "gz"'),  # ZooKeeper uses no compression for this value
-        ("jute.maxbuffer.extrasize", "4194304", "set zookeeper.jute_maxbuffer"),
-        ("leaderServes", "no", "would not answer zkboot either"),
-        ("maxCnxns", "1000", "set zookeeper.max_client_cnxns instead"),
-        ("enforce.auth.enabled", "true", "not see the quorum; remove it"),
-        ("sessionrequireclientsaslauth", "true", "not see the quorum; remove it"),
-        ("connectionMaxTokens", "10", "ZooKeeper does not read connectionMaxTokens: write connection_throttle_tokens"),
-    ],
-)
+@pytest.mark.parametrize(("name", "value", "says"), HARMFUL_PROPERTIES)
 def test_what_would_harm_or_do_nothing_is_refused_however_it_is_given(name: str, value: str, says: str) -> None:
     assert says in refused({name: value})
     assert says in refused({f"zookeeper.{name}": value})
     assert says in refused({}, f"-Dzookeeper.{name}={value}")
 
 
-@pytest.mark.parametrize(
-    ("name", "value"),
-    [
-        ("leaderServes", "yes"),
-        ("maxCnxns", "0"),
-        ("forceSync", "yes"),
-        ("skipACL", "no"),
-        ("syncEnabled", "true"),
-        ("electionAlg", "3"),
-        ("peerType", "participant"),
-        ("quorumListenOnAllIPs", "false"),
-        ("DigestAuthenticationProvider.digestAlg", "SHA1"),
-        ("snapshot.compression.method", ""),
-        ("snapshot.compression.method", "GZ"),
-        # zkboot writes these values by default:
-        ("tickTime", "2000"),
-        ("maxClientCnxns", "60"),
-        ("snapCount", "100000"),
-        ("minSessionTimeout", "4000"),
-        ("maxSessionTimeout", "40000"),
-        ("dataLogDir", "/var/lib/zookeeper/data"),
-        ("reconfigEnabled", "true"),
-    ],
-)
+@pytest.mark.parametrize(("name", "value"), DEFAULT_PROPERTIES)
 def test_what_a_server_does_anyway_may_be_written_out(name: str, value: str) -> None:
     assert refused({name: value}) == refused({}, f"-Dzookeeper.{name}={value}") == ""
     text, _, _ = told(SETTINGS._replace(zookeeper=Zookeeper(extra={name: value})))
@@ -149,43 +101,13 @@ def test_what_a_server_does_anyway_may_be_written_out(name: str, value: str) -> 
     assert len(lines) == len(set(lines)), "no key twice"
 
 
-@pytest.mark.parametrize(
-    ("flags", "extra", "says"),
-    [
-        (("-Djute.maxbuffer=4194304",), {}, "zkboot writes it itself: set zookeeper.jute_maxbuffer instead"),
-        (("-Djute.maxbuffer=1048575",), {}, ""),
-        (("-Dzookeeper.sslQuorum=true",), {}, "ZooKeeper reads sslQuorum only from zoo.cfg: write it into [zookeeper.extra]"),
-        (("-Dzookeeper.metricsProvider.httpPort=7000",), {}, "ZooKeeper reads metricsProvider.* only from zoo.cfg"),
-        (("-Dzookeeper.4lw.commands.whitelist=ruok",), {}, "write it into [zookeeper.extra]"),
-        (("-Dlogback.configurationFile=/my.xml",), {}, "zkboot sets it itself, so that the logs reach the journal"),
-        (("-Dzookeeper.server.realm=EXAMPLE.COM", "-Dreadonlymode.enabled=true", "-Dmine=1"), {}, ""),
-        ((), {"readonlymode.enabled": "true"}, 'write "-Dreadonlymode.enabled=..." into zookeeper.jvm_flags'),
-        ((), {"zookeeper.preAllocSize": "100"}, "zoo.cfg has no keys that begin with zookeeper.: write preAllocSize"),
-        (
-            ("-Dzookeeper.preAllocSize=100",),
-            {"preAllocSize": "200"},
-            "zookeeper.extra has another value, and ZooKeeper uses that one",
-        ),
-        (("-Dzookeeper.preAllocSize=100",), {"preAllocSize": "100"}, ""),
-    ],
-)
+@pytest.mark.parametrize(("flags", "extra", "says"), FLAGS_BESIDE_EXTRA)
 def test_a_flag_that_something_overrides_is_named(flags: tuple[str, ...], extra: dict[str, str], says: str) -> None:
     said = refused(extra, *flags)
     assert says in said and bool(says) == bool(said)
 
 
-@pytest.mark.parametrize(
-    ("flag", "heap", "fits"),
-    [
-        ("-Xms4g", "512m", False),
-        ("-XX:InitialHeapSize=536870913", "512m", False),
-        ("-Xms524289k", "512m", False),
-        ("-Xms512m", "512m", True),
-        ("-Xms1G", "1g", True),
-        ("-Xss4g", "512m", True),
-        ("-Xms4g", "", True),  # depends on the machine's memory
-    ],
-)
+@pytest.mark.parametrize(("flag", "heap", "fits"), FLAGS_BESIDE_HEAP)
 def test_no_jvm_begins_with_more_than_its_heap(flag: str, heap: str, fits: bool) -> None:
     says = f"no JVM starts with more than its heap: lower the flag, or raise zookeeper.heap ({heap})"
     assert (says in refused({}, flag, heap=heap)) is not fits
@@ -206,10 +128,6 @@ def test_four_letter_words_are_added_to_zkboots_own(given: str, words: str) -> N
     assert refused({"4lw.commands.whitelist": given}) == ""
     text, _, _ = told(SETTINGS._replace(zookeeper=Zookeeper(extra={"4lw.commands.whitelist": given})))
     assert configuration.properties(str(text))["4lw.commands.whitelist"] == words
-
-
-def test_a_word_that_zookeeper_does_not_know_is_refused() -> None:
-    assert "you can add the words conf, cons, " in refused({"4lw.commands.whitelist": "ruok, rouk"})
 
 
 def test_the_metrics_have_their_own_ports_and_no_second_provider() -> None:

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.settings_cases import IMPOSSIBLE, NOT_FOR_ZOO_CFG, WITH_SECRETS, WRONG_BACKUPS
 from zkboot.errors import SettingsError
 from zkboot.model import Limits, Ports
 from zkboot.settings import aws_keys, loading
@@ -141,70 +142,12 @@ def test_all_problems_are_named_at_once_with_file_line_and_key(write) -> None:
     ]
 
 
-@pytest.mark.parametrize(
-    ("overrides", "says"),
-    [
-        ({"node__data_dir": "/etc/zookeeper/data"}, "data_dir must not be conf_dir (/etc/zookeeper) or a folder in it"),
-        ({"node__conf_dir": "/var/lib/zookeeper/data"}, "or a folder in it"),
-        ({"node__conf_dir": "/var/lib/zookeeper/data/conf"}, "conf_dir must not be data_dir"),
-        ({"node__state_dir": "/var/lib/zookeeper/data/state"}, "must stay if the data is lost"),
-        ({"node__volume": "/var/lib", "node__state_dir": "/var/lib/zkboot"}, "state_dir must not be volume"),
-        ({"node__volume": "/var/lib/zookeeper/data"}, "volume must be a folder above data_dir"),
-        ({"node__log_volume": "/var/lib/zookeeper/log"}, "log_volume must be a folder above data_log_dir"),
-        ({"node__data_log_dir": "/var/lib/zookeeper/data/log"}, "or neither may be in the other"),
-        ({"node__data_dir": "/run/zkboot/data"}, "a reboot deletes this folder"),
-        ({"node__data_dir": "data"}, "must be an absolute path"),
-        ({"node__data_dir": "/var/../data"}, "must be an absolute path"),
-        ({"node__service": "upstart"}, 'must be "systemd" or "process", not "upstart"'),
-        ({"ensemble__max_voters": "0"}, "must be from 1 to 255, not 0"),
-        ({"ensemble__id_offset": "251"}, "the voters' ids would reach 256"),
-        ({"ensemble__id_offset": "-1"}, "must be from 0 to 254, not -1"),
-        ({"ensemble__auto_restore": "inf"}, "must be at least 0, not inf"),
-        ({"ensemble__auto_restore": "nan"}, "must be at least 0, not nan"),
-        ({"zookeeper__client_port": "2888"}, "client_port and quorum_port are both 2888"),
-        (
-            {"zookeeper__min_session_timeout": "9000", "zookeeper__max_session_timeout": "8000"},
-            "(9000 ms) is above the longest (8000 ms)",
-        ),
-        ({"zookeeper__min_session_timeout": "90000"}, "the shortest session timeout (90000 ms) is above the longest (40000 ms)"),
-        ({"zookeeper__heap": "lots"}, 'must be "" or a size for -Xmx such as "512m" or "2g", not "lots"'),
-        ({"zookeeper__jvm_flags": '["-Xmx1g"]'}, "the heap is zookeeper.heap"),
-        ({"zookeeper__jvm_flags": "7"}, "must be a list of strings, not 7"),
-        ({"zookeeper__extra": "7"}, "must be a table, not 7"),
-        ({"aws__endpoint_url": "localhost:5000"}, "http://... or https://..."),
-        ({"aws": "3"}, "is a section, not a setting"),
-        ({"bucket": "b"}, "did you mean aws.bucket?"),
-        ({"zookeeper__quantum": "1"}, "For other keys of zoo.cfg, use [zookeeper.extra]"),
-        ({"timing__turn_pause": "61"}, "turn_pause (61 s) must not be above recover_interval (60 s)"),
-        ({"timing__start_limit": "1801"}, "start_limit (1801 s) must not be above bootstrap_timeout (1800 s)"),
-    ],
-)
+@pytest.mark.parametrize(("overrides", "says"), IMPOSSIBLE)
 def test_an_impossible_value_is_one_problem(overrides: dict[str, str], says: str) -> None:
     assert says in problem(**overrides)
 
 
-@pytest.mark.parametrize(
-    ("overrides", "says"),
-    [
-        ({"backup__interval": "60"}, "backup.interval: must be 0 or at least 3600, not 60"),
-        ({"backup__interval": "-1"}, "backup.interval: must be 0 or at least 3600, not -1"),
-        ({"backup__prefix": "control/demo/"}, "backup.prefix: must be"),
-        ({"backup__prefix": "control"}, "backup.prefix: must be"),
-        ({"backup__prefix": "con"}, "backup.prefix: must be"),
-        ({"backup__prefix": "/a/"}, "backup.prefix: must be"),
-        ({"backup__bucket": "A"}, "backup.bucket: must be"),
-        ({"backup__endpoint": "minio"}, "backup.endpoint: must be"),
-        ({"backup__sse": "kms"}, 'backup.sse: must be "", "AES256" or "aws:kms", not "kms"'),
-        ({"backup__kms_key": "k"}, 'backup.kms_key: kms_key works only with sse = "aws:kms", not with ""'),
-        ({"backup__aws_secret_key": "secret"}, "backup.aws_secret_key: everyone on this machine can see a command line"),
-        (
-            {"aws_secret_key": "secret"},
-            "aws_secret_key: access keys must not be in the settings: remove it. zkboot uses the instance role",
-        ),
-        ({"s3_endpoint": "https://x"}, "s3_endpoint: is called backup.endpoint here"),
-        ({"backup__s3_bucket": "x"}, "backup.s3_bucket: is called backup.bucket here"),
-    ],
-)
+@pytest.mark.parametrize(("overrides", "says"), WRONG_BACKUPS)
 def test_what_is_wrong_with_backups_and_what_older_tools_had(overrides: dict[str, str], says: str) -> None:
     found = problem(**overrides)
     assert found.startswith(says) and "AKIA" not in found.removeprefix(says) and '"secret"' not in found
@@ -243,23 +186,7 @@ def test_keys_that_cannot_be_used_are_named_and_not_shown(write, lines: str, lin
     assert problems(path) == [f"{path}{line}: {says}"]
 
 
-@pytest.mark.parametrize(
-    "overrides",
-    [
-        {f"{EXTRA}.ssl.keyStore.password": '"tulips\\n"'},
-        {f"{EXTRA}.ssl.keyStore.password": '["tulips"]'},
-        {f"{EXTRA}.ssl.keyStore.password=tulips": "1"},
-        {f"{EXTRA}": "password: tulips"},
-        {"zookeeper.jvm_flags": "-Dmine.password tulips"},
-        {"zookeeper.jvm_flags": '["-Dmine.password=two", "tulips"]'},
-        {"zookeeper.jvm_flags": '["-Dzookeeper.my.secret=tulips"]', f"{EXTRA}.my.secret": "roses"},
-        {"zookeeper.jvm_flags": '["-Dzookeeper.DigestAuthenticationProvider.superDigest=super:tulips"]'},
-        {"aws.proxy": "http://ann:tulips@proxy:3128"},
-        {"aws.proxy": "ann:tulips@proxy:3128"},
-        {"aws.endpoint_url": "s3://ann:tu/lips@host"},
-        {"aws.endpoint_url": "s3://tulips@host"},
-    ],
-)
+@pytest.mark.parametrize("overrides", WITH_SECRETS)
 def test_no_problem_shows_a_secret(overrides: dict[str, str]) -> None:
     (said,) = problems(None, REQUIRED | overrides)
     assert "lips" not in said and next(iter(overrides)).partition("=")[0] in said
@@ -294,7 +221,7 @@ def test_names_for_a_certificate_need_one() -> None:
     assert loading.load(None, REQUIRED | {"zookeeper.tls_names": '["zk.example.com"]'}).zookeeper.tls_names == ("zk.example.com",)
 
 
-@pytest.mark.parametrize("value", ['"two\\nlines"', '"back\\\\slash"', '"Schlüssel"', '"blank "', "1.5", "[1]"])
+@pytest.mark.parametrize("value", NOT_FOR_ZOO_CFG)
 def test_what_zoo_cfg_cannot_hold_is_not_passed_on(value: str) -> None:
     assert len(problems(None, REQUIRED | {f"{EXTRA}.some.key": value})) == 1
 

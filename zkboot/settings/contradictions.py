@@ -1,126 +1,110 @@
-"""Checks whether settings contradict each other. Each contradiction is a sentence for the operator."""
+"""Checks whether settings contradict each other. Terraform's plan checks the same table (terraform/contradictions.json)."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
+from itertools import combinations, permutations, product
+from operator import attrgetter, eq, gt
+from typing import Any, NamedTuple
 
 from zkboot.model import HIGHEST_ID
 from zkboot.settings import metrics_properties
-from zkboot.settings.keys import EXTRA, Backup, Node, Settings, Zookeeper
+from zkboot.settings.keys import EXTRA, KEYS, Settings, Zookeeper
 from zkboot.settings.problems import of_flags, session_timeouts
 from zkboot.settings.tls_properties import by_hand
 
 PORTS = ("client_port", "quorum_port", "election_port")
 
 
+class Contradiction(NamedTuple):
+    """The values `a` and `b` must not be in this relation. Each is a key, or is computed from `keys` (see `_values`)."""
+
+    a: str
+    relation: str
+    b: str
+    problem: str  # {a} and {b} stand for the values
+    keys: tuple[str, ...] = ()
+
+
+# terraform/settings.tf has the same relations.
+RELATIONS: Mapping[str, Callable[[Any, Any], Any]] = {
+    "equals": eq,
+    "exceeds": gt,
+    "without": lambda a, b: a and not b,
+    "without kms": lambda a, b: a and b != "aws:kms",
+    "while off": lambda a, b: a and b == "off",
+    "within": lambda a, b: b and f"{a}/".startswith(f"{b}/"),
+    "nested with": lambda a, b: a and (a.startswith(f"{b}/") or b.startswith(f"{a}/")),
+    "not above": lambda a, b: a and not b.startswith(f"{a}/"),
+}
+
+
+def table() -> Iterator[Contradiction]:
+    data, stays = ("data_dir", "data_log_dir"), "zkboot archives the data folder as a whole, and the configuration must stay"
+    for inners, outers, why in (
+        (data, ("conf_dir",), stays),
+        (("conf_dir",), data, stays),
+        (("state_dir",), (*data, "volume", "log_volume"), "zkboot's own files must stay if the data is lost"),
+        ((*data, "conf_dir", "state_dir"), ("run_dir",), "a reboot deletes this folder"),
+    ):
+        for a, b in product(inners, outers):
+            yield Contradiction(f"node.{a}", "within", f"node.{b}", f"{a} must not be {b} ({{b}}) or a folder in it: {why}")
+    problem = "data_log_dir ({a}) must be the same as data_dir ({b}), or neither may be in the other"
+    yield Contradiction("node.data_log_dir", "nested with", "node.data_dir", problem)
+    for a, b, value in (("volume", "data_dir", "node.data_dir"), ("log_volume", "data_log_dir", "log dir")):
+        problem = f"{a} must be a folder above {b} ({{b}}), because the archives are there too, not {{a}}"
+        yield Contradiction(f"node.{a}", "not above", value, problem, (f"node.{a}", f"node.{b}"))
+
+    for a, b in combinations(PORTS, 2):
+        yield Contradiction(f"zookeeper.{a}", "equals", f"zookeeper.{b}", f"{a} and {b} are both {{a}}")
+    problem = 'tls_names needs a certificate, but with tls = "off" there is none'
+    yield Contradiction("zookeeper.tls_names", "while off", "zookeeper.tls", problem)
+    problem = "the shortest session timeout ({a} ms) is above the longest ({b} ms)"
+    keys = ("zookeeper.min_session_timeout", "zookeeper.max_session_timeout", "zookeeper.tick_time")
+    yield Contradiction("shortest session", "exceeds", "longest session", problem, keys)
+    problem = "the voters' ids would reach {a} (id_offset + max_voters); ZooKeeper's highest is {b}"
+    yield Contradiction("last voter", "exceeds", "highest id", problem, ("ensemble.id_offset", "ensemble.max_voters"))
+
+    for a in ("copy_region", "copy_endpoint", "copy_profile", "copy_kms_key"):
+        problem = f"{a} is for the second bucket, but copy_bucket is not set"
+        yield Contradiction(f"backup.{a}", "without", "backup.copy_bucket", problem)
+    for a in ("copy_kms_key", "kms_key"):
+        yield Contradiction(f"backup.{a}", "without kms", "backup.sse", f'{a} works only with sse = "aws:kms", not with "{{b}}"')
+    for a, b in permutations(("dns.zone_id", "dns.name")):
+        yield Contradiction(a, "without", b, "zone_id and name belong together: set both, or none")
+    for a, b in (("start_limit", "bootstrap_timeout"), ("turn_pause", "recover_interval")):
+        yield Contradiction(f"timing.{a}", "exceeds", f"timing.{b}", f"{a} ({{a}} s) must not be above {b} ({{b}} s)")
+
+
 def between(settings: Settings) -> Iterator[tuple[tuple[str, ...], str]]:
     """The contradictions between keys: for each, the keys and the problem."""
-    yield from _folders(settings.node)
-    yield from _ports(settings.zookeeper)
-    yield from _backups(settings.backup)
-    yield from _tls(settings.zookeeper)
-    yield from _metrics(settings.zookeeper)
-    if bool(settings.dns.zone_id) != bool(settings.dns.name):
-        yield ("dns.zone_id", "dns.name"), "zone_id and name belong together: set both, or none"
-
-    highest = settings.ensemble.id_offset + settings.ensemble.max_voters
-    if highest > HIGHEST_ID:
-        yield (
-            ("ensemble.id_offset", "ensemble.max_voters"),
-            f"the voters' ids would reach {highest} (id_offset + max_voters); ZooKeeper's highest is {HIGHEST_ID}",
-        )
-
-    if flags := "; ".join(of_flags(settings)):
-        yield ("zookeeper.jvm_flags",), flags
-
-    shortest, longest = session_timeouts(settings.zookeeper)
-    if shortest > longest:
-        yield (
-            ("zookeeper.min_session_timeout", "zookeeper.max_session_timeout", "zookeeper.tick_time"),
-            f"the shortest session timeout ({shortest} ms) is above the longest ({longest} ms)",
-        )
-
-    timing = settings.timing
-    for smaller, greater in (("start_limit", "bootstrap_timeout"), ("turn_pause", "recover_interval")):
-        low, high = getattr(timing, smaller), getattr(timing, greater)
-        if low > high:
-            yield (f"timing.{smaller}", f"timing.{greater}"), f"{smaller} ({low:g} s) must not be above {greater} ({high:g} s)"
-
-
-def _metrics(zookeeper: Zookeeper) -> Iterator[tuple[tuple[str, ...], str]]:
-    if not zookeeper.metrics_port:
-        return
-    for name in zookeeper.extra:
-        if name in metrics_properties.WRITTEN:
-            yield (
-                (f"{EXTRA}.{name}", "zookeeper.metrics_port"),
-                f"zkboot writes {name} itself with metrics_port: remove one of the two",
-            )
-    for name in PORTS:
-        if getattr(zookeeper, name) in (zookeeper.metrics_port, metrics_properties.own_port(zookeeper.metrics_port)):
-            both = f"metrics_port ({zookeeper.metrics_port}) and the port after it are for the metrics"
-            yield ("zookeeper.metrics_port", f"zookeeper.{name}"), f"{both}: {name} must be another one"
-
-
-def _tls(zookeeper: Zookeeper) -> Iterator[tuple[tuple[str, ...], str]]:
-    if zookeeper.tls == "off" and zookeeper.tls_names:
-        yield ("zookeeper.tls_names", "zookeeper.tls"), 'tls_names needs a certificate, but with tls = "off" there is none'
+    values, zookeeper = _values(settings), settings.zookeeper
+    for row in table():
+        if RELATIONS[row.relation](a := values[row.a], b := values[row.b]):
+            yield row.keys or (row.a, row.b), row.problem.format(a=a, b=b)
     if zookeeper.tls in ("on", "required"):
         for key, written in by_hand(zookeeper):
             yield (key, "zookeeper.tls"), f'zkboot writes {written} itself with tls = "{zookeeper.tls}": remove it'
+    if zookeeper.metrics_port:
+        yield from _metrics(zookeeper)
+    if flags := "; ".join(of_flags(settings)):
+        yield ("zookeeper.jvm_flags",), flags
 
 
-def _backups(backup: Backup) -> Iterator[tuple[tuple[str, ...], str]]:
-    for name in ("copy_region", "copy_endpoint", "copy_profile", "copy_kms_key"):
-        if getattr(backup, name) and not backup.copy_bucket:
-            yield (f"backup.{name}", "backup.copy_bucket"), f"{name} is for the second bucket, but copy_bucket is not set"
-    for name in ("copy_kms_key", "kms_key"):
-        if getattr(backup, name) and backup.sse != "aws:kms":
-            yield (f"backup.{name}", "backup.sse"), f'{name} works only with sse = "aws:kms", not with "{backup.sse}"'
+def _values(settings: Settings) -> dict[str, Any]:
+    shortest, longest = session_timeouts(settings.zookeeper)
+    return {name: attrgetter(name)(settings) for name in KEYS} | {
+        "log dir": settings.node.log_dir,
+        "shortest session": shortest,
+        "longest session": longest,
+        "last voter": settings.ensemble.id_offset + settings.ensemble.max_voters,
+        "highest id": HIGHEST_ID,
+    }
 
 
-def _folders(node: Node) -> Iterator[tuple[tuple[str, ...], str]]:
-    stays = "zkboot archives the data folder as a whole, and the configuration must stay"
-    outlives = "zkboot's own files must stay if the data is lost"
-    forgets = "a reboot deletes this folder"
-    for inner, outer, why in (
-        ("data_dir", "conf_dir", stays),
-        ("conf_dir", "data_dir", stays),
-        ("data_log_dir", "conf_dir", stays),
-        ("conf_dir", "data_log_dir", stays),
-        ("state_dir", "data_dir", outlives),
-        ("state_dir", "data_log_dir", outlives),
-        ("state_dir", "volume", outlives),
-        ("state_dir", "log_volume", outlives),
-        ("data_dir", "run_dir", forgets),
-        ("data_log_dir", "run_dir", forgets),
-        ("conf_dir", "run_dir", forgets),
-        ("state_dir", "run_dir", forgets),
-    ):
-        place = getattr(node, outer)
-        if _within(getattr(node, inner), place):
-            yield (f"node.{inner}", f"node.{outer}"), f"{inner} must not be {outer} ({place}) or a folder in it: {why}"
-
-    data, log = node.data_dir, node.data_log_dir
-    if log and log != data and (_within(log, data) or _within(data, log)):
-        yield (
-            ("node.data_log_dir", "node.data_dir"),
-            f"data_log_dir ({log}) must be the same as data_dir ({data}), or neither may be in the other",
-        )
-    for volume, inner, folder in (("volume", "data_dir", data), ("log_volume", "data_log_dir", log or data)):
-        place = getattr(node, volume)
-        if place and (folder == place or not _within(folder, place)):
-            yield (
-                (f"node.{volume}", f"node.{inner}"),
-                f"{volume} must be a folder above {inner} ({folder}), because the archives are there too, not {place}",
-            )
-
-
-def _ports(zookeeper: Zookeeper) -> Iterator[tuple[tuple[str, ...], str]]:
-    for index, name in enumerate(PORTS):
-        for other in PORTS[index + 1 :]:
-            if getattr(zookeeper, name) == getattr(zookeeper, other):
-                yield (f"zookeeper.{name}", f"zookeeper.{other}"), f"{name} and {other} are both {getattr(zookeeper, name)}"
-
-
-def _within(inner: str, outer: str) -> bool:
-    """Whether the folder `inner` is the folder `outer`, or is inside it."""
-    return bool(inner and outer) and (inner + "/").startswith(outer + "/")
+def _metrics(zookeeper: Zookeeper) -> Iterator[tuple[tuple[str, ...], str]]:
+    port, key = zookeeper.metrics_port, "zookeeper.metrics_port"
+    for name in sorted(zookeeper.extra.keys() & metrics_properties.WRITTEN):
+        yield (f"{EXTRA}.{name}", key), f"zkboot writes {name} itself with metrics_port: remove one of the two"
+    for name in PORTS:
+        if getattr(zookeeper, name) in (port, metrics_properties.own_port(port)):
+            both = f"metrics_port ({port}) and the port after it are for the metrics"
+            yield (key, f"zookeeper.{name}"), f"{both}: {name} must be another one"

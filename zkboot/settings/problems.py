@@ -1,4 +1,4 @@
-"""Checks the settings one by one: each key, and what is passed on to ZooKeeper. Each problem is a sentence for the operator."""
+"""Checks the settings one by one: each key, and what is passed on to ZooKeeper. Each problem is a message for the operator."""
 
 import json
 import re
@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from zkboot.settings import properties, secrets, sizing
+from zkboot.settings.forms import PROPERTY_NAME, PROPERTY_VALUE
 from zkboot.settings.keys import EXTRA, KEYS, SECTIONS, Key, Settings, Zookeeper
 
 # The keys of zoo.cfg that zkboot writes itself, and the setting for each. "" means that there is no setting, because zkboot
@@ -67,13 +68,12 @@ def of_extra(extra: Mapping[str, Any], settings: Settings) -> Iterator[tuple[str
                 yield f"{EXTRA}.{name}", refusal.why
         elif bare != name:
             yield f"{EXTRA}.{name}", f"zoo.cfg has no keys that begin with zookeeper.: write {bare}"
-        elif not _is_plain(name) or set(name) & set(" =:#!"):
-            yield f"{EXTRA}.{name}", "a key of zoo.cfg must be in ASCII, without spaces and without = : # ! \\"
+        elif not PROPERTY_NAME.fits(name):
+            yield f"{EXTRA}.{name}", f"a key of zoo.cfg must be {PROPERTY_NAME.words}"
         elif not isinstance(value, (str, int, bool)):
             yield f"{EXTRA}.{name}", "must be a string, a whole number or a boolean"
-        elif isinstance(value, str) and not _is_plain(value):
-            plain = "one line of ASCII, without a backslash, and without a space at its beginning or end"
-            yield f"{EXTRA}.{name}", f"must be {plain}: ZooKeeper would read another value from zoo.cfg"
+        elif not PROPERTY_VALUE.fits(str(value)):
+            yield f"{EXTRA}.{name}", f"must be {PROPERTY_VALUE.words}: ZooKeeper would read another value from zoo.cfg"
 
 
 def of_flags(settings: Settings) -> Iterator[str]:
@@ -117,11 +117,6 @@ def session_timeouts(zookeeper: Zookeeper) -> tuple[int, int]:
     return zookeeper.min_session_timeout or 2 * zookeeper.tick_time, zookeeper.max_session_timeout or 20 * zookeeper.tick_time
 
 
-def _is_plain(text: str) -> bool:
-    """Whether ZooKeeper reads this text from zoo.cfg unchanged. ZooKeeper also rewrites the file."""
-    return text.isprintable() and text.isascii() and "\\" not in text and text == text.strip()
-
-
 def written_as(name: str) -> str:
     """The key of zoo.cfg with this name, if zkboot writes this key itself; "" for any other name.
 
@@ -158,7 +153,7 @@ def _of_value(key: Key, value: Any) -> str:
         return f"must be {bounds}, not {value} ({rule.help})"
     if rule.form is not None:
         for number, item in enumerate(value if key.type is tuple else [value], 1):
-            if not rule.form.fits(item):
+            if not rule.form.fits(item) or (key.type is str and not item.isprintable()):
                 return f"must be {rule.form.words}, not {f'item {number} of the list' if key.type is tuple else _shown(item)}"
     return ""
 
