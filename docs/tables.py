@@ -43,8 +43,12 @@ def allowed(kind: Any, rule: Rule) -> str:
 
 
 def properties() -> str:
-    """Every property of ZooKeeper, and what zkboot does with it."""
-    return table(("property", "zkboot", ""), ((f"`{row.name}`", row.does, row.why) for row in rows()))
+    """The properties of ZooKeeper that zkboot does not simply pass on. Those with the same treatment share a row."""
+    names: dict[tuple[str, str], list[str]] = {}
+    for row in rows():
+        if row.why or row.does != "passed on":
+            names.setdefault((row.does, row.why), []).append(f"`{row.name}`")
+    return table(("property", "zkboot", ""), ((", ".join(same), *treatment) for treatment, same in names.items()))
 
 
 def metrics() -> str:

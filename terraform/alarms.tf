@@ -1,5 +1,5 @@
 # The alarms. The instances write zkboot's metrics into the log group, in CloudWatch's embedded metric format. If data is missing, an
-# alarm rings too, because a node that fails may send none.
+# alarm fires too, because a node that fails may send none.
 
 locals {
   namespace = "zkboot"
@@ -44,7 +44,7 @@ locals {
         threshold  = 10
         minutes    = 15
         missing    = "notBreaching"
-        meaning    = "A member's TLS certificate expires within 10 days, although zkboot renews it 15 days before, or the certificate authorities must be renewed. The ensemble still serves, but a member that restarts after that cannot join. `sudo zkboot status` and `sudo zkboot recover` on the members say why."
+        meaning    = "A member's TLS certificate expires within 10 days, although zkboot renews it 15 days before, or the CAs must be renewed. The ensemble still serves, but a member that restarts after that cannot join. `sudo zkboot status` and `sudo zkboot recover` on the members say why."
       }
     },
     # Without backups there is no age to watch.
@@ -67,7 +67,7 @@ locals {
         threshold  = 300
         minutes    = 10
         missing    = "notBreaching"
-        meaning    = "No member has sent its transactions to the bucket for 5 minutes. If all disks were lost now, the writes since then would be gone. Look at `sudo journalctl -u zkboot-stream` on a member."
+        meaning    = "No member has sent its transactions to the bucket for 15 minutes, so the RPO grows: if all disks were lost now, the writes since then would be gone. Look at `sudo journalctl -u zkboot-stream` on a member."
       }
     },
   )
@@ -193,7 +193,7 @@ resource "aws_cloudwatch_metric_alarm" "cannot_leave" {
   threshold           = 0
   period              = 60
   evaluation_periods  = ceil(var.termination_timeout / 60) + 15
-  treat_missing_data  = "notBreaching" # boot-failed rings if the group's metrics are missing
+  treat_missing_data  = "notBreaching" # boot-failed fires if the group's metrics are missing
   alarm_actions       = var.alarms.topic_arns
   ok_actions          = var.alarms.topic_arns
   tags                = local.tags

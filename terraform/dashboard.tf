@@ -1,11 +1,11 @@
 # A CloudWatch dashboard of the ensemble: what zkboot measures, and what AWS knows of the instances.
 
 locals {
-  # By title: the metric, and how the values of all members become one. A member that is cut off must not spoil the figure.
-  dashboard_figures = {
-    "Quorum: 1 is well"                  = { metric = "Quorum", stat = "Maximum" }
+  # By title: the metric, and how the values of all members become one. A member that is cut off must not spoil the value.
+  dashboard_values = {
+    "Quorum: 1 is healthy"               = { metric = "Quorum", stat = "Maximum" }
     "Members that may still be lost"     = { metric = "Tolerance", stat = "Maximum" }
-    "Halted: 0 is well"                  = { metric = "Halted", stat = "Maximum" }
+    "Halted: 0 is healthy"               = { metric = "Halted", stat = "Maximum" }
     "Age of the last backup, in seconds" = { metric = "BackupAge", stat = "Minimum" }
   }
 
@@ -22,7 +22,7 @@ locals {
   dashboard_groups = merge({ (local.name) = "" }, var.observers == null ? {} : { "${local.name}.observers" = "observers: " })
 
   dashboard_widgets = concat(
-    [for title, figure in local.dashboard_figures : {
+    [for title, value in local.dashboard_values : {
       type   = "metric"
       width  = 6
       height = 4
@@ -31,9 +31,9 @@ locals {
         region    = local.region
         view      = "singleValue"
         sparkline = true
-        stat      = figure.stat
+        stat      = value.stat
         period    = local.period
-        metrics   = [[local.namespace, figure.metric, "Cluster", local.cluster]]
+        metrics   = [[local.namespace, value.metric, "Cluster", local.cluster]]
       }
     }],
     [for title, metric in local.dashboard_graphs : {

@@ -1,9 +1,5 @@
-# The instances' role. policies/node.json.tftpl lists what every node may do, and the lab enforces the same file. It allows access only to
-# this cluster's own prefixes, parameters, group and log group. It has `*` only in these places:
-# - SeeGroupAndInstances: the Describe calls of EC2 and Auto Scaling cannot be limited to resources or tags.
-# - OwnLifecycleHooks: the `*` in the ARN stands for the group's unique id, which is unknown before the group exists.
-# - SeeOwnObjects: S3 says that an object does not exist (404) only to those who may list the bucket. It checks this permission without a
-#   prefix, so the condition has IfExists. If clusters share a bucket, a node can thus list the others' keys, but not read their objects.
+# The instances' role. policies/node.json.tftpl lists what every node may do, and the lab enforces the same file.
+# policies/README.md gives the reason for each `*` in it.
 
 locals {
   own_role = var.role.name == null

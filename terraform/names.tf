@@ -1,4 +1,4 @@
-# The members' names in Route 53. The leader keeps them: Terraform makes the permission for it alone.
+# The members' DNS records in Route 53. The leader keeps them: Terraform makes the permission for it alone.
 
 data "aws_route53_zone" "names" {
   count   = var.dns == null ? 0 : 1
@@ -26,6 +26,6 @@ locals {
 check "way_to_route_53" {
   assert {
     condition     = var.dns == null || var.vpc_endpoints == null || var.http_proxy != null
-    error_message = "dns: vpc_endpoints do not reach Route 53. Without a NAT gateway or http_proxy the leader cannot write the members' names."
+    error_message = "dns: vpc_endpoints do not reach Route 53. Without a NAT gateway or http_proxy the leader cannot write the members' DNS records."
   }
 }

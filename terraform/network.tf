@@ -61,7 +61,7 @@ locals {
 check "way_to_the_copies" {
   assert {
     condition     = var.vpc_endpoints == null || local.copy_region == local.region
-    error_message = "settings.backup.copy_region is ${local.copy_region}, but vpc_endpoints reach S3 only in ${local.region}: without a NAT gateway no backup can be copied, and the alarm no-fresh-backup will ring."
+    error_message = "settings.backup.copy_region is ${local.copy_region}, but vpc_endpoints reach S3 only in ${local.region}: without a NAT gateway no backup can be copied, and the alarm no-fresh-backup will fire."
   }
 }
 

@@ -52,7 +52,7 @@ variable "load_balancer" {
 }
 
 variable "dns" {
-  description = "One name for clients that stays when members are replaced: a `name` in the Route 53 hosted zone `zone_id`, such as zk.orders.internal. It leads to all members that serve. Server 1 is also zk-1.orders.internal, and so on. The leader keeps these names. They must be free, and the instances must reach route53.amazonaws.com. null makes none."
+  description = "One name for clients that stays when members are replaced: a `name` in the Route 53 hosted zone `zone_id`, such as zk.orders.internal. It leads to all members that serve. Server 1 is also zk-1.orders.internal, and so on. The leader writes these DNS records. They must not be in use, and the instances must reach route53.amazonaws.com. null makes none."
   type = object({
     zone_id = string
     name    = string
@@ -570,7 +570,7 @@ variable "alarms" {
 
   validation {
     condition     = var.alarms == null ? true : var.alarms.backup_age > local.backup_interval
-    error_message = "alarms.backup_age (${try(var.alarms.backup_age, 0)} s) must be longer than settings.backup.interval (${local.backup_interval} s), otherwise the alarm no-fresh-backup rings before each backup. Two intervals and two hours allow for one failed backup."
+    error_message = "alarms.backup_age (${try(var.alarms.backup_age, 0)} s) must be longer than settings.backup.interval (${local.backup_interval} s), otherwise the alarm no-fresh-backup fires before each backup. Two intervals and two hours allow for one failed backup."
   }
 }
 

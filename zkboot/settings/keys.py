@@ -121,12 +121,14 @@ class Zookeeper(NamedTuple):
     tls: Annotated[
         str,
         Rule(
-            "TLS between members, and for clients that want it; required: all of these need a certificate;"
+            "TLS between members, and for clients that want it; required (mTLS): all of these need a certificate;"
             ' "" keeps what the ensemble has, and a new one uses TLS',
             form=TLS,
         ),
     ] = ""
-    tls_names: Annotated[tuple[str, ...], Rule("more names that clients call this node by, for its certificate", form=HOST)] = ()
+    tls_names: Annotated[
+        tuple[str, ...], Rule("more DNS names that clients call this node by, for its certificate", form=HOST)
+    ] = ()
     extra: Annotated[Mapping[str, Passed], Rule("other keys of zoo.cfg, written there unchanged")] = {}
 
 
@@ -148,7 +150,8 @@ class Backup(NamedTuple):
     keep_weekly: Annotated[int, Rule("the last backup of a week is kept for this many weeks")] = 0
     keep_monthly: Annotated[int, Rule("the last backup of a month is kept for this many months")] = 0
     stream: Annotated[
-        str, Rule("on: each voter sends its transactions to the bucket every few seconds, between the backups", form=SWITCH)
+        str,
+        Rule("on: each voter sends its transactions to the bucket every few seconds, for point-in-time recovery", form=SWITCH),
     ] = "on"
     stream_days: Annotated[
         float, Rule("these transactions are kept for this many days, and always those since the newest verified backup")
@@ -188,9 +191,10 @@ class Timing(NamedTuple):
 
 
 class Dns(NamedTuple):
-    zone_id: Annotated[str, Rule('the hosted zone of Route 53 in which the members have names; "" is none', form=NO_WORD)] = ""
+    zone_id: Annotated[str, Rule('the hosted zone of Route 53 for the DNS records of the members; "" is none', form=NO_WORD)] = ""
     name: Annotated[
-        str, Rule("the name of all members that serve, such as zk.a.internal; server 1 is zk-1.a.internal too", form=NO_DOMAIN)
+        str,
+        Rule("the DNS name of all members that serve, such as zk.a.internal; server 1 is zk-1.a.internal too", form=NO_DOMAIN),
     ] = ""
 
 

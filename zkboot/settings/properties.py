@@ -257,12 +257,10 @@ def rows() -> list[Row]:
 
     found = [Row(name, f"set `{setting}`", "") for name, setting in FROM_SETTINGS.items()]
     found += [Row(name, "zkboot writes it", refusal.why) for name, refusal in {**FIXED, **IN_SERVER_LINES}.items()]
-    found += [Row(name, "only its default" if refusal.taken else "refused", refusal.why) for name, refusal in REFUSED.items()]
-    found += [
-        Row(name, "refused", f"ZooKeeper's guide says {name}, ZooKeeper reads `{right}`") for name, right in MISNAMED.items()
-    ]
+    found += [Row(name, "restricted" if refusal.taken else "refused", refusal.why) for name, refusal in REFUSED.items()]
+    found += [Row(name, "refused", f"ZooKeeper reads it as `{right}`") for name, right in MISNAMED.items()]
     found += [Row(name, "passed on", "only from `[zookeeper.extra]`") for name in IN_ZOO_CFG]
-    found += [Row(name, "passed on", f'only as "-D{name}=..." in `zookeeper.jvm_flags`') for name in IN_JVM_FLAGS]
+    found += [Row(name, "passed on", 'only as "-DNAME=..." in `zookeeper.jvm_flags`') for name in IN_JVM_FLAGS]
     found += [Row(name, "passed on", "") for name in IN_BOTH]
     told = {row.name: row._replace(why=NOTES.get(row.name, row.why.removesuffix("; remove it"))) for row in found}
     for name in BY_TLS - REFUSED.keys():
