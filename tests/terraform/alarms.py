@@ -33,7 +33,7 @@ RESOURCE = {
     "comparison_operator": "${each.value.comparison}",
     "threshold": "${each.value.threshold}",
     "evaluation_periods": "${max(2, ceil(60 * each.value.minutes / local.period))}",
-    "dimensions": {"Cluster": "${var.cluster}"},
+    "dimensions": {"Cluster": "${local.cluster}"},
     "period": "${local.period}",
     "treat_missing_data": '${try(each.value.missing, "breaching")}',
 }
