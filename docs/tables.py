@@ -12,7 +12,14 @@ from zkboot.settings.properties import rows
 
 HERE = Path(__file__).resolve().parent
 MARKED = re.compile(r"(<!-- table (\w+), written by `make docs` -->\n).*?(<!-- end of table -->)", re.DOTALL)
-KINDS: Mapping[Any, str] = {int: "whole number", float: "number", str: "text", tuple: "list of texts", Mapping: "table"}
+KINDS: Mapping[Any, str] = {
+    bool: "true or false",
+    int: "whole number",
+    float: "number",
+    str: "text",
+    tuple: "list of texts",
+    Mapping: "table",
+}
 
 
 def page(name: str) -> str:

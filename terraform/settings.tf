@@ -37,6 +37,7 @@ locals {
   # Patterns for the JSON text of each type.
   json_forms = {
     str     = "^\""
+    bool    = "^(true|false)$"
     int     = "^-?[0-9]+$"
     float   = "^-?[0-9.]+$"
     tuple   = "^\\[(\"([^\"\\\\]|\\\\.)*\",?)*\\]$"

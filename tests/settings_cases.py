@@ -41,6 +41,7 @@ WRONG: Mapping[str, tuple[Any, str]] = {
     "ensemble.max_voters": (0, "must be from 1 to 255, not 0 (the largest number"),
     "ensemble.id_offset": (300, "must be from 0 to 254, not 300 (server ids start above"),
     "ensemble.auto_restore": (-1, "must be at least 0, not -1 (zkboot restores a backup"),
+    "ensemble.skip_sequence_numbers": ("off", 'must be true or false, not "off"'),
     "zookeeper.tick_time": ("2000", 'must be a whole number, not "2000"'),
     "zookeeper.init_limit": (-1, "must be from 0 to 100000, not -1 (initLimit"),
     "zookeeper.sync_limit": (0, "must be from 1 to 1000, not 0 (syncLimit"),

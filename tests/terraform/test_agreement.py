@@ -27,7 +27,7 @@ from zkboot.monitoring import metrics
 from zkboot.record import store
 from zkboot.settings import loading
 from zkboot.settings.forms import NAME
-from zkboot.settings.keys import KEYS, Settings
+from zkboot.settings.keys import KEYS, Ensemble, Settings
 from zkboot.stream import segments
 from zkboot.upkeep.lease import lease_key
 
@@ -70,7 +70,7 @@ def test_zkboot_takes_the_settings_as_they_are_meant(planned: dict[str, dict[str
     assert on_the_node.aws.group == planned["aws_autoscaling_group.this"]["name"]
     assert on_the_node.aws.log_group == planned["aws_cloudwatch_log_group.this"]["name"]
     assert on_the_node.node.data_dir.startswith(on_the_node.node.volume + "/")
-    assert on_the_node.ensemble == (3, 0, 3600.5)
+    assert on_the_node.ensemble == Ensemble(max_voters=3, auto_restore=3600.5)
     assert on_the_node.zookeeper.jvm_flags == ("-Dodd=\"%'",)
     assert on_the_node.zookeeper.extra == {"preAllocSize": 2000, "ssl.quorum.hostnameVerification": False}
 

@@ -88,8 +88,15 @@ class Ensemble(NamedTuple):
     max_voters: Annotated[int, Rule("the largest number of voters; further members are observers", low=1, high=HIGHEST_ID)] = 5
     id_offset: Annotated[int, Rule("server ids start above this number", high=HIGHEST_ID - 1)] = 0
     auto_restore: Annotated[
-        float, Rule("zkboot restores a backup up to this age by itself if no member has newer data; 0 turns that off")
+        float,
+        Rule(
+            "zkboot restores a backup up to this age by itself if no member has newer data; 0 turns that off."
+            " If you do not set it, data that is proved to lack no write may have any age"
+        ),
     ] = 3600
+    skip_sequence_numbers: Annotated[
+        bool, Rule("if writes may have been lost, sequential znodes skip numbers, so that no number is given out twice")
+    ] = True
 
 
 class Zookeeper(NamedTuple):
@@ -210,6 +217,7 @@ class Settings(NamedTuple):
     timing: Timing = Timing()
     backup: Backup = Backup()
     dns: Dns = Dns()
+    any_age: bool = False  # no key: `loading` sets it if the operator has not set ensemble.auto_restore
 
     @property
     def staleness(self) -> float:
@@ -225,6 +233,7 @@ class Settings(NamedTuple):
             start=self.timing.start_limit,
             consistency=self.timing.consistency,
             auto_restore=self.ensemble.auto_restore,
+            any_age=self.any_age,
             report=self.timing.report_interval,
             backups=self.backup.interval > 0,
             ports=Ports(self.zookeeper.client_port, self.zookeeper.quorum_port, self.zookeeper.election_port),
@@ -235,7 +244,7 @@ class Settings(NamedTuple):
 class Key(NamedTuple):
     """One row of the reference.
 
-    `type` is str, int, float, tuple (a list of strings) or Mapping (a table); `default` is None for a key that must be given.
+    `type` is str, bool, int, float, tuple (a list of strings) or Mapping (a table); `default` is None for a required key.
     """
 
     name: str

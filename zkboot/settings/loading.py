@@ -150,7 +150,8 @@ def _build(given: Mapping[str, Any], extra: Mapping[str, Any], problems: Mapping
         value = extra if name == EXTRA else key.default if name in problems else given.get(name, key.default)
         if section:
             parts[section][field] = tuple(value) if isinstance(value, list) else value
-    return Settings(given.get("cluster", ""), *(fields(**parts[section]) for section, fields in SECTIONS.items()))
+    sections = {section: fields(**parts[section]) for section, fields in SECTIONS.items()}
+    return Settings(given.get("cluster", ""), any_age="ensemble.auto_restore" not in given, **sections)
 
 
 def _resolve(settings: Settings) -> Settings:

@@ -15,6 +15,7 @@ WRITTEN: Mapping[str, str] = {**properties.FROM_SETTINGS, **dict.fromkeys((*prop
 
 KINDS: Mapping[Any, str] = {
     str: "a string",
+    bool: "true or false",
     int: "a whole number",
     float: "a number",
     tuple: "a list of strings",
@@ -130,6 +131,7 @@ def written_as(name: str) -> str:
 def _of_type(key: Key, value: Any) -> str:
     fits = {
         str: isinstance(value, str),
+        bool: isinstance(value, bool),
         int: isinstance(value, int) and not isinstance(value, bool),
         float: isinstance(value, (int, float)) and not isinstance(value, bool),
         tuple: isinstance(value, list) and all(isinstance(item, str) for item in value),
