@@ -42,6 +42,7 @@ WRONG: Mapping[str, tuple[Any, str]] = {
     "ensemble.id_offset": (300, "must be from 0 to 254, not 300 (server ids start above"),
     "ensemble.auto_restore": (-1, "must be at least 0, not -1 (zkboot restores a backup"),
     "ensemble.skip_sequence_numbers": ("off", 'must be true or false, not "off"'),
+    "ensemble.replace_after": (-1, "must be at least 0, not -1 (a member that restarts"),
     "zookeeper.tick_time": ("2000", 'must be a whole number, not "2000"'),
     "zookeeper.init_limit": (-1, "must be from 0 to 100000, not -1 (initLimit"),
     "zookeeper.sync_limit": (0, "must be from 1 to 1000, not 0 (syncLimit"),

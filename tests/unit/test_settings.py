@@ -54,7 +54,7 @@ def test_the_least_settings_are_the_cluster_and_its_bucket() -> None:
     assert loaded.zookeeper.jvm_flags == ()
     assert (loaded.backup.bucket, loaded.backup.prefix) == ("demo-bucket", "backups/demo/")
     assert loaded.staleness == 14.0
-    assert loaded.limits() == Limits(auto_restore=3600, any_age=True, backups=True)
+    assert loaded.limits() == Limits(auto_restore=3600, any_age=True, replace_after=1800, backups=True)
 
 
 def test_an_invisible_mark_at_the_beginning_is_no_mistake(write) -> None:
@@ -89,7 +89,14 @@ def test_a_file_gives_every_type(write) -> None:
         "admin.commandURL": "/commands",
     }
     assert loaded.limits() == Limits(
-        max_voters=3, id_offset=100, staleness=3.5, auto_restore=3600, any_age=True, backups=True, ports=Ports(quorum=12888)
+        max_voters=3,
+        id_offset=100,
+        staleness=3.5,
+        auto_restore=3600,
+        any_age=True,
+        replace_after=1800,
+        backups=True,
+        ports=Ports(quorum=12888),
     )
 
 

@@ -97,6 +97,9 @@ class Ensemble(NamedTuple):
     skip_sequence_numbers: Annotated[
         bool, Rule("if writes may have been lost, sequential znodes skip numbers, so that no number is given out twice")
     ] = True
+    replace_after: Annotated[
+        float, Rule("a member that restarts have not cured for this long asks Auto Scaling to replace it; 0 turns that off")
+    ] = 1800
 
 
 class Zookeeper(NamedTuple):
@@ -234,6 +237,7 @@ class Settings(NamedTuple):
             consistency=self.timing.consistency,
             auto_restore=self.ensemble.auto_restore,
             any_age=self.any_age,
+            replace_after=self.ensemble.replace_after,
             report=self.timing.report_interval,
             backups=self.backup.interval > 0,
             ports=Ports(self.zookeeper.client_port, self.zookeeper.quorum_port, self.zookeeper.election_port),
