@@ -119,8 +119,8 @@ operator.restore_path restore.moment not_yet
 operator.restore_path restore.restore_path *
 operator.restore_path zookeeper.znodes FORBIDDEN
 operator.subtree legacy.constants COUNTED count_on
-operator.subtree restore.difference ANYBODY
 operator.subtree restore.subtree *
+operator.subtree zookeeper.znodes ANYBODY
 policy policy noted=conditions
 policy.alone policy.no_quorum * what_it_ran_on=why_it_may_not_run
 policy.alone policy.pending leads_in_vain cannot_commit
