@@ -8,8 +8,9 @@ HEAD = """\
 
 <!-- Written from the definitions in zkboot/cli/: change them there, then run `make docs`. -->
 
-Run them on an instance, with `sudo`. Those with `--cluster` also run on your own machine. `zkboot COMMAND --help` explains
-each option. Every command takes `--json` ([the keys](json.md)), `--debug`, `--config FILE` and `--set KEY=VALUE`
+Run them on an instance, with `sudo`. Those with `--cluster` also run [on your own machine](remote.md), and take `--region`.
+`zkboot COMMAND --help` explains each option.
+Every command takes `--json` ([the keys](json.md)), `--debug`, `--config FILE` and `--set KEY=VALUE`
 ([settings](settings.md))."""
 
 
@@ -27,7 +28,7 @@ def arguments(command: Command) -> str:
     for add in command.options:
         add(parser)
     words = []
-    for action in parser._actions:
+    for action in (one for one in parser._actions if one.dest != "region" or command.name == "clusters"):
         value = f"[{action.metavar}]" if action.nargs == "?" else str(action.metavar or "")
         words.append(" ".join([*action.option_strings, value]).strip())
     return ", ".join(f"`{word}`" for word in words).replace("|", "\\|")

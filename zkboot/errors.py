@@ -25,6 +25,11 @@ class ZkbootError(Exception):
         self.problem = problem.removesuffix(":")
         self.next_step = next_step
 
+    @property
+    def facts(self) -> dict[str, object]:
+        """The error in the output of --json."""
+        return {"error": str(self), "next_step": self.next_step or None, "exit_code": self.exit_code}
+
 
 class SettingsError(ZkbootError):
     """The settings cannot be used. The message lists every problem with file, line and key."""

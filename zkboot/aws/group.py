@@ -140,7 +140,7 @@ class AutoScaling:
             members = [(name, _member(m)) for name, group in groups.items() for m in group["Instances"]]
             observers = frozenset(member.id for name, member in members if name != self._name)
             self._observes = self._metadata.me().instance_id in observers
-            template = _template(groups[self._own])
+            template = template_of(groups[self._own])
             return int(groups[self._name]["DesiredCapacity"]), {member.id: member for _, member in members}, template, observers
 
     def _instances(self, instance_ids: list[str], by_filter: bool = False) -> tuple[Mapping[str, Instance], float]:
@@ -198,7 +198,7 @@ class AutoScaling:
 
 
 def _member(m: Mapping[str, Any]) -> Instance:
-    return Instance(str(m["InstanceId"]), "", str(m["AvailabilityZone"]), "pending", str(m["LifecycleState"]), _template(m))
+    return Instance(str(m["InstanceId"]), "", str(m["AvailabilityZone"]), "pending", str(m["LifecycleState"]), template_of(m))
 
 
 def _in_group(found: Instance, member: Instance | None) -> Instance:
@@ -206,9 +206,14 @@ def _in_group(found: Instance, member: Instance | None) -> Instance:
     return found._replace(lifecycle=member.lifecycle, template=member.template) if member else found
 
 
-def _template(owner: Mapping[str, Any]) -> str:
-    """The launch template and its version, of the group or of one instance; "" if no fixed version is named."""
+def launch_template(owner: Mapping[str, Any]) -> Any:
+    """How a group or one of its instances names its launch template."""
     mixed = owner.get("MixedInstancesPolicy", {}).get("LaunchTemplate", {}).get("LaunchTemplateSpecification", {})
-    named = owner.get("LaunchTemplate") or mixed
+    return owner.get("LaunchTemplate") or mixed
+
+
+def template_of(owner: Mapping[str, Any]) -> str:
+    """The launch template and its version, of the group or of one instance; "" if no fixed version is named."""
+    named = launch_template(owner)
     version = str(named.get("Version", ""))
     return f"{named.get('LaunchTemplateId')}:{version}" if version.isdecimal() else ""

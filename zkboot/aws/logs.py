@@ -54,14 +54,16 @@ class LogGroup:
         half = len(events) // 2
         return self.put(stream, events[:half]) + self.put(stream, events[half:])
 
-    def read(self, since: int, until: int | None, prefix: str) -> Iterator[StoredEvent]:
+    def read(self, since: int, until: int | None, prefix: str, pattern: str = "") -> Iterator[StoredEvent]:
         """The events of all streams with this prefix, in the order of time, from `since` to `until` (milliseconds since 1970).
 
-        Only one page of events is in memory at a time.
+        `pattern` is a filter pattern of CloudWatch. Only one page of events is in memory at a time.
         """
         asked: dict[str, Any] = {"logGroupName": self._name, "startTime": since, "interleaved": True}
         if until is not None:
             asked["endTime"] = until
+        if pattern:
+            asked["filterPattern"] = pattern
         if prefix:
             asked["logStreamNamePrefix"] = prefix
         while True:

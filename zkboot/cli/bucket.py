@@ -6,7 +6,7 @@ from argparse import Namespace
 from contextlib import nullcontext
 
 from zkboot.backup.store import Store
-from zkboot.cli.command import Group, command, one_of, option
+from zkboot.cli.command import FROM_ANYWHERE, Document, Group, OnMember, command, one_of, option
 from zkboot.cli.repair import NEW_GENERATION, new_generation
 from zkboot.cli.shared import (
     advice_on_damage,
@@ -33,7 +33,7 @@ ZNODE = option("path PATH", "the znode, such as /configs/app")
 BEFORE = option("--before TIME|ZXID", "right before that time or transaction, such as 2026-11-22T10:47:00Z or 0x100000a31")
 
 
-@command(Group.BACKUPS, "zkboot backup", SCHEDULED)
+@command(Group.BACKUPS, "zkboot backup", SCHEDULED, on_member=OnMember(Document.OPERATE))
 def backup(options: Namespace) -> int:
     """Make a backup of this node's data in the bucket, and verify it.
 
@@ -57,7 +57,7 @@ def backup(options: Namespace) -> int:
     return DONE
 
 
-@command(Group.BACKUPS, "zkboot backups --json", COPIES)
+@command(Group.BACKUPS, "zkboot backups --json", COPIES, *FROM_ANYWHERE)
 def backups(options: Namespace) -> int:
     """List the backups.
 
@@ -83,6 +83,7 @@ def backups(options: Namespace) -> int:
     option("--drill", "also start a separate server from the backup, and compare its tree with the ensemble's"),
     SCHEDULED,
     COPIES,
+    on_member=OnMember(Document.OPERATE, "--latest --drill --copies"),
 )
 def verify(options: Namespace) -> int:
     """Read a whole backup and check that it can be restored.
@@ -110,7 +111,12 @@ def verify(options: Namespace) -> int:
     return DONE
 
 
-@command(Group.BACKUPS, "zkboot prune --dry-run", option("--dry-run", "show what would be kept, and why; delete nothing"))
+@command(
+    Group.BACKUPS,
+    "zkboot prune --dry-run",
+    option("--dry-run", "show what would be kept, and why; delete nothing"),
+    on_member=OnMember(Document.OPERATE, "--dry-run"),
+)
 def prune(options: Namespace) -> int:
     """Delete the backups that no retention rule keeps.
 
@@ -130,7 +136,9 @@ def prune(options: Namespace) -> int:
     return DONE
 
 
-@command(Group.BACKUPS, "zkboot history /configs/app", ZNODE, option("--below", "also all znodes below it"), COPIES)
+@command(
+    Group.BACKUPS, "zkboot history /configs/app", ZNODE, option("--below", "also all znodes below it"), COPIES, *FROM_ANYWHERE
+)
 def history(options: Namespace) -> int:
     """Tell when a znode was created, changed and deleted.
 
@@ -154,6 +162,7 @@ def history(options: Namespace) -> int:
     one_of(option("--at TIME|ZXID", "right after that time or transaction"), BEFORE),
     option("--raw", "write only the data, byte for byte"),
     COPIES,
+    *FROM_ANYWHERE,
 )
 def show(options: Namespace) -> int:
     """Show a znode as it was at any moment.
@@ -198,8 +207,12 @@ def _past(options: Namespace) -> tuple[Settings, Store, str]:
     option("--path PATH", "bring only this znode back, and everything below it, while the ensemble serves"),
     option("--delete-newer", "with --path: delete the znodes that came later"),
     option("--reuse-numbers", "with --path: do not let parents count on; quicker, but sequence numbers are given out again"),
-    option("--dry-run", "with --path: show what would be written; write nothing"),
+    option("--dry-run", "show the effect; change nothing"),
     *NEW_GENERATION,
+    on_member=OnMember(
+        Document.RESCUE,
+        "--latest --before --adopt-cluster-id --path --delete-newer --reuse-numbers --dry-run --confirm --replace-live --abort",
+    ),
 )
 def restore(options: Namespace) -> int:
     """Restore the cluster or one path (point-in-time recovery).
@@ -223,14 +236,21 @@ def restore(options: Namespace) -> int:
     show_progress(options)
     if options.path is not None:
         return _restore_path(options, settings)
-    if options.delete_newer or options.dry_run or options.reuse_numbers:
-        raise UsageError("--reuse-numbers, --delete-newer and --dry-run work only with --path")
+    if options.delete_newer or options.reuse_numbers:
+        raise UsageError("--reuse-numbers and --delete-newer work only with --path")
+    if options.abort and options.dry_run:
+        raise UsageError("--abort has no dry run", "`zkboot status` shows the command that is in progress")
     if options.abort:
         return new_generation(options, "restore", "")
     asked = whole.Asked(options.name, point_of(options.before), options.adopt_cluster_id)
     with nothing_done(), advice_on_damage("nothing was done; zkboot backups lists the other backups"):
         chosen = whole.choose(world(settings), bucket_of(settings), settings, asked, speaker(options))
-    confirm(options, settings, chosen.effect)
+    if options.dry_run:
+        speaker(options)(f"without --dry-run, `zkboot restore` {chosen.effect}")
+        return DONE
+    confirm(
+        options, settings, chosen.effect, f"{chosen.manifest.cluster_id} {chosen.last}", None if options.name else chosen.last
+    )
     return loop(options, lambda w, s, tell: whole.restore(w, s, tell, chosen, options.replace_live))
 
 
@@ -247,7 +267,10 @@ def _restore_path(options: Namespace, settings: Settings) -> int:
     print_as(options, found, restore_path.as_text, restore_path.as_json)
     if found.plan.empty or options.dry_run:
         return DONE
-    confirm(options, settings, "writes this into the ensemble, which keeps serving")
+    paths = [[one.path for one in part] for part in (found.plan.create, found.plan.change, found.plan.acls, found.plan.delete)]
+    confirm(
+        options, settings, "writes this into the ensemble, which keeps serving", f"{found.past.last} {paths}", found.past.last
+    )
     restore_path.write(living, found.plan, speaker(options))
     speaker(options)(f"{path} is back {restore_path.moment_of(found.past)}")
     return DONE

@@ -3,10 +3,14 @@
 Every start of zkboot reads all definitions. So a command imports slow modules inside its function.
 """
 
-from argparse import ArgumentParser, Namespace
+import re
+from argparse import ArgumentParser, ArgumentTypeError, Namespace
 from collections.abc import Callable
 from enum import StrEnum
 from typing import Any, NamedTuple
+
+from zkboot.errors import UsageError
+from zkboot.text import SECONDS
 
 Run = Callable[[Namespace], int]
 Option = Callable[[Any], object]  # adds itself to a parser, or to a group of its arguments
@@ -21,6 +25,27 @@ class Group(StrEnum):
     SYSTEMD = "run by systemd"
 
 
+class Document(StrEnum):
+    """The stack's documents of SSM Run Command. IAM allows each of them separately."""
+
+    LOOK = "look"
+    OPERATE = "operate"
+    RESCUE = "rescue"
+
+
+class OnMember(NamedTuple):
+    """With --cluster, a member runs the command, as root. So it takes only the listed flags, and never --set or --config."""
+
+    document: Document
+    flags: str = ""
+    when: Callable[[Namespace], bool] = lambda options: True  # otherwise the command runs on the operator's machine
+
+    def expect_allowed(self, argv: list[str]) -> None:
+        for flag in (word.partition("=")[0] for word in argv if word.startswith("-")):
+            if flag not in (*self.flags.split(), "--json", "--debug"):
+                raise UsageError(f"{flag} cannot be sent to a member", "leave it out, or run the command on the instance")
+
+
 class Command(NamedTuple):
     name: str
     group: Group
@@ -29,15 +54,19 @@ class Command(NamedTuple):
     example: str
     options: tuple[Option, ...]
     run: Run
+    on_member: OnMember | None
 
     def __call__(self, options: Namespace) -> int:
         return self.run(options)
 
 
-def command(group: Group, example: str, *options: Option) -> Callable[[Run], Command]:
+def command(group: Group, example: str, *options: Option, on_member: OnMember | None = None) -> Callable[[Run], Command]:
+    if on_member:
+        options += (*FROM_ANYWHERE, option("--instance ID", "with --cluster: the member that does it; default: a suitable one"))
+
     def define(run: Run) -> Command:
         what, *more = (" ".join(paragraph.split()) for paragraph in (run.__doc__ or "").split("\n\n"))
-        return Command(run.__name__.rstrip("_"), group, what, "\n".join(more), example, options, run)
+        return Command(run.__name__.rstrip("_"), group, what, "\n".join(more), example, options, run, on_member)
 
     return define
 
@@ -60,8 +89,15 @@ def one_of(*options: Option) -> Option:
     return add
 
 
+def duration(text: str) -> float:
+    """The seconds of a duration such as 90m."""
+    found = re.fullmatch(r"(\d{1,5})([smhd])", text)
+    seconds = float(found[1]) * SECONDS[found[2]] if found else 0.0
+    if not 60 <= seconds <= 86400:
+        raise ArgumentTypeError(f"{text}: write a time from 1m to 1d, such as 90m or 2h")
+    return seconds
+
+
 CONFIRM = option("--confirm CLUSTER", "the cluster's name; without this the command asks for it", default="")
-FROM_ANYWHERE = (
-    option("--cluster NAME", "the cluster; needed on a machine without its settings"),
-    option("--region REGION", "the cluster's region; needed if neither the settings nor the environment name it"),
-)
+REGION = option("--region REGION", "default: AWS_REGION, or that of your AWS profile")
+FROM_ANYWHERE = (option("--cluster NAME", "work on this cluster from your own machine, with your own AWS credentials"), REGION)

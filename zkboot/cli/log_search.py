@@ -2,7 +2,6 @@
 
 import argparse
 import json
-import os
 import re
 import sys
 import time
@@ -10,12 +9,12 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from zkboot.aws.logs import LogGroup, StoredEvent
-from zkboot.aws.session import region_of_environment
-from zkboot.errors import SettingsError, UnknownFact, UsageError
+from zkboot.cli.shared import expect_node
+from zkboot.errors import UnknownFact, UsageError
 from zkboot.monitoring.logs.journal import METRICS
-from zkboot.settings.forms import NAME
-from zkboot.settings.keys import Aws, Settings
-from zkboot.settings.loading import DEFAULT_PATH, load
+from zkboot.remote import discovery
+from zkboot.settings.keys import Aws
+from zkboot.settings.loading import load
 from zkboot.text import SECONDS, instant_in_ms, of_instant, readable
 
 # Lines that show neither a decision nor a problem: ZooKeeper's lines below WARN, and the frames of a stack trace.
@@ -115,25 +114,14 @@ def as_json(told: StoredEvent) -> str:
 
 def _where(options: argparse.Namespace) -> tuple[Aws, str]:
     """The access to AWS and the log group: on a node from the settings, elsewhere from the command line and the environment."""
-    if options.cluster:
-        if not NAME.fits(options.cluster):
-            raise UsageError(f"--cluster {options.cluster}: a cluster's name is {NAME.words}")
-        region = options.region or region_of_environment()
-        if not region:
-            raise UsageError("name the region of the cluster: --region, or AWS_REGION in the environment")
-        return Aws(bucket="", region=region), options.log_group or f"/zkboot/{options.cluster}"
-    settings = _settings(options)
+    if options.cluster is not None:
+        return discovery.access(options.region, options.cluster), options.log_group or f"/zkboot/{options.cluster}"
+    expect_node(options)
+    settings = load(options.config, options.set)
     group = options.log_group or settings.aws.log_group
     if not group:
         raise UsageError("aws.log_group is not set, so this cluster sends no logs", "to read another log group, add --log-group")
     return settings.aws._replace(region=options.region or settings.aws.region), group
-
-
-def _settings(options: argparse.Namespace) -> Settings:
-    there = options.config or os.environ.get("ZKBOOT_CONFIG") or os.path.exists(DEFAULT_PATH) or options.set
-    if not there:
-        raise SettingsError("this machine has no settings of a cluster:", "name it, zkboot logs --cluster NAME --region REGION")
-    return load(options.config, options.set)
 
 
 def _wanted(asked: Asked, told: StoredEvent) -> bool:

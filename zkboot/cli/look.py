@@ -4,12 +4,14 @@ import json
 import signal
 import sys
 from argparse import ArgumentTypeError, Namespace
+from functools import partial
 from operator import attrgetter
 
 from zkboot import __version__
-from zkboot.cli.command import FROM_ANYWHERE, Group, command, option
-from zkboot.cli.shared import bucket_of, print_as, settings_of, world
-from zkboot.errors import DONE
+from zkboot.cli import watch
+from zkboot.cli.command import FROM_ANYWHERE, REGION, Document, Group, OnMember, command, duration, one_of, option
+from zkboot.cli.shared import bucket_of, own_credentials, print_as, runs_longer, settings_of, speaker, world
+from zkboot.errors import DONE, UsageError
 from zkboot.settings import secrets
 from zkboot.settings.keys import EXTRA, KEYS
 from zkboot.settings.loading import load_with_origins
@@ -29,17 +31,29 @@ def _interval(text: str) -> float:
 
 @command(
     Group.LOOK,
-    "zkboot status --watch",
-    option("--watch SECONDS", "show it again every 5 seconds, or every SECONDS", nargs="?", type=_interval, const=5.0),
+    "zkboot status --cluster orders --wait",
+    one_of(
+        option("--watch SECONDS", "show it again every 5 seconds, or every SECONDS", nargs="?", type=_interval, const=5.0),
+        option("--check", "exit with 0 only if the whole ensemble is healthy"),
+        option("--wait", "with --cluster: follow an apply or a refresh until all is done; fail early if it cannot succeed"),
+    ),
+    option("--timeout TIME", "with --wait: from 1m to 1d; default: 2h", type=duration, default=7200.0),
+    option("--live", "with --cluster: ask a member, instead of reading the metrics of the last minutes"),
+    on_member=OnMember(Document.LOOK, "--check", when=lambda options: options.live or options.instance is not None),
 )
 def status(options: Namespace) -> int:
-    """Show the ensemble, its members and this node.
+    """Show the ensemble and its members.
 
-    For each member it shows the zone, ZooKeeper's version, the lag behind the leader in transactions, the clients and the uptime.
-    The exit code is this node's verdict: 0 healthy, 3 waiting or unknown, 4 halted. A node can be healthy while another voter is
-    down: for the ensemble, check `tolerance` in the output of --json.
+    For each member it shows the zone, the version, the lag behind the leader in transactions, and the clients. The exit code is 0
+    for healthy, 3 for waiting or unknown, and 4 for halted. With --check or --cluster this is the verdict on the ensemble.
+    Otherwise it is that on this node, which can be healthy while another voter is down.
     """
-    from zkboot.cli import output, status, watch
+    if options.cluster is not None:
+        return _status_from_outside(options)
+    if options.wait:
+        raise UsageError("--wait runs on your own machine, because a refresh ends this instance", "add --cluster NAME there")
+
+    from zkboot.cli import output, status
 
     settings = settings_of(options)
     here, store = world(settings), bucket_of(settings)
@@ -48,10 +62,43 @@ def status(options: Namespace) -> int:
         watch.repeat(lambda: show(status.gather(here, settings, store)), options.watch, options.json)
     told = status.gather(here, settings, store)
     print(show(told))
-    return told.turn.exit_code
+    return told.verdict if options.check else told.turn.exit_code
 
 
-@command(Group.LOOK, "zkboot plan", option("--why", "show why each earlier row of the policy does not apply"))
+def _status_from_outside(options: Namespace) -> int:
+    from zkboot.cli import overview
+    from zkboot.remote import facts, verdict, waiting
+
+    runs_longer()
+    look = partial(facts.gather, settings_of(options))
+    show = overview.status_json if options.json else overview.status
+    if options.watch is not None:
+        watch.repeat(lambda: show(look()), options.watch, options.json)
+    found = waiting.wait(look, speaker(options), options.timeout) if options.wait else look()
+    print(show(found))
+    return DONE if options.wait else verdict.health(found).exit_code
+
+
+@command(Group.LOOK, "zkboot clusters --region eu-west-1", REGION)
+def clusters(options: Namespace) -> int:
+    """List all clusters of a region, with their health.
+
+    Run it on your own machine. Metrics that are older than three minutes count as unknown.
+    """
+    from zkboot.cli import overview
+    from zkboot.remote import clusters, discovery
+
+    with own_credentials():
+        print_as(options, clusters.of_region(discovery.access(options.region)), overview.clusters, overview.clusters_json)
+    return DONE
+
+
+@command(
+    Group.LOOK,
+    "zkboot plan",
+    option("--why", "show why each earlier row of the policy does not apply"),
+    on_member=OnMember(Document.LOOK, "--why"),
+)
 def plan(options: Namespace) -> int:
     """Show what the next turn would do, and why.
 
@@ -99,7 +146,7 @@ def logs(options: Namespace) -> int:
     return DONE
 
 
-@command(Group.LOOK, "zkboot config --set zookeeper.tick_time=1000")
+@command(Group.LOOK, "zkboot config --set zookeeper.tick_time=1000", on_member=OnMember(Document.LOOK))
 def config(options: Namespace) -> int:
     """Show every setting and where it comes from.
 

@@ -13,9 +13,10 @@ from types import FrameType
 from typing import Any, NoReturn
 
 from zkboot.cli import bucket, look, migrate, repair, services
-from zkboot.cli.command import Command, Group
-from zkboot.cli.shared import error_line
-from zkboot.errors import FAILED, Ended, UsageError, ZkbootError
+from zkboot.cli.command import Command, Document, Group, command, option
+from zkboot.cli.completion import script
+from zkboot.cli.shared import error_line, own_credentials
+from zkboot.errors import DONE, FAILED, Ended, UsageError, ZkbootError
 from zkboot.loop import say
 from zkboot.settings import secrets
 
@@ -27,14 +28,43 @@ exit codes:
   3  waiting, or a fact is unknown: try again later
   4  halted: an operator must decide
   128+N  ended by signal N (130: Ctrl-C)"""
-MODULES = (look, repair, bucket, migrate, services)
-COMMANDS = {found.name: found for module in MODULES for found in vars(module).values() if isinstance(found, Command)}
 REPEATED = ("bootstrap", "recover")  # the timer goes on with what these have begun
+
+
+@command(Group.LOOK, "zkboot completion bash", option("shell bash|zsh", "your shell", choices=["bash", "zsh"]))
+def completion(options: argparse.Namespace) -> int:
+    """Print the script for completion with the Tab key.
+
+    Add this line to ~/.bashrc, or with zsh to ~/.zshrc: eval "$(zkboot completion bash)"
+    """
+    offers = {}
+    for name, one in COMMANDS.items():
+        actions = _with_options(Parser(), one)._actions
+        offers[name] = [word for action in actions for word in action.option_strings or action.choices or ()]
+    print(script(options.shell, offers))
+    return DONE
+
+
+@command(
+    Group.SYSTEMD,
+    "zkboot answer look REQUEST",
+    option("document DOCUMENT", "look, operate or rescue: it limits what the request may do", choices=[*map(str, Document)]),
+    option("request REQUEST", "as a command with --cluster has sent it"),
+)
+def answer(options: argparse.Namespace) -> int:
+    """Carry out a command that has come through SSM Run Command."""
+    from zkboot.cli import answering
+
+    return answering.answer(options, parse)
+
+
+MODULES = (look, repair, bucket, migrate, services, sys.modules[__name__])
+COMMANDS = {found.name: found for module in MODULES for found in vars(module).values() if isinstance(found, Command)}
 
 
 def run(argv: list[str]) -> int:
     """Parse a command line and carry it out. Returns the exit code."""
-    return guarded(lambda: _dispatch(parse(argv)), argv)
+    return guarded(lambda: _dispatch(parse(argv), argv), argv)
 
 
 def guarded(work: Callable[[], int], argv: list[str]) -> int:
@@ -85,8 +115,16 @@ def parse(argv: list[str]) -> argparse.Namespace:
     return options
 
 
-def _dispatch(options: argparse.Namespace) -> int:
-    return COMMANDS[options.command](options)
+def _dispatch(options: argparse.Namespace, argv: list[str]) -> int:
+    chosen = COMMANDS[options.command]
+    if getattr(options, "cluster", None) is None:
+        return chosen(options)
+    with own_credentials():
+        if chosen.on_member and chosen.on_member.when(options):
+            from zkboot.cli import sending
+
+            return sending.send(options, argv, chosen.on_member)
+        return chosen(options)
 
 
 def _end(number: int, frame: FrameType | None) -> NoReturn:
@@ -118,13 +156,20 @@ def _parser() -> argparse.ArgumentParser:
     _add_common(parser, "set_before", config=None, switch=False)
     commands = parser.add_subparsers(prog="zkboot", dest="command", metavar="COMMAND", required=True, help=argparse.SUPPRESS)
     wrap = textwrap.TextWrapper(max(get_terminal_size().columns - 2, 40), break_on_hyphens=False).fill
-    for name, command in COMMANDS.items():
-        description = "\n\n".join(map(wrap, [command.what, *command.more.splitlines()]))
-        own = commands.add_parser(name, description=description, epilog=f"example:\n  {command.example}\n\n{EXIT_CODES}")
-        for add in command.options:
-            add(own)
-        # An option given before the command's name must not be overwritten by a default after it.
-        _add_common(own, "set_after", config=argparse.SUPPRESS, switch=argparse.SUPPRESS)
+    for name, one in COMMANDS.items():
+        description = "\n\n".join(map(wrap, [one.what, *one.more.splitlines()]))
+        _with_options(
+            commands.add_parser(name, description=description, epilog=f"example:\n  {one.example}\n\n{EXIT_CODES}"), one
+        )
+    return parser
+
+
+def _with_options(parser: Parser, definition: Command) -> Parser:
+    parser.set_defaults(definition=definition)
+    for add in definition.options:
+        add(parser)
+    # An option given before the command's name must not be overwritten by a default after it.
+    _add_common(parser, "set_after", config=argparse.SUPPRESS, switch=argparse.SUPPRESS)
     return parser
 
 

@@ -1,12 +1,12 @@
 """The commands with which an operator repairs or maintains the ensemble."""
 
-import re
-from argparse import ArgumentTypeError, Namespace
+import os
+from argparse import Namespace
 
-from zkboot.cli.command import CONFIRM, FROM_ANYWHERE, Group, command, option
+from zkboot.cli.command import CONFIRM, FROM_ANYWHERE, Document, Group, OnMember, command, duration, option
 from zkboot.cli.shared import confirm, loop, settings_of, speaker, world
 from zkboot.errors import DONE, UsageError
-from zkboot.text import SECONDS, span
+from zkboot.text import span
 
 NEW_GENERATION = (
     CONFIRM,
@@ -15,19 +15,11 @@ NEW_GENERATION = (
 )
 
 
-def _duration(text: str) -> float:
-    """The seconds of a duration such as 90m."""
-    found = re.fullmatch(r"(\d{1,5})([smhd])", text)
-    seconds = float(found[1]) * SECONDS[found[2]] if found else 0.0
-    if not 60 <= seconds <= 86400:
-        raise ArgumentTypeError(f"{text}: write a time from 1m to 1d, such as 90m or 2h")
-    return seconds
-
-
 @command(
     Group.REPAIR,
     "zkboot pause --for 2h",
-    option("--for TIME", "from 1m to 1d; default: 1h", dest="seconds", type=_duration, default=3600.0),
+    option("--for TIME", "from 1m to 1d; default: 1h", dest="seconds", type=duration, default=3600.0),
+    *FROM_ANYWHERE,
 )
 def pause(options: Namespace) -> int:
     """Let no node change the ensemble by itself, for a limited time.
@@ -39,23 +31,28 @@ def pause(options: Namespace) -> int:
     from zkboot.loop import pause
 
     settings = settings_of(options)
-    begun = pause.begin(world(settings), settings.cluster, options.seconds)
+    begun = pause.begin(world(settings), settings.cluster, options.seconds, _typed_on(options))
     speaker(options)(f"cluster {settings.cluster} is {begun}, for {span(begun.left)}: `zkboot resume` ends this")
     return DONE
 
 
-@command(Group.REPAIR, "zkboot resume")
+@command(Group.REPAIR, "zkboot resume", *FROM_ANYWHERE)
 def resume(options: Namespace) -> int:
     """End the pause; every node continues within a minute."""
     from zkboot.loop import pause
 
     settings = settings_of(options)
-    pause.end(world(settings), settings.cluster)
+    pause.end(world(settings), settings.cluster, _typed_on(options))
     speaker(options)(f"cluster {settings.cluster} is no longer paused: every node continues within a minute")
     return DONE
 
 
-@command(Group.REPAIR, "zkboot leave")
+def _typed_on(options: Namespace) -> str:
+    """Whom the others must ask about a pause; "" on a node, which then names itself."""
+    return f"{os.uname().nodename} by {os.environ.get('USER', 'a pipeline')}" if options.cluster else ""
+
+
+@command(Group.REPAIR, "zkboot leave", on_member=OnMember(Document.OPERATE))
 def leave(options: Namespace) -> int:
     """Take this node out of the ensemble and stop its server.
 
@@ -67,7 +64,7 @@ def leave(options: Namespace) -> int:
     return loop(options, repeat.leave)
 
 
-@command(Group.REPAIR, "zkboot reseed", *NEW_GENERATION)
+@command(Group.REPAIR, "zkboot reseed", *NEW_GENERATION, on_member=OnMember(Document.RESCUE, "--confirm --replace-live --abort"))
 def reseed(options: Namespace) -> int:
     """Continue the cluster from this node's data, after a halt.
 
@@ -83,6 +80,7 @@ def reseed(options: Namespace) -> int:
     "zkboot create --accept-data-loss",
     *NEW_GENERATION,
     option("--accept-data-loss", "required: confirms that all data may be lost"),
+    on_member=OnMember(Document.RESCUE, "--confirm --replace-live --abort --accept-data-loss"),
 )
 def create(options: Namespace) -> int:
     """Start the cluster again with an EMPTY tree, after a halt.

@@ -3,6 +3,7 @@
 import argparse
 import gc
 import json
+import os
 import signal
 import sys
 from collections.abc import Callable, Iterator
@@ -12,13 +13,13 @@ from typing import TYPE_CHECKING, TypeVar
 
 from zkboot import files
 from zkboot.backup.store import Store
-from zkboot.errors import Damaged, Ended, UsageError, ZkbootError, if_ended
+from zkboot.errors import Damaged, Denied, Ended, SettingsError, UsageError, ZkbootError, if_ended
 from zkboot.host.clock import NodeClock
 from zkboot.loop import say
 from zkboot.loop.lock import node_lock
 from zkboot.settings import aws_keys
 from zkboot.settings.keys import Settings
-from zkboot.settings.loading import load_with_origins
+from zkboot.settings.loading import DEFAULT_PATH, load_with_origins
 
 if TYPE_CHECKING:
     from zkboot.loop.turn import Turn
@@ -100,6 +101,8 @@ def loop(
         speak(turn.sentence, row=turn.decision.row, action=str(turn.decision.action))
 
     with node_lock(settings.node.state_dir, patience(settings), speak, clock):
+        if operator := getattr(options, "operator", None):  # the lock may have come late
+            operator.expect_same_generation()
         code = command(world(settings), settings, tell)
         if last is not None:
             _write_figures(settings, last)
@@ -128,7 +131,11 @@ def _write_figures(settings: Settings, turn: "Turn") -> None:
 
     seen, decision = turn.observation, turn.decision
     quorum = None if seen is None or isinstance(seen.quorum, Unknown) else seen.quorum is not None
-    figures.write(settings, figures.Verdict(decision.row, decision.action, quorum, decision.action is Action.HALT))
+    reason = "" if decision.action is Action.HEALTHY else turn.sentence
+    unknown = seen is not None and isinstance(seen.record, Unknown)
+    figures.write(
+        settings, figures.Verdict(decision.row, decision.action, quorum, decision.action is Action.HALT, reason, unknown)
+    )
 
 
 @contextmanager
@@ -140,7 +147,15 @@ def backup_lock(options: argparse.Namespace, settings: Settings) -> Iterator[Non
 
 
 def settings_of(options: argparse.Namespace) -> Settings:
-    """The settings. AWS access keys in them become a profile, with a warning."""
+    """The settings of --cluster, or else of this node. AWS access keys in a file become a profile, with a warning."""
+    if getattr(options, "cluster", None) is not None:
+        from zkboot.remote import discovery
+
+        return discovery.settings(options.cluster, options.region, options.set)
+    if hasattr(options, "cluster"):
+        if options.region or getattr(options, "instance", None) is not None:  # it would act on this node instead
+            raise UsageError("--instance and --region work only with --cluster", "add --cluster NAME")
+        expect_node(options)
     loaded = load_with_origins(options.config, options.set)
     state_dir = loaded.settings.node.state_dir
     if loaded.keys is None:
@@ -150,6 +165,12 @@ def settings_of(options: argparse.Namespace) -> Settings:
         aws_keys.keep(state_dir, loaded.keys)
         print(f"zkboot: {aws_keys.warning(loaded.file, state_dir)}", file=sys.stderr)
     return loaded.settings
+
+
+def expect_node(options: argparse.Namespace) -> None:
+    if not (options.config or options.set or os.environ.get("ZKBOOT_CONFIG") or os.path.exists(os.path.dirname(DEFAULT_PATH))):
+        advice = f"name it, zkboot {options.command} --cluster NAME --region REGION"
+        raise SettingsError("this machine has no settings of a cluster:", advice)
 
 
 def show_progress(options: argparse.Namespace) -> None:
@@ -166,16 +187,22 @@ def print_as(options: argparse.Namespace, result: T, as_text: Callable[[T], str]
 
 
 def error_line(error: ZkbootError, as_json: bool) -> str:
-    facts = {"error": str(error), "next_step": error.next_step or None, "exit_code": error.exit_code}
-    return json.dumps(facts) if as_json else f"zkboot: {error}"
+    return json.dumps(error.facts) if as_json else f"zkboot: {error}"
 
 
 def speaker(options: argparse.Namespace) -> say.Say:
     return say.Say(sys.stdout, say.as_json if options.json else say.as_text)
 
 
-def confirm(options: argparse.Namespace, settings: Settings, effect: str) -> None:
-    """Ask the operator for the cluster's name. Raises UsageError if another name was typed."""
+def confirm(options: argparse.Namespace, settings: Settings, effect: str, plan: str = "", last: int | None = None) -> None:
+    """Ask the operator for the cluster's name. Raises UsageError if another name was typed.
+
+    For an operator on another machine the command runs twice (`zkboot.remote.request`). The second run goes back to the same
+    `last` transaction, and must come to the same `plan`, or without one to the same effect.
+    """
+    if operator := getattr(options, "operator", None):
+        operator.confirm(effect, plan or effect, last)
+        return
     typed = options.confirm
     if not typed and sys.stdin.isatty():
         typed = ask(f"`zkboot {options.command}` {effect}.\nType the cluster's name to go on: ")
@@ -210,3 +237,13 @@ def advice_on_damage(advice: str) -> Iterator[None]:
         yield
     except Damaged as damage:
         raise Damaged(str(damage), advice) from damage
+
+
+@contextmanager
+def own_credentials() -> Iterator[None]:
+    """On an operator's machine, a missing permission is not one of the instance's role."""
+    try:
+        yield
+    except Denied as error:
+        advice = "your credentials need this permission (docs/remote.md lists the policies)"
+        raise Denied(error.problem, advice) from error

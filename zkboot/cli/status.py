@@ -9,6 +9,7 @@ from typing import NamedTuple
 from zkboot import files
 from zkboot.backup import age_file, catalogue
 from zkboot.backup.store import Store
+from zkboot.errors import DONE, HALTED, WAITING
 from zkboot.host.clock import NodeClock
 from zkboot.loop import pause, quick_check
 from zkboot.loop.memory import Notes
@@ -77,6 +78,15 @@ class Status(NamedTuple):
         """How many more voters may fail; None unless a quorum is known to serve."""
         view = ClusterView(self.turn.observation) if self.turn.observation else None
         return tolerance(len(view.voters_serving), len(view.quorum.configuration.voters)) if view and view.quorum else None
+
+    @property
+    def verdict(self) -> int:
+        """The exit code for the whole ensemble: done only if all its members serve, and the group lacks none."""
+        view = ClusterView(self.turn.observation) if self.turn.observation else None
+        if view and view.quorum and view.group and self.turn.exit_code != HALTED:
+            wanted = max(len(view.quorum.configuration.servers), view.group.desired)
+            return DONE if len(view.quorum.serving) >= wanted else WAITING
+        return max(self.turn.exit_code, WAITING)
 
     @property
     def refused_connections(self) -> dict[int, int]:

@@ -14,7 +14,7 @@ import socket
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from zkboot import files
+from zkboot import __version__, files
 from zkboot.backup import age_file
 from zkboot.errors import UnknownFact
 from zkboot.host import clock
@@ -44,6 +44,8 @@ class Verdict(NamedTuple):
     action: str
     quorum: bool | None
     halted: bool
+    reason: str = ""  # for `zkboot status --cluster`; "" if the node is healthy
+    record_unknown: bool = False
 
 
 HEALTHY = Verdict(6, "healthy", quorum=True, halted=False)
@@ -61,13 +63,15 @@ def write(settings: "Settings", verdict: Verdict) -> None:
         return  # no turn has stored this node's instance id and address yet
     instance, address = me[0], me[1]
     values = {name: value for name, value in measure(settings, verdict, address) if value is not None}
-    more = {"Decision": verdict.action, "Row": verdict.row}
+    more = {"Decision": verdict.action, "Row": verdict.row, "Version": __version__}
+    if verdict.reason:
+        more |= {"Reason": verdict.reason, "RecordUnknown": verdict.record_unknown}
     told = metrics.document(settings.cluster, instance, clock.NodeClock().now(), values, more)
     if settings.zookeeper.metrics_port:
         with contextlib.suppress(OSError):
             files.write(last(settings), json.dumps(told))
     if settings.aws.log_group:
-        _send(told)
+        to_journal(json.dumps(told), IDENTIFIER, NOTICED)
 
 
 def last(settings: "Settings") -> str:
@@ -75,8 +79,8 @@ def last(settings: "Settings") -> str:
     return f"{settings.node.run_dir}/figures.json"
 
 
-def _send(told: Mapping[str, object]) -> None:
-    entry = f"MESSAGE={json.dumps(told)}\nPRIORITY={NOTICED}\nSYSLOG_IDENTIFIER={IDENTIFIER}\n"
+def to_journal(line: str, identifier: str, priority: int) -> None:
+    entry = f"MESSAGE={line}\nPRIORITY={priority}\nSYSLOG_IDENTIFIER={identifier}\n"
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as journal:
         try:
             journal.sendto(entry.encode(), JOURNAL)

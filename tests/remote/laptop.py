@@ -1,0 +1,133 @@
+"""An operator's machine beside a region of the lab, and what the lab's light machines lack: the SSM agent and the log shipper."""
+
+import base64
+import io
+import json
+import socket
+import tempfile
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, redirect_stderr, redirect_stdout
+from typing import Any, NamedTuple
+
+import pytest
+from moto.core.exceptions import JsonRESTError
+from moto.ssm.models import SimpleSystemManagerBackend
+
+from tests.lab.errors import LabError
+from tests.lab.group import Group
+from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
+from tests.lab.region import BUCKET, REGION, Region
+from tests.lab.user_data import user_data
+from zkboot.aws.session import clients
+from zkboot.cli import parser
+from zkboot.monitoring.figures import IDENTIFIER
+from zkboot.remote import run_command, waiting
+
+CLUSTER = "orders"
+LOG_GROUP = f"/zkboot/{CLUSTER}"
+
+
+class Typed(NamedTuple):
+    code: int
+    out: str
+    err: str
+
+
+def zkboot(*argv: str, cluster: str = CLUSTER) -> Typed:
+    with redirect_stdout(io.StringIO()) as out, redirect_stderr(io.StringIO()) as err:
+        code = parser.run([*argv, *(("--cluster", cluster) if cluster else ())])
+    return Typed(code, out.getvalue(), err.getvalue())
+
+
+class Account(Region):
+    """A region whose groups have the tag and the user data that the stack of 0.7.0 gives them."""
+
+    def _launch_template(self, plan: Any, role: str) -> dict[str, Any]:
+        text = user_data({**plan.settings, "cluster": plan.cluster, "aws": {"bucket": BUCKET, "proxy": "http://127.0.0.1:9"}})
+        return super()._launch_template(plan, role) | {"UserData": base64.b64encode(text.encode()).decode()}
+
+    def cluster(self, size: int, name: str = CLUSTER, **options: Any) -> Group:
+        group = self.group(size, name=name, **options)
+        tag = {"ResourceId": name, "ResourceType": "auto-scaling-group", "Key": "zkboot:cluster", "Value": name}
+        self.client("autoscaling").create_or_update_tags(Tags=[tag | {"PropagateAtLaunch": False}])
+        return group
+
+
+@contextmanager
+def account() -> Iterator[Account]:
+    """Open a region, and give this process an administrator's environment for it."""
+    with Account() as region, pytest.MonkeyPatch.context() as patch:
+        keys = {"ACCESS_KEY_ID": ADMIN_KEY, "SECRET_ACCESS_KEY": ADMIN_SECRET, "EC2_METADATA_DISABLED": "true"}
+        for name, value in {**keys, "REGION": REGION, "ENDPOINT_URL": region.endpoint}.items():
+            patch.setenv(f"AWS_{name}", value)
+        patch.setattr(waiting, "AGAIN", 0.5)
+        patch.setattr(run_command, "AGAIN", 0.2)
+        clients.cache_clear()
+        region.client("logs").create_log_group(logGroupName=LOG_GROUP)
+        yield region
+    clients.cache_clear()
+
+
+@contextmanager
+def shipped_metrics(region: Region) -> Iterator[str]:
+    """Yield the path of a journal for all machines. The metrics in it go to the log group."""
+    logs, streams = region.client("logs"), set()
+
+    def ship() -> None:
+        while entry := journal.recv(1 << 20).decode():
+            fields = dict(line.split("=", 1) for line in entry.splitlines())
+            if fields["SYSLOG_IDENTIFIER"] != IDENTIFIER:
+                continue
+            told = json.loads(fields["MESSAGE"])
+            where = {"logGroupName": LOG_GROUP, "logStreamName": f"{told['Instance']}/metrics"}
+            if told["Instance"] not in streams:
+                streams.add(told["Instance"])
+                logs.create_log_stream(**where)
+            logs.put_log_events(**where, logEvents=[{"timestamp": told["_aws"]["Timestamp"], "message": fields["MESSAGE"]}])
+
+    with tempfile.TemporaryDirectory() as folder, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as journal:
+        journal.bind(f"{folder}/journal")
+        thread = threading.Thread(target=ship, daemon=True)
+        thread.start()
+        try:
+            yield f"{folder}/journal"
+        finally:
+            journal.sendto(b"", f"{folder}/journal")
+            thread.join()
+
+
+class Agents:
+    """Run Command on the machines of a region. `sent` has the instance, the document and the request of each command."""
+
+    def __init__(self, region: Region, patch: pytest.MonkeyPatch) -> None:
+        self.sent: list[tuple[str, str, str]] = []
+        self.running = True
+        self._region = region
+        self._send = SimpleSystemManagerBackend.send_command
+        patch.setattr(SimpleSystemManagerBackend, "send_command", lambda backend, **asked: self._begin(backend, asked))
+
+    def deliver(self, instance: str, document: str, request: str) -> Typed:
+        done = self._region.machine(instance).zkboot("answer", document, "--", request)
+        out, begins, err = f"\n{done.stdout}".partition("\nzkboot")  # the lab's machines join both streams
+        errors, _, rest = (begins[1:] + err).partition("\n")
+        return Typed(done.returncode, f"{out}\n{rest}".strip("\n") + "\n", errors and errors + "\n")
+
+    def _begin(self, backend: Any, asked: dict[str, Any]) -> Any:
+        if not self.running:
+            raise JsonRESTError("InvalidInstanceId", "Instances not in a valid state for account")
+        (instance,), (request,) = asked["instance_ids"], asked["parameters"]["request"]
+        self.sent.append((instance, asked["document_name"].removeprefix(f"zkboot-{CLUSTER}-"), request))
+        command = self._send(backend, **asked)
+        invocation = next(one for one in command.invocations if one["InstanceId"] == instance)
+        invocation |= {"Status": "InProgress", "ResponseCode": -1}
+        threading.Thread(target=self._carry_out, args=(self.sent[-1], invocation), daemon=True).start()
+        return command
+
+    def _carry_out(self, sent: tuple[str, str, str], invocation: dict[str, Any]) -> None:
+        try:
+            code, out, err = self.deliver(*sent)
+        except LabError as error:
+            code, out, err = 1, "", str(error)
+        status = "Failed" if code else "Success"
+        invocation |= {"ResponseCode": code, "StandardOutputContent": out, "StandardErrorContent": err, "Status": status}

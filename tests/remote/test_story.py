@@ -1,0 +1,122 @@
+"""An operator runs an ensemble of real servers without opening a shell."""
+
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from tests.cli.schema import checked
+from tests.lab import ensemble
+from tests.lab.group import Group
+from tests.lab.settings import NO_AUTO_RESTORE
+from tests.remote.laptop import CLUSTER, LOG_GROUP, Agents, Typed, account, shipped_metrics, zkboot
+from zkboot.cli import sending
+from zkboot.remote.request import decoded
+
+pytestmark = pytest.mark.slow
+CONFIRM = ("--confirm", CLUSTER)
+ODD = """/it's "a" $(touch b) `c`; {{ d }} é"""
+
+
+@pytest.fixture(scope="module")
+def zk() -> Iterator[Group]:
+    settings = {"aws": {"log_group": LOG_GROUP}, "timing": {"recover_interval": 3}, **NO_AUTO_RESTORE}
+    with account() as region, shipped_metrics(region) as journal:
+        zk = region.cluster(3, settings=settings, environment=lambda index: {"ZKBOOT_LAB_JOURNAL": journal})
+        waited = done("status", "--wait", "--timeout", "5m").out
+        assert "launch" in waited and "healthy: 3 of 3 instances are known to serve; 1 more may fail" in waited
+        assert zk.serving(3)
+        yield zk
+
+
+@pytest.fixture(autouse=True)
+def agents(zk: Group, monkeypatch: pytest.MonkeyPatch) -> Agents:
+    return Agents(zk.region, monkeypatch)
+
+
+def done(*argv: str) -> Typed:
+    typed = zkboot(*argv)
+    print(f"$ zkboot {' '.join(argv)}\n{typed.out}{typed.err}")
+    assert typed.code == 0
+    return typed
+
+
+def client(zk: Group) -> Any:
+    return ensemble.client(zk.leader().address, **zk.client_options)
+
+
+def test_a_voter_that_is_down_fails_the_check(zk: Group, agents: Agents) -> None:
+    (told,) = checked(done("status", "--check", "--json").out, "overview")
+    leader = zk.leader().instance_id
+    assert [one["instance"] for one in told["members"] if one["server"] == "leads"] == [leader]
+    done("pause", "--for", "10m")
+    zk.followers()[0].kill_server()
+    zk.wait_until(lambda: "degraded: 2 of 3" in zkboot("status").out, "the metrics tell of the dead server")
+    assert zkboot("status", "--check").code == 3 and agents.sent == []
+    live = zkboot("status", "--check", "--json", "--instance", leader)
+    assert (live.code, checked(live.out, "status")[0]["tolerance"]) == (3, 0)
+    done("resume")
+    done("status", "--wait", "--timeout", "5m")
+
+
+def test_without_the_agent_it_says_what_to_type(agents: Agents) -> None:
+    agents.running = False
+    typed = zkboot("restore", "--path", "/a b", "--before", "0x5")
+    assert typed.code == 1 and typed.err.endswith("and type: sudo zkboot restore --path '/a b' --before 0x5\n")
+
+
+def test_a_znode_comes_back_only_as_it_was_confirmed(zk: Group, monkeypatch: pytest.MonkeyPatch) -> None:
+    with client(zk) as session:
+        session.create(f"{ODD}/limit", b"100", makepath=True)
+        assert checked(done("backup", "--json").out, "message")
+        after = hex(session.create("/mark", include_data=True)[1].czxid)
+        session.delete(f"{ODD}/limit")
+        assert checked(done("backups", "--json").out, "backup")
+        assert checked(done("prune", "--dry-run", "--json").out, "retention")
+        assert checked(done("history", ODD, "--json").out, "event")
+        assert checked(done("show", ODD, "--before", after, "--json").out, "znode")[0]["children"] == ["limit"]
+        back = ("restore", "--path", ODD, "--before", after, "--delete-newer")
+        unconfirmed = zkboot(*back, "--json")
+        assert (unconfirmed.code, checked(unconfirmed.out, "difference")[0]["create"]) == (2, [f"{ODD}/limit"])
+        with monkeypatch.context() as meanwhile:
+            meanwhile.setattr(sending, "confirm", lambda *_: session.create(f"{ODD}/new"))
+            assert "the effect is no longer the one that you have confirmed" in zkboot(*back).err
+        assert session.get_children(ODD) == ["new"]
+        done(*back, *CONFIRM)
+        assert session.get_children(ODD) == ["limit"]
+
+
+@pytest.mark.long
+def test_a_restore_goes_to_the_transaction_that_was_shown(zk: Group, monkeypatch: pytest.MonkeyPatch) -> None:
+    def write_and_back_up(path: str) -> None:
+        with client(zk) as session:
+            session.create(path)
+        assert zk.leader().zkboot("backup").returncode == 0
+
+    write_and_back_up("/shown")
+    assert "stops every member and goes back to transaction" in done("restore", "--dry-run").out
+    monkeypatch.setattr(sending, "confirm", lambda *_: write_and_back_up("/later"))
+    done("restore", "--replace-live")
+    done("status", "--wait", "--timeout", "5m")
+    with client(zk) as session:
+        assert session.exists("/shown") and not session.exists("/later")
+
+
+def test_a_halt_ends_the_wait_and_is_answered_once(zk: Group, agents: Agents) -> None:
+    with client(zk) as session:
+        session.create("/kept")
+    assert zk.leader().zkboot("backup").returncode == 0
+    for machine in list(zk.living):
+        zk.region.lose(machine)
+    halted = zkboot("status", "--wait", "--timeout", "5m")
+    assert halted.code == 4 and "zkboot restore" in halted.err, halted
+    done("restore", *CONFIRM)
+    done("status", "--wait", "--timeout", "5m")
+    instance, document, request = agents.sent[-1]
+    in_time = decoded(request)._replace(expires=decoded(request).expires + 3600)
+    assert "has arrived before" in agents.deliver(instance, document, in_time.encoded()).err
+    assert (
+        "nothing was done, because generation" in agents.deliver(instance, document, in_time._replace(id="0" * 32).encoded()).err
+    )
+    with client(zk) as session:
+        assert session.exists("/kept")

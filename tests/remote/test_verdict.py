@@ -1,0 +1,98 @@
+"""What is concluded from the facts of a cluster, and when a wait ends."""
+
+from typing import Any
+
+import pytest
+
+from tests.cli.schema import checked
+from tests.cli.situation import DATA, IDENTITY, RECORD
+from zkboot.cli import overview
+from zkboot.errors import UnknownFact, UsageError
+from zkboot.model import Holds, Report, State
+from zkboot.remote import run_command, verdict, waiting
+from zkboot.remote.facts import Activity, Facts, Member, Refresh
+
+FOLLOWS = {"Time": 950, "Quorum": 1, "Znodes": 5, "Decision": "healthy"}
+LEADS = FOLLOWS | {"Voters": 3, "Tolerance": 1}
+ALONE = {"Time": 990, "Quorum": 0, "Decision": "wait"}
+HALTS = ALONE | {"Halted": 1, "Reason": "halted: choose"}
+
+
+def cluster(*metrics: dict[str, Any], **third: Any) -> Facts:
+    one, two, three = (
+        Member(f"i-{n}", "a", "InService", metrics=told) for n, told in enumerate(metrics or (LEADS, FOLLOWS, FOLLOWS), 1)
+    )
+    return Facts("orders", 1000, 3, (one, two, three._replace(**third)), RECORD)
+
+
+def launching(status: str, time: float, **metrics: Any) -> Facts:
+    facts = cluster(LEADS, FOLLOWS, ALONE | metrics, lifecycle="Pending:Wait")
+    return facts._replace(activities=(Activity("Launching a new EC2 instance: i-3", status, "the reason", time),))
+
+
+WELL, OLD = cluster(), cluster(outdated=True)
+REFRESHING = OLD._replace(refreshes=(Refresh("InProgress", 33, "", 900),))
+CANARY = {"Instance": "i-4", "Time": 990, "Reason": "its tree differs"}
+# The facts, the health, what a wait is for, and the obstacle.
+CASES = {
+    "well": (WELL, "healthy", "", ""),
+    "no fresh metrics": (cluster({}, {}, {}), "unknown", "unknown", ""),
+    "none of the leader": (cluster({}, FOLLOWS, FOLLOWS), "unknown", "unknown", ""),
+    "none of a follower": (cluster(LEADS, FOLLOWS, {}), "degraded", "degraded", ""),
+    "the leader misses one": (cluster(LEADS | {"Tolerance": 0}, FOLLOWS, FOLLOWS), "degraded", "degraded", ""),
+    "one is cut off": (cluster(LEADS, FOLLOWS, ALONE), "degraded", "degraded", ""),
+    "one is cut off, as the leader knows": (cluster(LEADS | {"Tolerance": 0}, FOLLOWS, ALONE), "degraded", "degraded", ""),
+    "the leader's last word is outdated": (cluster(LEADS, ALONE, ALONE), "down", "down", ""),
+    "halted": (cluster({}, ALONE, HALTS), "halted", "halted", "i-3: halted: choose"),
+    "a halt from before the wait": (cluster(LEADS, FOLLOWS, HALTS | {"Time": 900}), "halted", "halted", ""),
+    "scaled to zero": (WELL._replace(desired=0, members=()), "off", "", ""),
+    "scaled up": (WELL._replace(desired=5), "degraded", "2 to launch", ""),
+    "scaled down": (WELL._replace(desired=1), "healthy", "2 to terminate", ""),
+    "metrics from before the end": (WELL._replace(activities=(Activity("", "Successful", "", 960),)), "healthy", "confirmed", ""),
+    "restoring": (WELL._replace(record=RECORD._replace(state=State.RESTORING)), "healthy", "restoring generation 2", ""),
+    "refreshing": (REFRESHING, "healthy", "refresh at 33 %", ""),
+    "no refresh": (OLD, "healthy", "1 to replace", "i-3 will not be replaced: no instance refresh runs"),
+    "a failed refresh": (OLD._replace(refreshes=(Refresh("Failed", 0, "why", 0),)), "healthy", "replace", "is Failed why"),
+    "a bad canary": (REFRESHING._replace(abandoned=(CANARY,)), "healthy", "refresh", "i-4 is bad: its tree differs"),
+    "that of the refresh before": (REFRESHING._replace(abandoned=(CANARY | {"Time": 890},)), "healthy", "refresh", ""),
+    "abandoned": (launching("Cancelled", 990), "degraded", "launching", "did not come into service: the reason"),
+    "refused long ago": (launching("Failed", 100), "degraded", "launching", ""),
+    "no S3 yet": (launching("MidLifecycleAction", 900, RecordUnknown=True), "degraded", "launching", ""),
+    "no S3": (launching("MidLifecycleAction", 600, RecordUnknown=True), "degraded", "launching", "a way to S3"),
+    "no AWS": (launching("MidLifecycleAction", 0)._replace(mute=("i-3",)), "degraded", "launching", "a way to AWS"),
+    "TLS is not there": (WELL._replace(tls_steps=2), "healthy", "TLS", "zookeeper.tls"),
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_health_and_end_of_a_wait(case: str) -> None:
+    facts, health, awaited, obstacle = CASES[case]
+    assert checked(overview.status_json(facts), "overview")[0]["health"] == health
+    assert overview.status(facts).splitlines()[-1].startswith(f"{health}: ")
+    for wanted, found in ((awaited, verdict.awaited(facts)), (obstacle, list(verdict.obstacles(facts, 800, 920)))):
+        assert wanted in "; ".join(map(str, found)) and bool(wanted) == bool(found)
+
+
+def test_a_wait_outlasts_a_late_change_a_single_failure_and_an_outage(monkeypatch: pytest.MonkeyPatch) -> None:
+    looks = [WELL, launching("Failed", 990), REFRESHING, None, WELL, WELL]
+
+    def look() -> Facts:
+        if facts := looks.pop(0):
+            return facts
+        raise UnknownFact("no answer")
+
+    monkeypatch.setattr(waiting, "AGAIN", 0)
+    assert waiting.wait(look, print, 3600) == WELL and looks == []
+    with pytest.raises(UnknownFact, match=r"is not done after .* refresh at 33 %"):
+        waiting.wait(lambda: REFRESHING, print, 0)
+
+
+def test_work_goes_to_a_living_follower_and_a_reseed_to_the_newest_data() -> None:
+    assert run_command.choose(cluster(LEADS, {}, FOLLOWS), None).id == "i-3"
+    zxids = {"i-1": 5, "i-2": 7, "i-3": 6, "i-terminated": 9}
+    reports = {i: Report(i, "", Holds.DATA, IDENTITY, 1, 1, DATA._replace(zxid=zxid), ()) for i, zxid in zxids.items()}
+    assert run_command.with_newest_data(cluster(HALTS, HALTS, HALTS), reports) == "i-2"
+    with pytest.raises(UsageError, match="--instance"):
+        run_command.with_newest_data(WELL, reports)
+    with pytest.raises(UsageError, match="choose one of: i-1, i-2, i-3"):
+        run_command.choose(WELL, "i-")

@@ -1,0 +1,22 @@
+"""The script with which bash and zsh complete commands and options."""
+
+from collections.abc import Mapping, Sequence
+
+ZSH = "autoload -U +X compinit bashcompinit; (( $+functions[compdef] )) || compinit; bashcompinit\n"
+SCRIPT = """\
+_zkboot() {{
+    local word offers="{commands} --help"
+    for word in "${{COMP_WORDS[@]:0:$COMP_CWORD}}"; do
+        case $word in
+{cases}
+        esac
+    done
+    COMPREPLY=($(compgen -W "$offers" -- "${{COMP_WORDS[COMP_CWORD]}}"))
+}}
+complete -o default -F _zkboot zkboot"""
+
+
+def script(shell: str, offers: Mapping[str, Sequence[str]]) -> str:
+    """`offers` has the words that may follow each command."""
+    cases = "\n".join(f'            {name}) offers="{" ".join(words)}"; break ;;' for name, words in offers.items())
+    return (ZSH if shell == "zsh" else "") + SCRIPT.format(commands=" ".join(offers), cases=cases)

@@ -1,0 +1,104 @@
+"""What `zkboot status --cluster` and `zkboot clusters` print, as text and as JSON."""
+
+import json
+from typing import Any
+
+from zkboot.remote import verdict
+from zkboot.remote.clusters import Cluster
+from zkboot.remote.facts import Facts, Member
+from zkboot.text import readable, span, table
+
+
+def status(facts: Facts) -> str:
+    told = _status(facts)
+    lines = [
+        f"cluster {facts.cluster}: "
+        + (f"generation {facts.record.generation}, {facts.record.state}" if facts.record else "no record yet")
+    ]
+    if facts.members:
+        keys = ("instance", "zone", "lifecycle", "server", "zkboot", "behind", "connections", "action")
+        rows = [(*(_cell(one[key]) for key in keys), _age(one["age"])) for one in told["members"]]
+        lines += table([(*keys[:-2], "clients", "last turn", "age of this"), *rows], "  ")
+    lines.append(f"age of the newest backup: {_age(told['backup_age'])}")
+    if facts.pause:
+        lines.append(f"{facts.pause}: no node changes the ensemble by itself; `zkboot resume` ends this")
+    if told["changes"]:
+        lines.append(f"under way: {'; '.join(told['changes'])}")
+    lines += [problem["error"] for problem in told["problems"]]
+    serving = f"{sum(member.serves for member in facts.members)} of {facts.desired} instances are known to serve"
+    more = "" if told["tolerance"] is None else f"; {told['tolerance']} more may fail"
+    if told["health"] is verdict.Health.UNKNOWN:
+        more = "; no leader has sent fresh metrics: see `zkboot logs`, or ask a member with --live"
+    return readable("\n".join([*lines, f"{told['health']}: {serving}{more}"]), "\n")
+
+
+def status_json(facts: Facts) -> str:
+    return json.dumps(_status(facts))
+
+
+def _status(facts: Facts) -> dict[str, Any]:
+    ensemble = verdict.of_ensemble(facts)
+    obstacles = {error.next_step: error for error in verdict.obstacles(facts)}  # all members tell of the same halt
+    return {
+        "cluster": facts.cluster,
+        "health": verdict.health(facts),
+        "tolerance": _whole(ensemble.get("Tolerance")),
+        "desired": facts.desired,
+        "generation": facts.record.generation if facts.record else None,
+        "backup_age": _whole(ensemble["BackupAge"]),
+        "paused_for": round(facts.pause.left) if facts.pause else None,
+        "changes": list(verdict.changes(facts)),
+        "problems": [error.facts for error in obstacles.values()],
+        "members": [_member(member, facts.now) for member in facts.members],
+    }
+
+
+def _member(member: Member, now: float) -> dict[str, Any]:
+    told = member.metrics
+    serves = "leads" if "Tolerance" in told else "serves"
+    return {
+        "instance": member.id,
+        "zone": member.zone,
+        "lifecycle": member.lifecycle,
+        "outdated": member.outdated,
+        "server": serves if member.serves else "silent" if told else None,
+        "zkboot": told.get("Version"),
+        "behind": _whole(told.get("ZxidLag")),
+        "connections": _whole(told.get("Connections")),
+        "action": told.get("Decision"),
+        "age": max(round(now - told["Time"]), 0) if told else None,
+    }
+
+
+def clusters(found: list[Cluster]) -> str:
+    rows = [
+        (
+            c.name,
+            c.health,
+            _cell(c.tolerance),
+            f"{c.in_service} of {c.desired}",
+            ", ".join(c.versions),
+            _age(c.backup_age),
+            "; ".join(c.changes),
+        )
+        for c in found
+    ]
+    lines = table([("cluster", "health", "tolerance", "in service", "version", "backup age", "under way"), *rows])
+    return readable("\n".join(lines), "\n") if found else "there is no cluster in this region and account"
+
+
+def clusters_json(found: list[Cluster]) -> str:
+    keys = ("health", "tolerance", "in_service", "desired", "versions", "backup_age", "changes")
+    return "\n".join(json.dumps({"cluster": one.name, **{key: getattr(one, key) for key in keys}}) for one in found)
+
+
+def _whole(number: float | None) -> int | None:
+    return None if number is None else round(number)
+
+
+def _cell(value: object) -> str:
+    return "?" if value is None else str(value)
+
+
+def _age(seconds: float | None) -> str:
+    return "unknown" if seconds is None else span(seconds)

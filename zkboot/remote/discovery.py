@@ -1,0 +1,84 @@
+"""Finds a cluster by its name: its Auto Scaling groups by their tag, and its settings."""
+
+import base64
+import json
+import os
+import re
+import tomllib
+from collections.abc import Mapping
+from typing import Any
+
+from zkboot.aws.group import launch_template
+from zkboot.aws.s3 import S3Store
+from zkboot.aws.session import asking, clients, date_of, region_of_environment
+from zkboot.errors import SettingsError, UsageError
+from zkboot.settings import forms
+from zkboot.settings.keys import Aws, Settings
+from zkboot.settings.loading import load
+
+TAG = "zkboot:cluster"
+# The settings that hold on this machine too. No other is taken over: they name the nodes' programs, folders, proxy and profiles.
+SHARED = (
+    *("aws.bucket", "aws.log_group", "zookeeper.tls", "zookeeper.jute_maxbuffer", "timing.recover_interval"),
+    *(f"backup.{key}" for key in ("bucket", "prefix", "endpoint", "stream", "copy_bucket", "copy_region", "copy_endpoint")),
+)
+IN_USER_DATA = re.compile(r"path: /etc/zkboot/zkboot\.toml\n(?: {4}.*\n)*? {4}content: (\S+)")
+
+
+def access(region: str | None, cluster: str | None = None) -> Aws:
+    """The way to AWS from this machine, for what the operator typed. Raises UsageError."""
+    if cluster is not None and not forms.NAME.fits(cluster):
+        raise UsageError(f"--cluster {cluster}: a cluster's name is {forms.NAME.words}")
+    region = region or region_of_environment()
+    if not re.fullmatch(r"[a-z]+(-[a-z]+)+-\d+", region):
+        problem = f"{region} is not a region such as eu-west-1" if region else "no region is known"
+        raise UsageError(problem, "name the region of the cluster: --region, or AWS_REGION in the environment")
+    return Aws(bucket="", region=region)
+
+
+def groups(aws: Aws, cluster: str = "") -> tuple[dict[str, list[Any]], float]:
+    """The groups of this cluster, or of all, as AWS describes them, the observers' last; and AWS's clock. Raises UsageError."""
+    wanted = {"Name": f"tag:{TAG}", "Values": [cluster]} if cluster else {"Name": "tag-key", "Values": [TAG]}
+    found: dict[str, list[Any]] = {}
+    with asking("autoscaling:DescribeAutoScalingGroups", aws.region):
+        paginator = clients(aws).client("autoscaling").get_paginator("describe_auto_scaling_groups")
+        pages = list(paginator.paginate(Filters=[wanted], PaginationConfig={"PageSize": 100}))
+        for group in sorted((g for page in pages for g in page["AutoScalingGroups"]), key=lambda g: g["AutoScalingGroupName"]):
+            found.setdefault(tags_of(group)[TAG], []).append(group)
+    if cluster and cluster not in found:
+        advice = "check --cluster, --region and AWS_PROFILE; `zkboot clusters` lists the clusters"
+        raise UsageError(f"no Auto Scaling group in {aws.region} has the tag {TAG}={cluster}", advice)
+    return found, date_of(pages[0])
+
+
+def tags_of(resource: Mapping[str, Any]) -> dict[str, str]:
+    return {tag["Key"]: tag["Value"] for tag in resource.get("Tags", ())}
+
+
+def settings(cluster: str, region: str | None, overrides: Mapping[str, str]) -> Settings:
+    """The cluster's settings for this machine. If `overrides` names the bucket, the stack need not exist any more."""
+    aws, shared = access(region, cluster), {}
+    try:
+        tables = {} if "aws.bucket" in overrides else _of_stack(aws, cluster)
+        for section, _, key in (name.partition(".") for name in SHARED):
+            if (value := (tables.get(section) or {}).get(key)) is not None:
+                shared[f"{section}.{key}"] = str(value)
+    except (ValueError, AttributeError) as error:
+        advice = "run terraform apply, or name the bucket: --set aws.bucket=NAME"
+        raise SettingsError(f"the settings of cluster {cluster} cannot be read from its stack: {error}", advice) from error
+    own = {"cluster": cluster, "aws.region": aws.region, "aws.log_group": f"/zkboot/{cluster}"}
+    return load(os.devnull, {**own, **shared, **overrides})
+
+
+def _of_stack(aws: Aws, cluster: str) -> Any:
+    """The settings from the stack's parameter. A stack without one has them only in the user data. Raises ValueError."""
+    if text := S3Store(Settings(cluster, aws)).secret(f"/zkboot/{cluster}/stack"):
+        return json.loads(text)
+    template = launch_template(groups(aws, cluster)[0][cluster][0])
+    with asking("ec2:DescribeLaunchTemplateVersions", f"the launch template of {cluster}"):
+        asked = {"LaunchTemplateId": template["LaunchTemplateId"], "Versions": [template.get("Version", "$Default")]}
+        (version,) = clients(aws).client("ec2").describe_launch_template_versions(**asked)["LaunchTemplateVersions"]
+    found = IN_USER_DATA.search(base64.b64decode(version["LaunchTemplateData"].get("UserData", "")).decode())
+    if found is None:
+        raise ValueError("the user data has no zkboot.toml")
+    return tomllib.loads(base64.b64decode(found[1]).decode())

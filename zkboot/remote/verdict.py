@@ -1,0 +1,137 @@
+"""What the facts say: how healthy a cluster is, what change is under way, and whether it can still end well. No I/O."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from enum import StrEnum
+from typing import Any
+
+from zkboot.errors import DONE, HALTED, WAITING, Halted, ZkbootError
+from zkboot.model import State
+from zkboot.remote.facts import Facts, Member
+
+REFRESHING = ("Pending", "InProgress", "Baking", "Cancelling", "RollbackInProgress")
+NO_BUCKET = 300.0  # seconds after its launch by which an instance reads the bucket; a new role needs some of them
+
+
+class Health(StrEnum):
+    HEALTHY = "healthy"
+    DEGRADED = "degraded"  # a quorum serves, but a member does not, or is missing
+    DOWN = "down"
+    HALTED = "halted"
+    OFF = "off"  # the group is scaled to zero
+    UNKNOWN = "unknown"
+
+    @property
+    def exit_code(self) -> int:
+        return {Health.HEALTHY: DONE, Health.HALTED: HALTED}.get(self, WAITING)
+
+
+def health_of(metrics: Mapping[str, Any], desired: int, serving: int) -> Health:
+    """`metrics` are the fresh ones of the whole ensemble. `serving` is how many instances serve."""
+    if not desired:
+        return Health.OFF
+    if metrics.get("Halted"):
+        return Health.HALTED
+    if metrics.get("Quorum") == 0:
+        return Health.DOWN
+    if not {"Quorum", "Tolerance", "Voters"} <= metrics.keys():
+        return Health.UNKNOWN
+    whole = metrics["Tolerance"] >= (metrics["Voters"] - 1) // 2 and serving >= desired
+    return Health.HEALTHY if whole else Health.DEGRADED
+
+
+def health(facts: Facts) -> Health:
+    return health_of(of_ensemble(facts), facts.desired, sum(member.serves for member in facts.members))
+
+
+def of_ensemble(facts: Facts) -> dict[str, Any]:
+    """The leader's metrics, unless so many members have seen no quorum since that it cannot lead any more."""
+    told = [member.metrics for member in facts.members]
+    leader = max((one for one in told if "Tolerance" in one), key=lambda one: one["Time"], default={})
+    later = [one.get("Quorum") for one in told if one and one["Time"] > leader.get("Time", 0)]
+    found = {"Quorum": 0} if 1 not in later and 2 * later.count(0) > leader.get("Voters", 0) else dict(leader)
+    ages = [one["BackupAge"] + facts.now - one["Time"] for one in told if "BackupAge" in one]
+    return found | {"Halted": any(one.get("Halted") for one in told), "BackupAge": min(ages, default=None)}
+
+
+def group_changes(members: Sequence[Member], desired: int) -> Iterator[str]:
+    """What Auto Scaling still has to do."""
+    launching = sum(member.lifecycle.startswith("Pending") for member in members)
+    in_service = sum(member.lifecycle == "InService" for member in members)
+    counts = {
+        "to launch": desired - in_service - launching,
+        "launching": launching,
+        "to terminate": in_service - desired,
+        "terminating": sum(member.lifecycle.startswith("Terminat") for member in members),
+        "to replace": sum(member.outdated and member.lifecycle == "InService" for member in members),
+    }
+    return (f"{count} {what}" for what, count in counts.items() if count > 0)
+
+
+def changes(facts: Facts) -> Iterator[str]:
+    """All that is under way."""
+    yield from (f"instance refresh at {one.percent} %" for one in facts.refreshes if one.status in REFRESHING)
+    yield from group_changes(facts.members, facts.desired)
+    if facts.record and facts.desired:
+        if facts.record.intent:
+            yield f"{facts.record.intent.command} on {facts.record.intent.instance_id}"
+        if facts.record.state is not State.CREATED:
+            yield f"{facts.record.state} generation {facts.record.generation}"
+        if facts.tls_steps:
+            yield f"{facts.tls_steps} more steps of TLS"
+
+
+def awaited(facts: Facts) -> list[str]:
+    """What `status --wait` still waits for; nothing if all is done."""
+    if (under_way := list(changes(facts))) or not facts.desired:
+        return under_way
+    if (found := health(facts)) is not Health.HEALTHY:
+        return [f"the health is {found}"]
+    leader = of_ensemble(facts)
+    if leader["Decision"] != "healthy" or any(activity.time > leader["Time"] for activity in facts.activities):
+        return ["the leader has not confirmed the last change yet"]
+    return []
+
+
+def obstacles(facts: Facts, since: float = 0.0, halts_since: float = 0.0) -> Iterator[ZkbootError]:
+    """Why waiting will not help, with the cure.
+
+    A launch that failed before `since` does not count, nor a halt before `halts_since`: the cause may be gone.
+    """
+    logs = f"zkboot logs --cluster {facts.cluster}"
+    for member in facts.members:
+        reason = member.metrics.get("Reason") or f"`{logs} --instance {member.id}` says why"
+        if member.metrics.get("Halted") and facts.desired and member.metrics["Time"] >= halts_since:
+            yield Halted(f"{member.id}: {reason}", f"to answer this halt from here, add --cluster {facts.cluster} to the command")
+        elif member.metrics.get("RecordUnknown") and facts.launching_for(member) > NO_BUCKET:
+            cure = "give the subnets a way to S3 (a gateway endpoint, NAT or http_proxy), and let the role read the bucket"
+            yield ZkbootError(f"{member.id} cannot read the bucket: {reason}", cure)
+    for instance in facts.mute:
+        cure = "give the subnets a way to AWS (endpoints, NAT or http_proxy); `aws ec2 get-console-output` shows its boot"
+        yield ZkbootError(f"{instance} has sent no log message since its launch", cure)
+    refreshing = any(refresh.status in REFRESHING for refresh in facts.refreshes)
+    if refreshing or any(group_changes(facts.members, facts.desired)):
+        yield from _failed_launches(facts, max([since, *(refresh.began for refresh in facts.refreshes)]), logs)
+    if refreshing or any(member.lifecycle != "InService" for member in facts.members):
+        return
+    if outdated := [member.id for member in facts.members if member.outdated]:
+        ended = [
+            f"the instance refresh is {one.status} {one.reason}".strip() for one in facts.refreshes if one.status != "Successful"
+        ]
+        cure = "correct the cause, then apply again or run `aws autoscaling start-instance-refresh`"
+        yield ZkbootError(f"{', '.join(outdated)} will not be replaced: {'; '.join(ended) or 'no instance refresh runs'}", cure)
+    elif facts.tls_steps:
+        cure = f"{facts.tls_steps} more instance refreshes are needed"
+        yield ZkbootError("the servers do not use TLS as zookeeper.tls asks yet", cure)
+
+
+def _failed_launches(facts: Facts, since: float, logs: str) -> Iterator[ZkbootError]:
+    go_back = f"`{logs}` has the details; apply the former image and settings again"
+    for told in facts.abandoned:
+        if told["Time"] > since:
+            yield ZkbootError(f"the canary {told['Instance']} is bad: {told.get('Reason') or 'it gave its launch up'}", go_back)
+    launches = [one for one in facts.activities if one.description.startswith("Launching") and one.time > since]
+    ended = [one for one in launches if one.status in ("Successful", "Failed", "Cancelled")]
+    if launches and launches[0].status == "Failed":
+        yield ZkbootError(f"AWS refuses to launch an instance: {launches[0].message}", "correct that, then apply again")
+    elif ended and ended[0].status == "Cancelled":  # its successor is launched at once, so it is seldom the newest
+        yield ZkbootError(f"a new instance did not come into service: {ended[0].message}", go_back)
