@@ -57,14 +57,14 @@ def plan_json(turn: Turn) -> str:
 def why(turn: Turn) -> str:
     """For each row above the one that matched, the condition that does not hold."""
     assert turn.observation is not None
-    rows = explain(turn.observation)
-    return "\n".join(f"row {row.number:2} does not match; it requires that {text}" for row, text in rows)
+    rows = [(row.name, f"row {row.number:2} does not match; it requires that {text}") for row, text in explain(turn.observation)]
+    return "\n".join(table([*rows, (turn.decision.name, f"row {turn.decision.row:2} matches")]))
 
 
 def why_json(turn: Turn) -> str:
     assert turn.observation is not None
     rows = explain(turn.observation)
-    return json.dumps([{"row": row.number, "asks": text} for row, text in rows])
+    return json.dumps([{"row": row.number, "row_name": row.name, "asks": text} for row, text in rows])
 
 
 def _cluster(view: ClusterView) -> Iterator[str]:

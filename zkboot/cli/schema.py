@@ -15,7 +15,7 @@ from zkboot.tls.status import TlsStatus
 KEYS: Mapping[type, str] = {
     Status: "tolerance decision=turn.decision servers refused_connections pause tls next stream observation=turn.observation",
     model.Unknown: "unknown=why",
-    model.Decision: "row action reason change aside back_up conditions noted=conditions",
+    model.Decision: "row row_name=name action reason choices change aside back_up conditions noted=conditions",
     model.Change: "joining leaving version",
     model.Server: "id address role client_port quorum_port election_port",
     Figures: "version behind connections uptime refused",
