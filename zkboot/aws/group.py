@@ -87,6 +87,11 @@ class AutoScaling:
     def abandon(self, hook: str, instance_id: str = "") -> bool:
         return self._end_wait(hook, "ABANDON", instance_id)
 
+    def set_unhealthy(self) -> None:
+        me = self._metadata.me().instance_id
+        with asking("autoscaling:SetInstanceHealth", me):
+            self._client.set_instance_health(InstanceId=me, HealthStatus="Unhealthy", ShouldRespectGracePeriod=False)
+
     def _end_wait(self, hook: str, result: str, instance_id: str) -> bool:
         with asking("autoscaling:CompleteLifecycleAction", f"the hook {hook} of {self._own}"):
             return self._of_hook(self._client.complete_lifecycle_action, hook, instance_id, LifecycleActionResult=result)
