@@ -1,26 +1,33 @@
 """`zkboot import` makes a backup from the files of another ZooKeeper, and changes nothing else."""
 
+import random
+import re
 import subprocess
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
+from kazoo.security import make_acl
 
 from tests.backup import older
 from tests.backup.ensemble import Place, client
 from tests.backup.test_restore import FLOOR, NAME, NEXT, Other
 from tests.integration.aws import Node, node
-from tests.integration.servers import machines
-from tests.lab.settings import zookeeper_home
-from tests.unit.zk_data import own, tree, write_snapshot, znode
+from tests.integration.servers import machines, new_address, wait_for
+from tests.lab import ensemble
+from tests.lab.settings import SMALL_JVM, zookeeper_home
+from tests.unit.zk_data import own, tree, write_snapshot
 from zkboot import steps
 from zkboot.backup.manifest import DRILLED, VERIFIED, Manifest
 from zkboot.errors import Damaged, Ended, ZkbootError
 from zkboot.migrate.importing import bring
 from zkboot.migrate.loading import Asked
+from zkboot.migrate.needs import JAAS, SASL
 from zkboot.model import Configuration, Mode
-from zkboot.zookeeper import transactions, txnlog
+from zkboot.zookeeper import txnlog
+from zkboot.zookeeper.jvm import MAIN
 
 ZNODES = 60
 
@@ -95,6 +102,7 @@ def test_an_archive_becomes_a_backup_from_which_a_cluster_goes_on(place: Place, 
     archive = tmp_path / "zk-20261223.tar.gz"
     subprocess.run(["tar", "czf", archive, "-C", present.parent, "data"], check=True)
     expect_restored(place, imported(place, archive), tmp_path / "other")
+    assert any(re.search(r"the last transaction in the logs is 0x\w+ of \d{4}-", said) for said in place.said)
 
 
 def test_after_ctrl_c_nothing_is_left(place: Place, present: Path) -> None:
@@ -121,12 +129,53 @@ def test_a_missing_log_is_noticed(place: Place, present: Path, tmp_path: Path) -
 
 
 @pytest.mark.slow
-def test_znodes_that_this_clusters_servers_would_delete_are_named(place: Place, tmp_path: Path) -> None:
-    ttl = znode("/made/lease", owner=transactions.TTL | 5000)
-    snapshot = write_snapshot(tmp_path, 5, version="3.4", content=tree(*own(b"x"), ttl))
-    with pytest.raises(ZkbootError, match=r"znodes with a time to live, such as '/made/lease'.*extendedTypesEnabled = true"):
-        imported(place, snapshot)
+def test_the_settings_that_the_data_needs_are_named(place: Place, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The old server had a larger limit and SASL, and compressed its snapshots with Snappy."""
+
+    def more(zk: KazooClient) -> None:
+        zk.create("/large", random.Random(1).randbytes(5000) * 600)
+        zk.create("/users", acl=[make_acl("sasl", "broker", all=True)])
+        fill(zk)
+
+    with monkeypatch.context() as old:
+        options = f"-Djute.maxbuffer=4000000 -Dzookeeper.authProvider.1={SASL} -Dzookeeper.snapshot.compression.method=snappy"
+        old.setenv("JAVA_TOOL_OPTIONS", options)
+        data = older.data_of(zookeeper_home() / "lib", tmp_path / "old", more, snap_count=20)
+    (data / "version-2/snapshot.0.snappy").unlink()
+    with pytest.raises(ZkbootError, match=rf"'/large'.*jute_maxbuffer.* 3145728\n.*'/users'.*{JAAS}"):
+        imported(place, data)
     assert not place.keys()
+    named = {"jute_maxbuffer": 3145728, "extra": {"authProvider.sasl": SASL}, "jvm_flags": (f"-D{JAAS}=/etc/jaas.conf",)}
+    place.settings = place.settings._replace(zookeeper=place.settings.zookeeper._replace(**named))
+    imported(place, data)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("version", ["3.4.14", ""], ids=["3.4", "with-digests"])
+def test_the_log_of_a_whole_epoch_is_missed(place: Place, tmp_path: Path, version: str) -> None:
+    """Each start of an ensemble begins an epoch and a log, so the zxids show no gap."""
+    lib, addresses = older.jars(version) if version else zookeeper_home() / "lib", [new_address(), new_address()]
+    members = "".join(f"server.{number}={address}:2888:3888\n" for number, address in enumerate(addresses))
+    for write in (fill, lambda zk: zk.create("/second"), lambda zk: zk.create("/third")):
+        with ExitStack() as servers:
+            for number, address in enumerate(addresses):
+                (data := tmp_path / str(number)).mkdir(exist_ok=True)
+                (data / "myid").write_text(str(number))
+                more = f"initLimit=50\nsyncLimit=50\npreAllocSize=64\n{members}"
+                (data / "zoo.cfg").write_text(older.ZOO_CFG.format(data=data, address=address) + more)
+                server = servers.enter_context(subprocess.Popen(["java", *SMALL_JVM, "-cp", f"{lib}/*", MAIN, data / "zoo.cfg"]))
+                servers.callback(server.kill)
+            wait_for("a quorum", lambda: ensemble.ask(addresses[1]))
+            with ensemble.client(addresses[1], 60) as zk:
+                write(zk)
+    for snapshot in data.glob("version-2/snapshot.*"):
+        snapshot.unlink()
+    imported(place, data)
+    first, second, _ = sorted(data.glob("version-2/log.*"))
+    for log, said in ((second, "is missing"), (first, "all earlier data is missing")):
+        log.unlink()
+        with pytest.raises(Damaged, match=f"{said}.*the last transaction in the logs is 0x3"):
+            imported(place, data)
 
 
 @pytest.mark.slow

@@ -94,7 +94,7 @@ def test_wrong_folders_get_the_right_ones_named(data: Path, tmp_path: Path) -> N
 def test_an_archive_is_unpacked_without_its_folders(data: Path, tmp_path: Path) -> None:
     members = [(f"/var/../{name}", content(data, name)) for name in ("snapshot.5", "log.4", "currentEpoch")]
     found, names = find(archive(tmp_path, *members, ("../../etc/passwd", b"root")))
-    assert names == ["log.4", "snapshot.5"] and found.snapshots == found.logs == str(tmp_path / "unpacked")
+    assert names == ["currentEpoch", "log.4", "snapshot.5"] and found.snapshots == found.logs == str(tmp_path / "unpacked")
     assert (tmp_path / "unpacked/log.4").read_bytes() == content(data, "log.4")
 
 

@@ -21,7 +21,8 @@ from zkboot.backup.manifest import PIECE, is_path
 from zkboot.errors import Damaged, NoRoom, UsageError, ZkbootError
 from zkboot.restore.unpack import SPARE
 from zkboot.text import mib
-from zkboot.zookeeper import formats, snapshot
+from zkboot.zookeeper import formats, snappy, snapshot
+from zkboot.zookeeper.contents import CURRENT_EPOCH
 
 EXHIBITOR = "exhibitor-"
 GZIP = b"\x1f\x8b"
@@ -117,7 +118,7 @@ def _unpack(path: str, folder: str) -> None:
             if begin.startswith(formats.LOG_BEGIN):
                 if len(begin) == FIRST_ZXID.size and (zxid := FIRST_ZXID.unpack(begin)[0]) > 0:  # else it has no transaction
                     target.write(f"{formats.LOG}.{zxid:x}", stream)
-            elif begin.startswith(snapshot.BEGIN):
+            elif begin.startswith((snapshot.BEGIN, snappy.BEGIN)):
                 target.write(_name_of_snapshot(path), stream)
             else:
                 _unpack_tar(path, stream, target)
@@ -140,7 +141,7 @@ def _unpack_tar(path: str, stream: BinaryIO, target: "_Target") -> None:
             if count > MOST_FILES:
                 raise ZkbootError(f"{path} holds more than {MOST_FILES} files: unpack it yourself, and name the data folder")
             folder, name = os.path.split(member.name)
-            if not is_path(f"version-2/{name}") or member.isdir():
+            if not (is_path(f"version-2/{name}") or name == CURRENT_EPOCH) or member.isdir():
                 continue
             if not member.isreg():
                 raise ZkbootError(
@@ -207,4 +208,4 @@ def _damage(path: str) -> Iterator[None]:
     try:
         yield
     except (tarfile.TarError, EOFError, gzip.BadGzipFile, zlib.error) as error:
-        raise Damaged(f"{path} is no whole archive, snapshot or transaction log: {error}") from error
+        raise Damaged(f"{path} is no whole archive, snapshot or transaction log: {error}", "copy it again") from error

@@ -13,11 +13,11 @@ from typing import NamedTuple
 from zkboot import files
 from zkboot.backup import progress
 from zkboot.backup.manifest import PIECE
-from zkboot.backup.sequence import extended_types, largest
+from zkboot.backup.sequence import largest
 from zkboot.backup.survey import Source, Survey, survey
 from zkboot.backup.verify import Tell
 from zkboot.errors import Damaged, NoRoom, UnknownFact, ZkbootError
-from zkboot.migrate import inputs
+from zkboot.migrate import gaps, inputs, needs
 from zkboot.migrate.inputs import Given
 from zkboot.model import Identity
 from zkboot.restore import drill, scratch
@@ -26,7 +26,7 @@ from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.text import mib
 from zkboot.zookeeper import formats, membership, tree, txnlog, znodes
-from zkboot.zookeeper.contents import follows
+from zkboot.zookeeper.contents import CURRENT_EPOCH
 
 
 class Asked(NamedTuple):
@@ -51,35 +51,54 @@ def loaded(settings: Settings, asked: Asked, tell: Tell) -> Iterator[Loaded]:
     """
     with scratch.emptied(scratch.Scratch(settings, sizing.SMALLEST_HEAP)) as place, files.unknown_on_error():
         found = inputs.find(asked.path, asked.log_dir, f"{place.folder}/given")
-        if not inputs.names(found.snapshots, formats.SNAPSHOT):
-            found = found._replace(snapshots=_beginning(asked.path, found.logs, place))
-            tell(f"{asked.path} has no snapshot, but its logs begin with the first transaction")
+        last = gaps.last_transaction(found)
         try:
-            server, wanted = _place(settings, asked.path, found, tell)
-        except Damaged as error:
-            mended = _mended(found, f"{place.folder}/mended", largest(settings))
-            if mended is None:  # the operator knows the archive, and not the folder into which it was unpacked
-                raise Damaged(str(error).replace(f"{place.folder}/given/", f"{asked.path}: ")) from None
-            tell(f"a full disk had torn a log in {asked.path}: in the copy, it is mended without a loss")
-            server, wanted = _place(settings, asked.path, mended, tell)
-        new, identity = _load(settings, server, f"{place.folder}/new")
-        if differ := drill.difference(wanted, tree.of_snapshot(new)):
-            raise ZkbootError(f"{asked.path}: {differ}: nothing was done. Try the files of another server of that ensemble")
-        if not extended_types(settings) and (name := _with_a_time_to_live(new)):
-            raise ZkbootError(
-                f"{asked.path} holds znodes with a time to live, such as {name!r}, and this cluster's servers would delete them:"
-                " nothing was done. Set zookeeper.extra.extendedTypesEnabled = true on every node, then run this again"
-            )
+            new, warnings = _rewritten(settings, asked.path, found, place, tell)
+        except Damaged as error:  # the operator knows the archive, and not the folder into which it was unpacked
+            problem = error.problem.replace(f"{place.folder}/given/", f"{asked.path}: ")
+            advice = error.next_step or "try the files of another server of that ensemble"
+            raise Damaged(f"{problem}; {last}. Nothing was done", advice) from None
+        tell(f"{asked.path} {'may be incomplete' if warnings else 'shows no sign of a missing file'}; {last}")
+        needed = needs.of(_znodes(new), settings)
+        for warning in (*warnings, *needed.warnings):
+            tell(f"WARNING: {warning}")
+        if needed.settings:
+            first = "nothing was done, because the data needs other settings. Change them on every node, then run this again:"
+            raise ZkbootError("\n  ".join([first, *needed.settings]))
+        marks = [membership.parse_identity(znode.data or b"") for _, znode in _znodes(new, membership.IDENTITY_NODE.encode())]
         folder = os.path.dirname(new)
         with survey(Source(folder, folder, largest(settings)), -1) as snapshot:
-            yield Loaded(snapshot, identity)
+            yield Loaded(snapshot, marks[0] if marks else None)
 
 
-def _place(settings: Settings, path: str, found: Given, tell: Tell) -> tuple[scratch.Scratch, tree.Tree]:
-    """Copy the files that a server needs into the folder of a scratch server. Returns the server, and the tree in the files."""
+def _rewritten(settings: Settings, path: str, found: Given, place: scratch.Scratch, tell: Tell) -> tuple[str, list[str]]:
+    """The new snapshot with all that the files hold, and the signs that a file may be missing. Raises Damaged."""
+    if not inputs.names(found.snapshots, formats.SNAPSHOT):
+        gaps.at_the_beginning(found)
+        found = found._replace(snapshots=_empty_tree(found, place))
+        tell(f"{path} has no snapshot, but its logs begin with the first transaction")
+    try:
+        server, copies, warnings = _place(settings, path, found)
+    except Damaged:
+        if (mended := _mended(found, f"{place.folder}/mended", largest(settings))) is None:
+            raise
+        tell(f"a full disk had torn a log in {path}: in the copy, it is mended without a loss")
+        server, copies, warnings = _place(settings, path, mended)
+    wanted = tree.of_files(copies[0], copies[1:], largest(settings))
+    new = _load(server, f"{place.folder}/new")
+    made = tree.of_snapshot(new)
+    if wanted.digest is None or made.digest is None:
+        warnings += gaps.in_the_middle(copies[0], copies[1:])
+    if differ := drill.difference(wanted, made):
+        raise Damaged(f"a file of {path} is missing or wrong: {differ}")
+    return new, warnings
+
+
+def _place(settings: Settings, path: str, found: Given) -> tuple[scratch.Scratch, list[str], list[str]]:
+    """Copy the snapshot and the logs after it to a scratch server. Returns the server, the copies, and warnings."""
     with survey(Source(found.snapshots, found.logs, largest(settings)), -1) as whole:
         size = sum(part.size for part in whole.parts)
-        tell(f"{path} is whole up to transaction 0x{whole.last:x}: {mib(size)} in {len(whole.parts)} files")
+        warnings = list(gaps.at_the_end(found, whole.last))
         heap = scratch.heap_of(settings, size, [part.path for part in whole.parts], sizing.memory_of_machine())
         extra = {**settings.zookeeper.extra, "extendedTypesEnabled": True}  # else it deletes znodes with a time to live
         server = scratch.Scratch(settings._replace(zookeeper=settings.zookeeper._replace(extra=extra)), heap)
@@ -93,7 +112,7 @@ def _place(settings: Settings, path: str, found: Given, tell: Tell) -> tuple[scr
                     while piece := os.pread(part.descriptor, min(PIECE, part.size - file.tell()), file.tell()):
                         file.write(piece)
                         moved(len(piece))
-    return server, tree.of_files(copies[0], copies[1:], largest(settings))
+    return server, copies, warnings
 
 
 def _mended(found: Given, folder: str, longest: int) -> Given | None:
@@ -121,41 +140,31 @@ def _expect_room(folder: str, size: int, heap: int) -> None:
         )
 
 
-def _load(settings: Settings, server: scratch.Scratch, folder: str) -> tuple[str, Identity | None]:
-    """Start the server, and move the snapshot that it wrote before it served into `folder`."""
+def _load(server: scratch.Scratch, folder: str) -> str:
+    """Start the server, and link the snapshot that it wrote before it served into `folder`."""
     with step("start scratch server"):
         server.start()
-    with membership.session(scratch.LOOPBACK, server.port, settings.timing.client_timeout) as opened:
-        identity = opened.identity()
     server.stop()
-    newest = formats.named(f"{server.data}/version-2", formats.SNAPSHOT)[-1].path
+    snapshots = formats.named(f"{server.data}/version-2", formats.SNAPSHOT)
+    # The given snapshot may have the same zxid, and another compression.
+    newest = max(snapshots, key=lambda found: (found.zxid, os.path.getmtime(found.path))).path
     files.make_folder(folder)
     new = f"{folder}/{os.path.basename(newest)}"
-    os.rename(newest, new)
-    return new, identity
+    os.link(newest, new)
+    return new
 
 
-def _with_a_time_to_live(path: str) -> str:
-    """The path of a znode with a time to live in a whole snapshot; "" if there is none."""
-    with open(path, "rb") as plain, formats.unpacked(plain, path) as file:
-        found = znodes.in_snapshot(file, path, lambda name: True)
-        return next((name for name, znode in found if znode.kind == "ttl"), "")
+def _znodes(snapshot: str, only: bytes | None = None) -> Iterator[tuple[str, znodes.Znode]]:
+    with open(snapshot, "rb") as plain, formats.unpacked(plain, snapshot) as file:
+        yield from znodes.in_snapshot(file, snapshot, lambda path: only in (None, path))
 
 
-def _beginning(path: str, logs: str, server: scratch.Scratch) -> str:
-    """The folder with the snapshot of an empty tree. Raises ZkbootError if the logs do not begin with the first transaction.
-
-    ZooKeeper 3.4 often writes no snapshot before its 100,000th transaction.
-    """
-    first = min(formats.zxid_of_name(name, formats.LOG) for name in inputs.names(logs, formats.LOG))
-    if not follows(first, 0, ()):
-        raise ZkbootError(
-            f"{path} has no snapshot, and its logs begin with transaction 0x{first:x}: all earlier data is missing. Put the"
-            " newest snapshot.* file of a server's dataDir beside the logs, then run this again"
-        )
+def _empty_tree(found: Given, server: scratch.Scratch) -> str:
+    """A folder that replaces that of the snapshots, with the snapshot of an empty tree."""
     files.make_folder(f"{server.data}/version-2")
     server.start()
     server.stop()
     folder = f"{server.folder}/empty"
     os.rename(f"{server.data}/version-2", folder)
+    files.write(f"{folder}/{CURRENT_EPOCH}", files.read_text(f"{found.snapshots}/{CURRENT_EPOCH}") or "")
     return folder

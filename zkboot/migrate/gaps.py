@@ -1,0 +1,145 @@
+"""Looks for signs that files of another ZooKeeper are missing: at the beginning, in the middle or at the end.
+
+Within an epoch, zxids count up, and `survey` finds each gap. But a zxid does not tell where the epoch before it ended, and
+nothing says which log was the last. A sign that proves a loss raises Damaged. A sign that whole data can have too is returned as
+a warning.
+"""
+
+import os
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+
+from zkboot import files
+from zkboot.errors import Damaged
+from zkboot.migrate.inputs import Given, names
+from zkboot.text import instant
+from zkboot.zookeeper import formats, txnlog, znodes
+from zkboot.zookeeper.contents import CURRENT_EPOCH
+from zkboot.zookeeper.transactions import SET_DATA, Change, effect_of, header_of
+
+FIRST = (1, 1 << 32 | 1)  # the first zxid of a single server, and of an ensemble
+
+
+def last_transaction(found: Given) -> str:
+    """The last transaction that can be read in the logs, with its time, in words."""
+    for log in reversed(_named(found.logs, formats.LOG)):
+        if record := _last_record(log.path):
+            return f"the last transaction in the logs is {_dated(record)}"
+    return "there is no transaction log"
+
+
+def at_the_beginning(found: Given) -> None:
+    """For logs without a snapshot. ZooKeeper 3.4 often writes none before its 100,000th transaction."""
+    if (first := _named(found.logs, formats.LOG)[0].zxid) not in FIRST:
+        raise Damaged(
+            f"there is no snapshot, and the logs begin with transaction 0x{first:x}: all earlier data is missing",
+            "put the newest snapshot.* file of a server's dataDir beside the logs",
+        )
+
+
+def in_the_middle(snapshot: str, logs: Sequence[str]) -> Iterator[str]:
+    """Check each change of the epoch after the snapshot. Since ZooKeeper 3.6, the tree's digest does that better."""
+    first = last = formats.zxid_of_name(os.path.basename(snapshot), formats.SNAPSHOT)
+    jumps, touched = list[formats.Record](), set[bytes]()
+    for record, changes in _transactions(logs, first):
+        if record.zxid != last + 1:
+            jumps.append(record)
+        if jumps:
+            touched.update(path.encode() for change in changes for path in (change.path.rstrip("/"), _parent(change)))
+        last = record.zxid
+    if jumps:
+        _expect_no_contradiction(snapshot, _transactions(logs, first), touched, jumps[0].zxid)
+    if unproved := [_dated(record) for record in jumps if record.zxid not in FIRST or first]:
+        yield (
+            f"a new epoch begins with transaction {', '.join(unproved)}, and these files have no digest to prove that no log is"
+            " missing before it"
+        )
+
+
+def _expect_no_contradiction(
+    snapshot: str, transactions: Iterator[tuple[formats.Record, Sequence[Change]]], touched: set[bytes], since: int
+) -> None:
+    """From the zxid `since` on, each change must find its znode, and count on from its version or its number of children."""
+    counts: dict[str, list[int]] = {}  # by path, with "" for the root: the version, and the children that were ever created
+    with open(snapshot, "rb") as plain, formats.unpacked(plain, snapshot) as file:
+        for path, znode in znodes.in_snapshot(file, snapshot, touched.__contains__):
+            counts[path.rstrip("/")] = [znode.stat.version, znode.stat.created]
+            since = max(since, znode.stat.mzxid + 1, znode.stat.pzxid + 1)  # writes went on while the snapshot was written
+    for record, changes in transactions:
+        for change in changes:
+            path = _parent(change) if change.creates else change.path.rstrip("/")
+            known, counted = counts.get(path), change.creates or change.kind == SET_DATA
+            follows = known is not None and (not counted or change.version <= known[change.creates] + 1)
+            if not follows and record.zxid >= since and not path.startswith("/zookeeper/"):
+                raise Damaged(f"a log is missing: transaction {_dated(record)} needs earlier changes of {path or '/'!r}")
+            if known is not None and counted:
+                known[change.creates] = max(known[change.creates], change.version)
+            if change.creates:
+                counts[change.path] = [0, 0]
+
+
+def at_the_end(found: Given, last: int) -> Iterator[str]:
+    """Check that the server did not get further than the zxid `last`."""
+    snapshot, logs = _named(found.snapshots, formats.SNAPSHOT)[-1], _named(found.logs, formats.LOG)
+    if snapshot.zxid > last:
+        raise Damaged(f"{snapshot.path} is incomplete, and the logs end before it: the newest data is missing")
+    if not logs:
+        yield "a snapshot alone lacks all that was written after it"
+        return
+    log = logs[-1]
+    if log.zxid > last + 1 and log.zxid & 0xFFFFFFFF != 1:
+        raise Damaged(f"{log.path} is empty, and the log before it is missing")
+    if (record := _last_record(log.path)) is None:
+        yield f"{os.path.basename(log.path)} has no transaction: its copy may have been cut short"
+    elif record.end == os.path.getsize(log.path):
+        yield f"{os.path.basename(log.path)} lacks the zeros that end a server's log: its copy may have been cut short"
+    elif _ends_in_a_record(log.path, record.end):
+        raise Damaged(
+            f"{log.path} is cut short in the middle of a transaction",
+            f"copy it again. If the original ends there too, drop that transaction in the copy: truncate -s {record.end} FILE",
+        )
+    if log.zxid <= snapshot.zxid:
+        yield f"no log begins after {os.path.basename(snapshot.path)}: if clients wrote after that snapshot, a log is missing"
+    epoch = (files.read_text(f"{found.snapshots}/{CURRENT_EPOCH}") or "").strip()
+    if epoch.isdecimal() and int(epoch) > last >> 32:
+        yield (
+            f"{CURRENT_EPOCH} is {epoch}, but the data ends in epoch {last >> 32}: if clients wrote after the last election, a"
+            " log is missing"
+        )
+
+
+def _ends_in_a_record(log: str, offset: int) -> bool:
+    """Whether the file ends before the record at `offset` does. After a crash, the preallocated zeros still follow."""
+    with open(log, "rb") as file:
+        head = os.pread(file.fileno(), formats.RECORD_HEADER.size, offset)
+    return len(head) < formats.RECORD_HEADER.size or (
+        offset + len(head) + formats.RECORD_HEADER.unpack(head)[1] >= os.path.getsize(log)
+    )
+
+
+def _transactions(logs: Sequence[str], after: int) -> Iterator[tuple[formats.Record, Sequence[Change]]]:
+    for log in logs:
+        for record in txnlog.read_log(log, formats.LONGEST):
+            if record.zxid > after:
+                after = record.zxid
+                yield record, effect_of(record, log).changes
+
+
+def _last_record(log: str) -> formats.Record | None:
+    last = None
+    with suppress(Damaged):
+        for record in txnlog.read_log(log, formats.LONGEST):
+            last = record
+    return last
+
+
+def _named(folder: str, kind: str) -> list[formats.Named]:
+    return sorted(formats.Named(formats.zxid_of_name(name, kind), f"{folder}/{name}") for name in names(folder, kind))
+
+
+def _parent(change: Change) -> str:
+    return change.path.rpartition("/")[0]
+
+
+def _dated(record: formats.Record) -> str:
+    return f"0x{record.zxid:x} of {instant(header_of(record).time / 1000)}"
