@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.servers import IDENTITY, PASSWORD, Machine, machines
+from tests.integration.servers import Machine, machines
 from zkboot.errors import Unsupported
 from zkboot.migrate import adoptable
-from zkboot.model import Change, Mode
+from zkboot.model import Mode
 from zkboot.operator.commands import Refused
-from zkboot.zookeeper import configuration, fourletter
+from zkboot.zookeeper import fourletter
 
 
 def set_up(machine: Machine, members: Sequence[Machine], more: str = "") -> None:
@@ -50,7 +50,7 @@ def test_an_ensemble_with_zookeepers_defaults_is_taken_in_once_its_servers_can_g
         set_up(third, members, f"{fourletter.WHITELIST}\n")
         start(second, third)
         with pytest.raises(
-            Refused, match=f"nothing was done.*server 2, 3 could not.*reconfigEnabled=true and {fourletter.WHITELIST}"
+            Refused, match=f"(?s)nothing was done.*server 2, 3 could not.*reconfigEnabled=true and {fourletter.WHITELIST}"
         ):
             adoptable.check(own.settings, third.address)
         for machine in (second, third):
@@ -62,6 +62,10 @@ def test_an_ensemble_with_zookeepers_defaults_is_taken_in_once_its_servers_can_g
             adoptable.check(own.settings, third.address)
         changes = adoptable.check(own.settings, third.address, "zookeeper.max_session_timeout".__eq__)
         assert "zookeeper.max_session_timeout is 4000, and was 90000" in changes
+        hidden = second.settings._replace(node=second.settings.node._replace(run_dir=str(own.root), data_dir=str(own.data)))
+        (own.data / "myid").write_text("2")
+        with pytest.raises(Refused, match=rf"stop it first \(it answers at {second.address}\)"):
+            adoptable.check(hidden, third.address)
 
 
 def test_weighted_votes_halt_an_adoption(tmp_path: Path) -> None:
@@ -71,36 +75,3 @@ def test_weighted_votes_halt_an_adoption(tmp_path: Path) -> None:
         with pytest.raises(Unsupported, match="zkboot counts each voter as one"):
             adoptable.check(one.settings, one.address)
         one.server.stop()
-
-
-def test_an_ensemble_with_host_names_goes_on_with_ip_addresses(tmp_path: Path) -> None:
-    """Members with names and adopted members with addresses serve side by side, until the last one is adopted.
-
-    Both Java and Python look up `127.1.515` as they look up a name, and find 127.1.2.3.
-    """
-    with machines(tmp_path, 3) as members:
-        for machine in members:
-            set_up(machine, members, f"reconfigEnabled=true\n{fourletter.WHITELIST}\n")
-            file = machine.conf / "zoo.cfg"
-            for member in members:
-                file.write_text(file.read_text().replace(f"={member.address}:2888", f"={name_of(member.address)}:2888"))
-        start(*members)
-        for machine, through in ((members[0], members[1]), (members[1], members[2]), (members[2], members[0])):
-            machine.kill()
-            assert adoptable.check(machine.settings, through.address)
-            found = through.server.view(through.address).configuration
-            assert [server.address for server in found.servers] == [member.address for member in members]
-            machine.disk.adopt(IDENTITY, machine.number, found)
-            machine.start()
-            machine.wait_for(Mode.FOLLOWER, Mode.LEADER)
-        now = members[0].server.view(members[0].address).configuration
-        after = members[0].server.reconfigure(members[0].address, PASSWORD, Change((), (3,), now.version))
-        assert [server.address for server in after.servers] == [member.address for member in members[:2]]
-        for machine in members[:2]:
-            committed = Path(configuration.pointer(str(machine.conf)) or "").read_text()
-            assert machine.address in committed and name_of(machine.address) not in committed
-
-
-def name_of(address: str) -> str:
-    one, two, three, four = address.split(".")
-    return f"{one}.{two}.{int(three) * 256 + int(four)}"

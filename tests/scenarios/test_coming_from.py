@@ -1,34 +1,81 @@
 """The way of a static ensemble in docs/coming-from.md: its machines are attached to the group, adopted, and replaced."""
 
-import pytest
+import os
+import subprocess
+import time
+from collections.abc import Iterator
+from pathlib import Path
 
+import pytest
+from kazoo.security import make_acl, make_digest_acl
+
+from tests.lab import ensemble
 from tests.lab.region import Region
-from tests.lab.settings import PATIENT
-from tests.scenarios.story import LONG, created_once, every_write_kept, forget_zkboot
-from tests.scenarios.test_operator import adopt, stop_server
+from tests.lab.settings import SMALL_JVM, zookeeper_home
+from tests.migrate.layouts import ANSIBLE, CONFLUENT, DEBIAN, PUPPET, USER, attach, await_all, old_ensemble, shared_folder
+from tests.scenarios.story import LONG, created_once, every_write_kept
+from zkboot.migrate.needs import JAAS, SASL
+from zkboot.tls import authority
+from zkboot.zookeeper.zoo_cfg import super_digest
+
+
+@pytest.fixture
+def folder() -> Iterator[Path]:
+    with shared_folder() as found:
+        yield found
 
 
 @pytest.mark.slow
-def test_machines_of_another_group_are_attached_adopted_and_replaced(region: Region) -> None:
-    former = region.group(3, name="former", cluster="zk", settings=PATIENT)
-    former.wait_serving(3)
-    forget_zkboot(former)
-    own = former.living
-    ids, autoscaling = [machine.instance_id for machine in own], region.client("autoscaling")
-    autoscaling.detach_instances(AutoScalingGroupName="former", InstanceIds=ids, ShouldDecrementDesiredCapacity=True)
-    zk = region.group(0, settings=PATIENT)
-    for machine in own:
-        region.give_role(machine, zk)
-        zk.machines[machine.instance_id] = former.machines.pop(machine.instance_id)
-    with every_write_kept(zk):
-        autoscaling.attach_instances(AutoScalingGroupName="zk", InstanceIds=ids)
-        for machine in own:
-            stop_server(zk, machine)
-            adopt(zk, machine)
-        zk.wait_serving(3)
+def test_servers_of_the_usual_installers_are_adopted_and_replaced(region: Region, folder: Path) -> None:
+    with old_ensemble(region, folder, (DEBIAN, PUPPET, CONFLUENT)) as servers:
+        zk = attach(region, servers, {"zookeeper": {"tls": None}})
+        with every_write_kept(zk):
+            for server in servers:
+                before, arguments = server.file.read_text(), server.take_advice()
+                if server.layout is DEBIAN:
+                    assert f"stop it first (process {server.process.pid})" in server.adopt(*arguments, code=1)
+                    assert server.file.read_text() == before and not region.objects("control/")
+                server.stop()
+                server.adopt(*arguments)
+                server.start_cron()
+                assert os.stat(f"/proc/{server.machine.server_pid}").st_uid == USER
+                await_all(region, servers)
+            assert servers[1].machine.settings["zookeeper"]["jute_maxbuffer"] == 0x200000
+            zk.wait_serving(3)
+            zk.refresh()
+            zk.wait_until(lambda: zk.last_refresh()["Status"] == "Successful", "all of the former machines are replaced", LONG)
+            zk.wait_serving(3, LONG)
+        assert not {server.machine for server in servers} & set(zk.living)
         created_once(zk)
-        zk.refresh()
-        zk.wait_until(lambda: zk.last_refresh()["Status"] == "Successful", "all of the former machines are replaced", LONG)
-        zk.wait_serving(3, LONG)
-    assert not {machine.instance_id for machine in zk.living} & set(ids)
-    created_once(zk)
+
+
+@pytest.mark.long
+def test_a_hardened_server_keeps_its_tls_sasl_and_acls_and_has_a_way_back(region: Region, folder: Path) -> None:
+    ca, login = authority.make("ca", "theirs", time.time()), "org.apache.zookeeper.server.auth.DigestLoginModule required"
+    (folder / "ca.pem").write_text(ca.pem)
+    (folder / "key.pem").write_text(authority.sign(ca, "zk", ["zk.example.com"], time.time(), 1).pem)
+    (folder / "jaas").write_text(f'Server {{ {login} user_app="pw"; }};\nClient {{ {login} username="app" password="pw"; }};\n')
+    lines = (
+        f"sslQuorum=true\nssl.quorum.keyStore.location={folder}/key.pem\nssl.quorum.trustStore.location={folder}/ca.pem\n"
+        f"ssl.quorum.hostnameVerification=false\nauthProvider.1={SASL}\n"
+    )
+    sasl = f"-D{JAAS}={folder}/jaas -Dzookeeper.fips-mode=false"
+    flags = f"{sasl} -Dzookeeper.DigestAuthenticationProvider.superDigest={super_digest('theirs')}"
+    with old_ensemble(region, folder, (ANSIBLE,) * 3, lines, flags) as servers:
+        attach(region, servers, {})
+        server = next(one for one in servers if one.machine.answer().mode == "follower")
+        with ensemble.client(server.machine.address, 60, auth_data=[("digest", "super:theirs")]) as admin:
+            admin.create("/own", b"protected", acl=[make_acl("sasl", "app", all=True)])
+            for path in ("/", "/zookeeper/config"):
+                admin.set_acls(path, [make_digest_acl("admin", "example", all=True)])
+            assert "add world:anyone:r to that ACL" in server.adopt("--check", code=1)
+            admin.set_acls("/zookeeper/config", [make_acl("world", "anyone", read=True)])
+        arguments = server.take_advice()
+        server.stop()
+        server.adopt(*arguments)
+        shell = ["java", *SMALL_JVM, *sasl.split(), "-cp", f"{zookeeper_home()}/lib/*", "org.apache.zookeeper.ZooKeeperMain"]
+        assert b"\nprotected" in subprocess.check_output([*shell, "-server", server.machine.address, "get", "/own"], timeout=LONG)
+        server.machine.kill_server()
+        region.wait_until(lambda: not server.machine.server_pid, "zkboot's server has ended")
+        server.start()
+        await_all(region, servers)

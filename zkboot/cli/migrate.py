@@ -1,13 +1,15 @@
 """The commands that bring an existing ensemble, or its data, to zkboot."""
 
+import json
 import os
 import socket
 from argparse import ArgumentTypeError, Namespace
+from operator import attrgetter
 
+from zkboot import files
 from zkboot.cli.bucket import BESIDE_A_SERVER
 from zkboot.cli.command import CONFIRM, Group, command, option
 from zkboot.cli.shared import (
-    advice_on_damage,
     backup_lock,
     bucket_of,
     confirm,
@@ -18,10 +20,11 @@ from zkboot.cli.shared import (
     speaker,
     world,
 )
-from zkboot.errors import DONE
+from zkboot.errors import DONE, FAILED, ZkbootError
 from zkboot.host.clock import NodeClock
 from zkboot.loop.lock import node_lock
-from zkboot.settings.loading import load_with_origins
+from zkboot.settings.keys import Settings
+from zkboot.settings.loading import load_with_origins, missing
 
 
 def _host(text: str) -> str:
@@ -40,6 +43,7 @@ def _host(text: str) -> str:
     "zkboot adopt --through 10.0.0.5",
     CONFIRM,
     option("--through ADDRESS", "a serving member of an ensemble that was built without zkboot", type=_host),
+    option("--check", "while the old server still runs: print the obstacles and the settings to use, and change nothing"),
 )
 def adopt(options: Namespace) -> int:
     """Take over an existing ensemble, or move the cluster to this group.
@@ -47,13 +51,16 @@ def adopt(options: Namespace) -> int:
     Without --through: use this after the Auto Scaling group was replaced by another. The cluster then belongs to this node's
     group. If only part of an ensemble was adopted and this node is its last member, its data is adopted too.
 
-    With --through: use this for an ensemble that was built without zkboot. Go from member to member. Stop one server while the
-    others serve, then run this command there: it keeps the server's data and id, and starts the server. zkboot does not touch a
-    member before that.
+    With --through: use this for an ensemble that was built without zkboot. Go from member to member. Run --check until it finds
+    nothing, stop that server while the others serve, then run this command there: it keeps the server's data, id and user, and
+    starts the server.
     """
     from zkboot.migrate import adopt as adoptions
     from zkboot.migrate import adoptable
 
+    if options.check:
+        with files.unknown_on_error():
+            return _check(options)
     settings = settings_of(options)
     if options.through:
         loaded = load_with_origins(options.config, options.set)
@@ -61,10 +68,62 @@ def adopt(options: Namespace) -> int:
         for change in adoptable.check(settings, options.through, given, loaded.file, tls):
             speaker(options)(f"this server changes: {change}")
         confirm(options, settings, "puts this node's data and server under zkboot's control, and starts the server")
+        adoptable.expect_stopped(settings)  # the answer may have taken long
         return loop(options, lambda w, s, tell: adoptions.adopt_live(w, s, tell, options.through))
     confirm(options, settings, "moves the cluster to this node's Auto Scaling group")
     with node_lock(settings.node.state_dir, patience_of(settings), speaker(options), NodeClock()):
         speaker(options)(adoptions.follow_group(world(settings), settings))
+    return DONE
+
+
+def _check(options: Namespace) -> int:
+    """It works before there are settings or a stack. AWS is asked when nothing else is left."""
+    from zkboot.migrate import adopt as adoptions
+    from zkboot.migrate import adoptable, former_server, former_settings
+
+    unnamed = dict.fromkeys(missing(options.config, options.set), "unnamed")
+    loaded = load_with_origins(options.config, {**options.set, **unnamed})
+
+    def given(name: str) -> bool:
+        return loaded.origin(name) != "default"
+
+    def having(more: dict[str, str]) -> Settings:
+        return load_with_origins(options.config, {**options.set, **unnamed, **more}).settings
+
+    former = former_server.find(loaded.settings.node)
+    place = {
+        name: value
+        for name, value in former_server.place(former).items()
+        if not given(name) and value != str(attrgetter(name)(loaded.settings))
+    }
+    found, through = adoptable.while_it_runs(having(place), former, options.through or "", given)
+    typed = {name: value for name, value in options.set.items() if name.startswith("node.") and unnamed}  # for the first file
+    lacking, obstacles = {**typed, **place, **found.missing}, found.impossible
+    if unnamed:
+        obstacles.append(
+            f"AWS was not checked: when the stack exists, write {', '.join(unnamed)} and aws.group into {loaded.file}"
+        )
+    try:
+        settings = having(lacking)
+        if not obstacles:
+            adoptions.rehearse(world(settings), settings, through)
+    except ZkbootError as error:
+        obstacles.append(str(error))
+    if options.json:
+        print(json.dumps({"obstacles": obstacles, "changes": found.changed, "settings": former_settings.as_toml(lacking)}))
+        return FAILED if obstacles or lacking else DONE
+    print(f"The server is process {former.pid}, with {former.file}.")
+    for title, lines in (("With zkboot", found.changed), ("Do this first", obstacles)):
+        if lines:
+            print(f"\n{title}:", *lines, sep="\n- ")
+    if lacking:
+        print(f"\n{adoptable.to_write(lacking, loaded.file)}")
+    if obstacles or lacking:
+        print("\nNot ready: leave the server running, and check again afterwards.")
+        return FAILED
+    stop = "; ".join(f"sudo systemctl disable --now {unit}" for unit in former_server.units_that_start_it())
+    print("\nReady. Switch off what manages this server or its files, such as Puppet, Ansible or Exhibitor.")
+    print(f"Stop the server ({stop or former.how_to_stop}), and run: sudo zkboot adopt --through {through}")
     return DONE
 
 
@@ -88,8 +147,7 @@ def import_(options: Namespace) -> int:
     settings, speak = settings_of(options), speaker(options)
     os.nice(BESIDE_A_SERVER)
     asked = loading.Asked(options.path, options.data_log_dir)
-    advice = "nothing was done; try the files of another server of that ensemble"
-    with backup_lock(options, settings), nothing_done(), advice_on_damage(advice):
+    with backup_lock(options, settings), nothing_done():
         made = importing.bring(world(settings), bucket_of(settings), settings, asked, speak)
     again = f"zkboot restore {made.name} --adopt-cluster-id"
     speak(f"imported {options.path} as backup {made.name}; to continue from it, type: sudo {again}", backup=made.name)

@@ -13,7 +13,7 @@ from zkboot.loop.memory import Notes
 from zkboot.loop.observe import Seen, observe
 from zkboot.loop.repeat import bootstrap
 from zkboot.loop.turn import Say
-from zkboot.model import Claim, Disk, DiskState, Group, Identity, Me, Mode, Record, State
+from zkboot.model import Claim, Disk, DiskState, Identity, Me, Mode, Record, State
 from zkboot.operator.commands import Refused, context_for_command, known_record, may_serve
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terms import ADOPTED, id_of
@@ -63,6 +63,25 @@ def adopt_server(world: World, settings: Settings, me: Me, disk: Disk, known: Re
     """Take over this node's data and id. The first member also writes the record. Raises Refused before any change."""
     if world.server.process().running:
         raise Refused("this node's server runs: stop it first (the others keep running), then run this command again")
+    view, server_id = _expect_member(world, settings, me, disk, known, through)
+    record = known if known is not None else adopted_record(world, settings, me, view, disk)
+    put_secrets(world, settings, record)
+    if id_of(me.instance_id, record) is None:
+        claim_adopted(world, settings, me, server_id)
+    with step("take in"):
+        world.disk.adopt(Identity(record.cluster_id, record.generation), server_id, view.configuration)
+    return record
+
+
+def rehearse(world: World, settings: Settings, through: str) -> None:
+    """Raises what `adopt_live` would raise before its first change. It only reads."""
+    found = records.read(world.store, settings.cluster)
+    world.store.secret(settings.aws.secret)
+    _expect_member(world, settings, world.metadata.me(), world.disk.read(), found[0] if found else None, through)
+
+
+def _expect_member(world: World, settings: Settings, me: Me, disk: Disk, record: Record | None, through: str) -> tuple[View, int]:
+    """The ensemble, and this node's server id in it. Raises Refused if the disk, the group or the record do not fit it."""
     if disk.state is not DiskState.DATA or disk.data is None:
         raise Refused(
             f"{settings.node.data_dir} has no data to adopt ({disk.why or disk.state}); set node.data_dir to its dataDir"
@@ -71,18 +90,19 @@ def adopt_server(world: World, settings: Settings, me: Me, disk: Disk, known: Re
     own = next((s for s in view.configuration.servers if s.address == me.address), None)
     if own is None:
         raise Refused(f"the ensemble at {through} has no server at {me.address}: this node is not one of its members")
-    group, voters = observe(world, settings, Notes(world)).observation.group, len(view.configuration.voters)
-    if isinstance(group, Group) and group.desired < voters:
+    group, voters = world.group.describe(frozenset({me.instance_id})), len(view.configuration.voters)
+    if group.desired < voters:
         # The leader would turn the voters beyond the desired capacity into observers, and the next stop could end the quorum.
         raise Refused(
             f"the ensemble has {voters} voters, but the desired capacity of the Auto Scaling group {me.scope.group} is only "
             f"{group.desired}: attach all members to the group first"
         )
-    if known is None and view.identity is not None:
+    if record is None and view.identity is not None:
         raise Refused(
             f"the ensemble at {through} belongs to cluster {view.identity.cluster_id}, whose record is missing: restore it first"
         )
-    record = known if known is not None else adopted_record(world, settings, me, view, disk)
+    if record is None:
+        return view, own.id
     identity = Identity(record.cluster_id, record.generation)
     first = view.identity is None and is_of_record(record, me, own.id)
     if record.scope != me.scope:
@@ -101,12 +121,7 @@ def adopt_server(world: World, settings: Settings, me: Me, disk: Disk, known: Re
             f"the ensemble at {through} belongs to {view.identity or 'no cluster yet'}, but the record of {settings.cluster} to "
             f"{identity}: nothing was done. Name a member of the latter with --through, or give this group another cluster name"
         )
-    put_secrets(world, settings, record)
-    if id_of(me.instance_id, record) is None:
-        claim_adopted(world, settings, me, own.id)
-    with step("take in"):
-        world.disk.adopt(identity, own.id, view.configuration)
-    return record
+    return view, own.id
 
 
 def is_of_record(record: Record, me: Me, server_id: int | None) -> bool:

@@ -5,19 +5,26 @@ Each of them must be able to receive a configuration from the others, and to lea
 """
 
 import os
+import shlex
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from zkboot import files
-from zkboot.migrate import former_settings
-from zkboot.model import HIGHEST_ID, Configuration
+from zkboot.errors import ZkbootError
+from zkboot.migrate import former_server, former_settings, startable
+from zkboot.migrate.former_server import Former
+from zkboot.migrate.former_settings import Compared
+from zkboot.migrate.needs import java_properties
+from zkboot.model import HIGHEST_ID, Configuration, Mode
 from zkboot.operator.commands import Refused
-from zkboot.settings.keys import Settings
+from zkboot.policy.terms import majority
+from zkboot.settings.keys import EXTRA, Settings
 from zkboot.settings.loading import DEFAULT_PATH
-from zkboot.zookeeper import configuration, fourletter, membership
+from zkboot.zookeeper import configuration, fourletter, membership, service
 
 # Debian writes the machine's own name with 127.0.1.1 into /etc/hosts. 0.0.0.0 is in server lines of containers.
 OWN_MACHINE = ("127.0.0.1", "127.0.1.1", "0.0.0.0", "::1", "::")
+OLDEST_BESIDE = (3, 8)  # of ZooKeeper, for the members that are not adopted yet
 
 
 def check(
@@ -35,17 +42,99 @@ def check(
     """
     members = membership.view(through, settings.zookeeper.client_port, settings.timing.client_timeout, tls).configuration
     with files.unknown_on_error():
-        found = [*of_the_configuration(settings, members), *of_the_others(settings, members, tls), *of_the_own_file(settings)]
-        theirs = files.read_text(configuration.zoo_cfg(settings.node.conf_dir))
-    compared = former_settings.Compared({}, [], [])
-    if theirs is not None:
-        compared = former_settings.compare(configuration.properties(theirs), limits_of(settings, through), settings, given)
-    found += compared.impossible
-    if compared.missing:
-        found.append(to_write(compared.missing, file))
-    if found:
-        raise Refused(f"nothing was done, because zkboot cannot adopt this server yet: {'; '.join(found)}")
-    return compared.changed
+        found = _of_this_server(settings, limits_of(settings, through), given, None)
+        obstacles = [*_of_a_second_server(settings, members), *found.impossible]
+    obstacles += [*of_the_configuration(settings, members), *of_the_others(settings, members, tls)]
+    if found.missing:
+        obstacles.append(to_write(found.missing, file))
+    if obstacles:
+        raise Refused("\n- ".join(["nothing was done, because zkboot cannot adopt this server yet:", *obstacles]))
+    return found.changed
+
+
+def while_it_runs(settings: Settings, former: Former, through: str, given: Callable[[str], bool]) -> tuple[Compared, str]:
+    """All that `check` will find when the server is stopped, and what only its process tells. Raises OSError.
+
+    Also returns the member that was asked: `through`, or another one that serves; "" if there is none.
+    """
+    port, timing, obstacles, live = settings.zookeeper.client_port, settings.timing, list[str](), {}
+    try:
+        listed, own = former_server.members(former.properties), configuration.own_id(settings.node.data_dir)
+        if listed is None or len(listed.voters) < 3:
+            raise Refused(f"{former.file} does not name three voters with one address each", "move the data with `zkboot import`")
+        if not any(server.client_port for server in listed.servers):
+            raise Refused(f"{former.file} has no port without TLS, which zkboot needs", "add clientPort on every server")
+        members = configuration.resolved(listed)
+        others = [(server.address, server.client_port or port) for server in members.voters if server.id != own]
+        serving = [
+            at for (at, _), peer in fourletter.ask(others, timing.ask_timeout).items() if peer and peer.mode is not Mode.NONE
+        ]
+        if len(serving) < majority(len(members.voters)):
+            obstacles.append(f"the quorum would end with this server: {len(serving)} of the other {len(others)} voters serve")
+        if through := through or next(iter(serving), ""):
+            live, members = limits_of(settings, through), membership.view(through, port, timing.client_timeout).configuration
+            obstacles += [*of_the_configuration(settings, members), *of_the_others(settings, members)]
+    except ZkbootError as error:
+        obstacles.append(str(error))
+    found = _of_this_server(settings, live, given, former)
+    return found._replace(impossible=[*found.impossible, *obstacles]), through
+
+
+def _of_this_server(settings: Settings, live: Mapping[str, str], given: Callable[[str], bool], former: Former | None) -> Compared:
+    theirs = former.properties if former else former_server.properties_in(settings.node.conf_dir)
+    if not theirs:
+        return Compared({}, list(of_the_own_file(settings)), [])
+    found = former_settings.compare(theirs, live, settings, given, former.flags if former else ())
+    then = former_settings.with_values(settings, found.missing)
+    own = java_properties(then.zookeeper)
+    if "fips-mode" not in own and any("Krb5" not in module for module in startable.login_modules(own)):
+        found.missing[f"{EXTRA}.fips-mode"] = "false"  # else ZooKeeper 3.9 refuses SASL with passwords
+    if needed := startable.named_files(own):
+        found.changed.append(f"the instances that replace this machine need {', '.join(needed)} too")
+    found.impossible.extend(
+        [
+            *of_the_own_file(settings),
+            *startable.obstacles(then, former.user if former else None),
+            *_of_host_names(former_server.members(theirs), own),
+        ]
+    )
+    return found
+
+
+def expect_stopped(settings: Settings) -> None:
+    """Raises Refused if the former server runs again, or will."""
+    if found := "; ".join(_of_a_second_server(settings, Configuration(0, ()))):
+        raise Refused(f"nothing was done: {found}")
+
+
+def _of_a_second_server(settings: Settings, members: Configuration) -> Iterator[str]:
+    """Two servers on the same data would destroy it."""
+    node, stop = settings.node, "this node's server runs: stop it first"
+    if former := next((former for former in former_server.running() if former.uses(node)), None):
+        yield f"{stop} ({former.how_to_stop}), and make sure that nothing starts it again"
+    elif node.service == "process":
+        own = members.server(configuration.own_id(node.data_dir) or 0)
+        answers = fourletter.send_word(b"srvr", [(own.address, own.client_port)] if own else [], settings.timing.ask_timeout)
+        if own and any(answers.values()) and service.of(settings).age() is None:  # in a container, for example
+            yield f"{stop} (it answers at {own.address})"
+        for unit in former_server.units_that_start_it():
+            yield f"systemd would start a second server on the same data: sudo systemctl disable --now {unit}"
+
+
+def _of_host_names(listed: Configuration | None, own: Mapping[str, str]) -> Iterator[str]:
+    """zkboot writes IP addresses into the server lines, so members cannot know each other by name any more."""
+    if listed is None or all(configuration.IP_ADDRESS.fullmatch(server.address) for server in listed.servers):
+        return
+    if own.get("sslQuorum", "").lower() == "true" and own.get("ssl.quorum.hostnameVerification", "").lower() != "false":
+        yield (
+            "the members verify host names in TLS certificates, but zkboot calls them by IP address: on every server, use IP"
+            " addresses in the certificates and the server lines, or set ssl.quorum.hostnameVerification=false"
+        )
+    if "_HOST" in own.get("quorum.auth.kerberos.servicePrincipal", ""):
+        yield (
+            "quorum.auth.kerberos.servicePrincipal has _HOST, but zkboot calls members by IP address: give all servers the same"
+            " principal"
+        )
 
 
 def limits_of(settings: Settings, through: str) -> dict[str, str]:
@@ -57,11 +146,12 @@ def limits_of(settings: Settings, through: str) -> dict[str, str]:
 
 def to_write(missing: Mapping[str, str], file: str) -> str:
     """Tell the operator which lines to add, so that limits stay as clients know them."""
-    return (
-        f"the server ran with values that are not in zkboot's settings, and clients may rely on them. Add these lines to {file}, "
-        f"with these values or with those that you want:\n{former_settings.as_toml(missing)}\n"
-        f"If Terraform writes that file, give them to the module instead:\n{former_settings.as_terraform(missing)}"
+    text = (
+        f"Add these lines to {file}. They keep the old server's values; you may write others:\n{former_settings.as_toml(missing)}"
     )
+    if any(name.startswith("zookeeper.") for name in missing):
+        text += f"\nIf Terraform makes the next instances, give the module these too:\n{former_settings.as_terraform(missing)}"
+    return text
 
 
 def of_the_configuration(settings: Settings, members: Configuration) -> Iterator[str]:
@@ -87,7 +177,11 @@ def of_the_others(settings: Settings, members: Configuration, tls: Mapping[str, 
     configuration.
     """
     port, timing = settings.zookeeper.client_port, settings.timing
-    answers = fourletter.send_word(b"mntr", [(s.address, port) for s in members.servers], timing.ask_timeout)
+    endpoints = [(s.address, port) for s in members.servers]
+    for (address, _), said in fourletter.send_word(b"srvr", endpoints, timing.ask_timeout).items():
+        if () < (version := startable.version_in(said or "")) < OLDEST_BESIDE:
+            yield f"{address} runs ZooKeeper {'.'.join(map(str, version))}: upgrade it to 3.8 or newer"
+    answers = fourletter.send_word(b"mntr", endpoints, timing.ask_timeout)
     unfit = []
     for server in members.servers:
         said = answers[server.address, port]
@@ -101,22 +195,26 @@ def of_the_others(settings: Settings, members: Configuration, tls: Mapping[str, 
     if unfit:
         yield (
             f"server {', '.join(unfit)} could not run beside one that zkboot has started: write reconfigEnabled=true and "
-            f"{fourletter.WHITELIST} into the zoo.cfg of every server, and restart one after the other, the leader last"
+            f"{fourletter.WHITELIST} into the zoo.cfg of every server, and restart one after the other, the leader last."
+            " Keep your other four-letter words. With these lines a server starts only if its user may write in that folder"
         )
 
 
 def of_the_own_file(settings: Settings) -> Iterator[str]:
     """Obstacles in this server's own zoo.cfg: zkboot rewrites the file, and uses the data folders of its settings."""
-    node, path = settings.node, configuration.zoo_cfg(settings.node.conf_dir)
-    text = files.read_text(path)
-    if text is None:
-        yield f"{path} does not exist: copy this server's own zoo.cfg there, so that zkboot can read its settings"
+    node, path = settings.node, former_server.file_in(settings.node.conf_dir)
+    if not (theirs := former_server.properties_in(node.conf_dir)):
+        yield f"{path} does not exist: set node.conf_dir, or copy this server's own zoo.cfg there"
         return
-    theirs = configuration.properties(text)
+    if os.path.islink(path):
+        copy = shlex.join(["cp", "-p", "--remove-destination", os.path.realpath(path), path])
+        yield f"{path} is a link, but ZooKeeper and zkboot replace this file: sudo {copy}"
     data = theirs.get("dataDir", "")
     for name, place, ours in (
         ("data_dir", data, node.data_dir),
         ("data_log_dir", theirs.get("dataLogDir", data), node.log_dir),
     ):
-        if os.path.realpath(place) != os.path.realpath(ours):
+        if place and not os.path.isabs(place):
+            yield f"{path} has the relative folder {place}: write its whole path"
+        elif os.path.realpath(place) != os.path.realpath(ours):
             yield f"{path} has the server's files in {place or 'no folder'}, not in {ours}: set node.{name}"

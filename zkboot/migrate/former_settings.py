@@ -5,11 +5,13 @@ that zkboot must make, or that the operator has set, are only listed.
 """
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
+from zkboot.migrate.needs import defined, java_properties
 from zkboot.settings import properties, secrets, sizing
-from zkboot.settings.keys import EXTRA, Settings
+from zkboot.settings.keys import EXTRA, FLAGS, Settings
 from zkboot.settings.problems import in_force
 from zkboot.zookeeper import configuration, zoo_cfg
 
@@ -37,6 +39,11 @@ TICK = "zookeeper.tick_time"
 ADMIN = "admin.enableServer"
 COMPRESSION = "snapshot.compression.method"  # the only checked property that the operator may choose
 NOT_READ = frozenset(name.lower() for name in (*properties.MISNAMED, *properties.IN_JVM_FLAGS))
+HIDDEN = "..."  # stands for a password
+# The JVM's properties for logins and TLS, and those of ZooKeeper that zoo.cfg cannot set.
+KEPT_FLAGS = ("java.security.", "javax.security.", "javax.net.ssl.", "sun.security.", "jdk.tls.", *properties.IN_JVM_FLAGS)
+OF_LOGGING = ("log.", "root.logger", "console.threshold", "jmx.log4j.")  # ZooKeeper's start scripts set these
+OF_MONITORING = ("-javaagent", "-Dcom.sun.management.jmxremote.port")
 
 
 class Compared(NamedTuple):
@@ -51,20 +58,51 @@ class Compared(NamedTuple):
     changed: list[str]
 
 
-def compare(theirs: Mapping[str, str], live: Mapping[str, str], settings: Settings, given: Callable[[str], bool]) -> Compared:
+def compare(
+    theirs: Mapping[str, str],
+    live: Mapping[str, str],
+    settings: Settings,
+    given: Callable[[str], bool],
+    flags: Sequence[str] = (),
+) -> Compared:
     """Compare `theirs` (the server's own zoo.cfg) and `live` (the answer of a running member to `conf`) with the settings.
 
-    `given` tells whether the operator has written a setting.
+    `given` tells whether the operator has written a setting. `flags` are the options of the server's JVM, if it still runs.
     """
-    found = Compared({}, [], [])
+    found, theirs = Compared({}, [], []), {**_as_properties(flags), **theirs}
+    _flags(found, flags, settings, given)
     _limits(found, theirs, live, settings, given)
     _properties(found, theirs, settings, given)
+    if "clientPort" in theirs and "clientPortAddress" not in theirs:
+        found.changed.append("the server listens only at its private IP address: clients on this machine cannot use localhost")
     if "autopurge.purgeInterval" not in theirs and settings.zookeeper.autopurge_interval:
         kept = settings.zookeeper.autopurge_retain
         found.changed.append(f"only the newest {kept} snapshots are kept: zookeeper.autopurge_interval = 0 keeps all")
     if ADMIN not in theirs and zoo_cfg.passed_on(settings.zookeeper).get(ADMIN) == "false":
         found.changed.append(f'the AdminServer is off: "{ADMIN}" = true in [{EXTRA}] keeps it, reachable from this machine only')
     return found
+
+
+def _as_properties(flags: Sequence[str]) -> dict[str, str]:
+    """The lines of zoo.cfg that have the same effect as the options -Dzookeeper.NAME."""
+    unread = {*properties.IN_ZOO_CFG, *properties.FROM_SETTINGS} - {"snapCount"}
+    found = {name.partition(".")[2]: value for name, value in defined(flags).items() if name.startswith("zookeeper.")}
+    return {name: value for name, value in found.items() if name not in unread and not name.startswith(OF_LOGGING)}
+
+
+def _flags(found: Compared, flags: Sequence[str], settings: Settings, given: Callable[[str], bool]) -> None:
+    """Compare the JVM's other options. Those that only tune it are left out: they depend on the version of Java."""
+    zookeeper, theirs = settings.zookeeper, defined(flags)
+    if (heaps := [flag[4:] for flag in flags if flag.startswith("-Xmx")]) and not given("zookeeper.heap"):
+        found.missing["zookeeper.heap"] = f"{sizing.bytes_of(heaps[-1]) // sizing.MIB}m"
+    with suppress(KeyError, ValueError):  # Java ignores a value that is no number
+        if (limit := int(theirs["jute.maxbuffer"], 0)) != zookeeper.jute_maxbuffer:
+            _differs(found, "zookeeper.jute_maxbuffer", str(limit), str(zookeeper.jute_maxbuffer), given)
+    ours = defined(zookeeper.jvm_flags)
+    if lacking := [f"-D{name}={value}" for name, value in theirs.items() if name.startswith(KEPT_FLAGS) and name not in ours]:
+        found.missing[FLAGS] = json.dumps([*zookeeper.jvm_flags, *lacking])
+    if lost := [secrets.without(flag) for flag in flags if flag.startswith(OF_MONITORING) and flag not in zookeeper.jvm_flags]:
+        found.changed.append(f"the JVM runs without {' '.join(lost)}: add what your monitoring needs to {FLAGS}")
 
 
 def _limits(
@@ -97,6 +135,7 @@ def _limits(
 def _properties(found: Compared, theirs: Mapping[str, str], settings: Settings, given: Callable[[str], bool]) -> None:
     """Compare all other properties, which `[zookeeper.extra]` can set."""
     ours, refused, now = configuration.properties(zoo_cfg.render(settings, 0, "", None)), properties.refused(), in_force(settings)
+    ours = {**java_properties(settings.zookeeper), **ours}
     for name, value in theirs.items():
         refusal, mine = properties.named(refused, name), ours.get(name, "")
         if name in properties.FROM_SETTINGS or _is_of(name, OF_THE_MEMBERS) or name.lower() in NOT_READ or mine == value:
@@ -108,7 +147,7 @@ def _properties(found: Compared, theirs: Mapping[str, str], settings: Settings, 
         elif refusal is not None and refusal.concerns(value, now):
             why = refusal.why.removeprefix(f"zkboot writes {name} itself: ").removesuffix("; remove it")
             if name in properties.REFUSED:
-                found.impossible.append(f"with {name}={value} {why}: if clients do not need it, remove it from zoo.cfg")
+                found.impossible.append(f"with {name}={value} {why}: if clients do not need it, remove it on every server")
             else:
                 found.changed.append(f"{name}: {why}")
         elif (refusal is None or name == COMPRESSION) and _plain(mine) != _plain(value):
@@ -123,6 +162,14 @@ def _differs(found: Compared, setting: str, was: str, now: str, given: Callable[
         found.missing[setting] = was
 
 
+def with_values(settings: Settings, missing: Mapping[str, str]) -> Settings:
+    """The settings with the missing properties and flags."""
+    zookeeper = settings.zookeeper
+    extra = {name.removeprefix(f"{EXTRA}."): value for name, value in missing.items() if name.startswith(f"{EXTRA}.")}
+    flags = tuple(json.loads(missing[FLAGS])) if FLAGS in missing else zookeeper.jvm_flags
+    return settings._replace(zookeeper=zookeeper._replace(extra={**zookeeper.extra, **extra}, jvm_flags=flags))
+
+
 def as_toml(missing: Mapping[str, str]) -> str:
     """The values as lines of zkboot.toml."""
     tables: dict[str, list[str]] = {}
@@ -133,7 +180,8 @@ def as_toml(missing: Mapping[str, str]) -> str:
 
 
 def as_terraform(missing: Mapping[str, str]) -> str:
-    """The values as the Terraform module's argument `settings`."""
+    """The values as the Terraform module's argument `settings`. The image has its own folders."""
+    missing = {name: value for name, value in missing.items() if name.startswith("zookeeper.")}
     plain = [f"{name.partition('.')[2]} = {_written(name, v)}" for name, v in missing.items() if not name.startswith(f"{EXTRA}.")]
     extra = [
         f"{json.dumps(name.removeprefix(f'{EXTRA}.'))} = {_written(name, value)}"
@@ -145,8 +193,10 @@ def as_terraform(missing: Mapping[str, str]) -> str:
 
 
 def _written(setting: str, value: str) -> str:
+    if setting == FLAGS:
+        return json.dumps([secrets.without(flag).replace(secrets.HIDDEN, HIDDEN) for flag in json.loads(value)])
     if _is_secret(setting, value):
-        return '"..."'
+        return json.dumps(HIDDEN)
     return value if value.isdecimal() and value == str(int(value)) else json.dumps(value)
 
 

@@ -16,6 +16,7 @@ from zkboot.model import Configuration, Ports, Role, Server
 
 POINTER = "dynamicConfigFile"
 UNFINISHED = (".next", ".tmp", ".zkboot-new")  # only proposed, or still being written by ZooKeeper or zkboot
+PROPERTY = re.compile(r"^[ \t]*([^#!=:\s][^=:\s]*)[ \t]*[=:]?(.*)", re.MULTILINE)
 IP_ADDRESS = re.compile(r"[0-9]+(\.[0-9]+){3}|.*:.*")
 
 
@@ -93,8 +94,7 @@ def text_with_version(configuration: Configuration) -> str:
 
 def properties(text: str) -> dict[str, str]:
     """Parse Java properties, as far as zoo.cfg and the membership files use them."""
-    pairs = (line.partition("=") for line in map(str.strip, text.splitlines()) if line and line[0] not in "#!")
-    return {key.strip(): value.strip() for key, _, value in pairs}
+    return {key: re.sub(r"\\([:=#! ])", r"\1", value.strip()) for key, value in PROPERTY.findall(text)}
 
 
 def pointer(conf_dir: str) -> str | None:
@@ -115,8 +115,11 @@ def committed(conf_dir: str) -> Configuration | None:
 
 
 def own_id(data_dir: str) -> int | None:
-    """The id of this node's server, from the file `myid`; None if there is none. Raises OSError."""
-    text = (files.read_text(f"{data_dir}/myid") or "").strip()
+    """The id of this node's server, from the file `myid`; None if there is none. Raises OSError.
+
+    Debian's package and Puppet make the file a link. It is safe to follow it, because nothing but a number is taken from it.
+    """
+    text = (files.read_text(os.path.realpath(f"{data_dir}/myid")) or "").strip()
     return int(text) if text.isdecimal() else None
 
 

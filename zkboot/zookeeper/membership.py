@@ -159,10 +159,10 @@ class Session:
                 f"{self._address} refuses the super password: its zoo.cfg has another superDigest than the stored secret;"
                 " start that server again through zkboot"
             ) from error
-        except exceptions.SessionClosedRequireSaslError as error:  # the server's answer although it wants a certificate, not SASL
+        except exceptions.SessionClosedRequireSaslError as error:
             raise ZkbootError(
-                f"{self._address} wants a certificate, because zookeeper.tls is required there, and this node showed none;"
-                " `sudo zkboot recover` gets one, or says why not"
+                f"{self._address} wants a certificate (mTLS) or a SASL login, and this node showed none",
+                'with zookeeper.tls = "required", `sudo zkboot recover` gets a certificate, or says why not',
             ) from error
         except (
             exceptions.NoNodeError,

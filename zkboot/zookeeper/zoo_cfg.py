@@ -1,6 +1,7 @@
 """Writes zoo.cfg: renders its static part from the settings. ZooKeeper rewrites the file at every change of members."""
 
 from collections.abc import Mapping
+from os.path import realpath
 from typing import TYPE_CHECKING
 
 from zkboot import files
@@ -78,7 +79,7 @@ def expect_in_place(node: "Node") -> None:
         ),
     ):
         for place in places:
-            if place != now and formats.named(f"{place}/version-2", kind):
+            if realpath(place) != realpath(now) and formats.named(f"{place}/version-2", kind):
                 moved, target = (
                     (f"{place}/*", now) if kind == formats.SNAPSHOT else (f"{place}/version-2/log.*", f"{now}/version-2")
                 )

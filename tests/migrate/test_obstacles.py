@@ -1,0 +1,84 @@
+"""What `zkboot adopt` finds on the machine of a server that others have set up."""
+
+import os
+import subprocess
+import tomllib
+from pathlib import Path
+
+import pytest
+
+from tests.lab.settings import zookeeper_home
+from zkboot.migrate import adoptable, former_settings, startable
+from zkboot.migrate.former_server import Former
+from zkboot.migrate.needs import JAAS, SASL
+from zkboot.operator.commands import Refused
+from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
+from zkboot.zookeeper import configuration
+
+THREE = "".join(f"server.{n}=localhost\\:288{n}\\:388{n}\n" for n in (1, 2, 3))  # as Exhibitor writes them
+
+
+@pytest.fixture
+def settings(tmp_path: Path) -> Settings:
+    (tmp_path / "data/version-2").mkdir(parents=True)
+    (tmp_path / "conf").mkdir()
+    node = Node(f"{tmp_path}/conf", f"{tmp_path}/data", service="process", zookeeper_home=str(zookeeper_home()))
+    return Settings("orders", Aws("bucket"), node)
+
+
+def checked(settings: Settings, lines: str, *flags: str) -> former_settings.Compared:
+    """No server is asked, because the lines name no client port."""
+    file = Path(settings.node.conf_dir, "zookeeper.properties")
+    file.write_text(f"dataDir: {settings.node.data_dir}/\ntickTime 2000\n{lines}")
+    former = Former(1, os.geteuid(), flags, str(file), configuration.properties(file.read_text()), "", "")
+    return adoptable.while_it_runs(settings, former, "", lambda name: False)[0]
+
+
+def test_all_obstacles_are_named_at_once(settings: Settings, tmp_path: Path) -> None:
+    Path(settings.node.conf_dir, "zookeeper.properties").symlink_to(tmp_path / "managed")
+    lines = (
+        f"{THREE}secureClientPort=2281\nsslQuorum=true\nssl.keyStore.location={tmp_path}/gone.jks\nauthProvider.1={SASL}\n"
+        "authProvider.2=com.example.Own\nquorum.auth.kerberos.servicePrincipal=zookeeper/_HOST\n"
+    )
+    found = checked(settings, lines, "-Dzookeeper.skipACL=yes").impossible
+    parts = "skipACL", "is a link", "gone.jks", JAAS, "com.example.Own", "host names in TLS", "_HOST", "no port without TLS"
+    assert all(part in obstacle for part, obstacle in zip(parts, found, strict=True))
+
+
+def test_the_options_of_the_jvm_become_settings(settings: Settings, tmp_path: Path) -> None:
+    (tmp_path / "jaas").write_text("Server { org.apache.zookeeper.server.auth.DigestLoginModule required; };")
+    jaas = f"-D{JAAS}={tmp_path}/jaas"
+    flags = "-Xmx1000m -Xmx2G -Dzookeeper.log.dir=/x -Dzookeeper.extendedTypesEnabled=true -Djavax.net.ssl.keyStorePassword=hush"
+    found = checked(settings, "", jaas, "-javaagent:/opt/jmx.jar", *flags.split())
+    assert tomllib.loads(former_settings.as_toml(found.missing))["zookeeper"] == {
+        "heap": "2048m",
+        "jvm_flags": [jaas, "-Djavax.net.ssl.keyStorePassword=..."],
+        "extra": {"extendedTypesEnabled": "true", "fips-mode": "false"},
+    }
+    assert "-javaagent" in str(found.changed) and "zkboot import" in str(found.impossible)
+
+
+def test_a_hidden_password_that_was_pasted_is_refused(settings: Settings) -> None:
+    (found,) = startable.obstacles(settings._replace(zookeeper=Zookeeper(extra={"ssl.keyStore.password": "..."})), None)
+    assert "write the password" in found
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="SKIPPED, NOT PROVED: only root can give files to another user")
+def test_the_command_that_gives_the_server_its_files_works(settings: Settings) -> None:
+    os.chown(f"{settings.node.data_dir}/version-2", 65534, -1)
+    subprocess.run(next(startable.obstacles(settings, None)).partition(": sudo ")[2], shell=True, check=True)
+    assert "chown" not in str(list(startable.obstacles(settings, None)))
+
+
+@pytest.mark.parametrize(("question", "answer"), [("is-enabled", "enabled"), ("is-active", "activating")])
+def test_a_service_that_would_start_a_second_server_is_refused(
+    settings: Settings, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, question: str, answer: str
+) -> None:
+    (tmp_path / "systemctl").write_text(f'#!/bin/sh\n[ "$*" = "{question} confluent-zookeeper" ] && echo {answer}\n')
+    (tmp_path / "systemctl").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(Refused, match=r"sudo systemctl disable --now confluent-zookeeper$"):
+        adoptable.expect_stopped(settings)
+    assert 'set node.service = "process"' in next(
+        startable.obstacles(settings._replace(node=settings.node._replace(service="systemd")), None)
+    )

@@ -1,0 +1,148 @@
+"""Finds out how a server that others have set up runs on this machine: its process, its files, its service. It only reads."""
+
+import os
+import re
+import shlex
+import subprocess
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from zkboot.errors import ZkbootError
+from zkboot.model import Configuration
+from zkboot.settings.keys import Node
+from zkboot.zookeeper import configuration, jvm, service
+
+FILES = ("zoo.cfg", "zookeeper.properties")  # Kafka and Confluent use the second name
+UNITS = ("zookeeper", "zookeeper-server", "confluent-zookeeper", "kafka-zookeeper")  # of the usual packages and modules
+MAINS = (jvm.MAIN, "org.apache.zookeeper.server.ZooKeeperServerMain")
+IN_ENVIRONMENT = ("JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS")  # a JVM reads options from these too
+
+
+class Former(NamedTuple):
+    """A running server that zkboot did not start."""
+
+    pid: int
+    user: int
+    flags: tuple[str, ...]  # of its JVM
+    file: str  # its zoo.cfg
+    properties: Mapping[str, str]  # in that file
+    home: str  # Apache's distribution with its jars; "" if they are from a package
+    unit: str  # of systemd; "" if there is none
+
+    def uses(self, node: Node) -> bool:
+        return os.path.realpath(self.properties.get("dataDir", "")) == os.path.realpath(node.data_dir)
+
+    @property
+    def how_to_stop(self) -> str:
+        return f"sudo systemctl disable --now {self.unit}" if self.unit else f"process {self.pid}"
+
+
+def find(node: Node) -> Former:
+    """The only server on this machine, or the one that uses the node's data folder. Raises ZkbootError."""
+    servers = list(running())
+    chosen = [server for server in servers if server.uses(node)] or servers
+    if not chosen:
+        raise ZkbootError(
+            "no ZooKeeper server was found that runs on this machine without zkboot",
+            "run this as root while the old server runs. If it runs in a container, move its data with `zkboot import`",
+        )
+    if len(chosen) > 1:
+        folders = ", ".join(server.properties.get("dataDir", server.file) for server in chosen)
+        raise ZkbootError(f"several servers run on this machine, in {folders}", "choose one with --set node.data_dir=FOLDER")
+    return chosen[0]
+
+
+def running() -> Iterator[Former]:
+    for pid in filter(str.isdecimal, os.listdir("/proc")):
+        with suppress(OSError, ValueError):  # the process has ended, or its files are in a container
+            if (found := _of_process(Path("/proc", pid))) and found.properties:
+                yield found
+
+
+def _of_process(process: Path) -> Former | None:
+    command, *words = _text(process / "cmdline").rstrip("\0").split("\0")
+    if os.path.basename(command) != "java" or len(words) < 2 or words[-2] not in MAINS:
+        return None
+    environment = {}
+    with suppress(PermissionError):
+        environment = dict(line.partition("=")[::2] for line in _text(process / "environ").split("\0"))
+    flags = [*(flag for name in IN_ENVIRONMENT for flag in shlex.split(environment.get(name, ""))), *words[:-2]]
+    path = process / "cwd" / words[-1]
+    file = path.parent.resolve() / path.name
+    homes = re.findall(
+        r"(/[^:]*)/lib/(?:\*|zookeeper-[0-9][^:/]*)(?=:)", ":".join([*flags, environment.get("CLASSPATH", ""), ""])
+    )
+    # A server that was started by hand or by cron is in a unit too, which must not be stopped.
+    unit = re.search(r"/([^/\n]*(?:zoo|zk|exhibitor)[^/\n]*\.service)$", _text(process / "cgroup"), re.MULTILINE)
+    return Former(
+        pid=int(process.name),
+        user=int(_text(process / "status").partition("\nUid:")[2].split()[0]),
+        flags=tuple(flag for flag in flags if flag.startswith("-")),
+        file=str(file),
+        properties=configuration.properties(_text(file)),
+        home=next((os.path.realpath(home) for home in homes if any(Path(home).glob("lib/zookeeper-[0-9]*.jar"))), ""),
+        unit=unit[1] if unit else "",
+    )
+
+
+def _text(path: Path) -> str:
+    return path.read_text(errors="replace") if path.is_file() else ""
+
+
+def file_in(conf_dir: str) -> str:
+    """The server's configuration file, as it is found when the server is stopped."""
+    paths = [f"{conf_dir}/{name}" for name in FILES]
+    return next(filter(os.path.lexists, paths), paths[0])
+
+
+def properties_in(conf_dir: str) -> dict[str, str]:
+    return configuration.properties(_text(Path(file_in(conf_dir))))
+
+
+def members(properties: Mapping[str, str]) -> Configuration | None:
+    """The members as the server's files name them; None if they name none that zkboot understands. Raises Unsupported."""
+    lines = "".join(f"{name}={value}\n" for name, value in properties.items())
+    try:
+        lines += _text(Path(properties.get(configuration.POINTER, "")))
+        return configuration.parse(lines, client_port=int(properties.get("clientPort", 0)))
+    except ValueError:
+        return None
+
+
+def place(former: Former) -> dict[str, str]:
+    """The settings that say where the server's files and ports are."""
+    data, logs = former.properties.get("dataDir", ""), former.properties.get("dataLogDir", "")
+    found = {
+        "node.service": "" if has_own_unit() else "process",
+        "node.zookeeper_home": former.home,
+        "node.conf_dir": os.path.dirname(former.file),
+        "node.data_dir": os.path.realpath(data) if os.path.isabs(data) else "",
+        "node.data_log_dir": os.path.realpath(logs) if os.path.isabs(logs) and logs != data else "",
+    }
+    if (listed := members(former.properties)) and (own := listed.server(configuration.own_id(data) or 0)):
+        found |= {f"zookeeper.{name}": str(getattr(own, name) or "") for name in ("client_port", "quorum_port", "election_port")}
+    return {name: value for name, value in found.items() if value}
+
+
+def has_own_unit() -> bool:
+    """Whether zookeeper.service is the image's. Packages have a unit of the same name, which ignores zkboot's settings."""
+    return "/java.arguments" in _systemctl("cat", service.UNIT)
+
+
+def units_that_start_it() -> list[str]:
+    """The units that would start the server again, at a reboot or in a moment."""
+    return [
+        unit for unit in UNITS if _systemctl("is-enabled", unit) == "enabled" or _systemctl("is-active", unit) == "activating"
+    ]
+
+
+def _systemctl(*arguments: str) -> str:
+    try:
+        command = ["systemctl", *arguments]
+        return subprocess.run(
+            command, capture_output=True, text=True, timeout=service.SYSTEMCTL_SECONDS, check=False
+        ).stdout.strip()
+    except (FileNotFoundError, subprocess.TimeoutExpired):
+        return ""
