@@ -38,7 +38,7 @@ def stopped(node: Machine, level: Level | None, after: int) -> bool:
 
 
 def trusts_itself(node: Machine) -> bool:
-    """Return whether the node trusts the authority of its own certificate. Otherwise its server could not connect to itself."""
+    """Return whether the node trusts the CA of its own certificate. Otherwise its server could not connect to itself."""
     *_, signer = parameters.BLOCK.finditer(node.file("node.pem"))
     return signer.group() in node.file("members.pem")
 
@@ -54,7 +54,7 @@ def test_a_first_start_goes_on_wherever_it_was_stopped(tmp_path: Path) -> None:
 
 
 def test_a_new_authority_is_never_used_before_it_is_trusted(tmp_path: Path) -> None:
-    """The node was off while the authority was new, so it learns to trust it and gets a certificate of it at once."""
+    """The node was off while the CA was new, so it learns to trust it and gets a certificate of it at once."""
     first, second = (parameters.new("orders", at) for at in (NOW, NOW + DAY))
     for written in count():
         ssm = Ssm()
@@ -73,7 +73,7 @@ def test_a_new_authority_is_never_used_before_it_is_trusted(tmp_path: Path) -> N
 
 
 def test_a_renewal_that_has_written_only_the_authorities_goes_on() -> None:
-    """All authorities are lost, and the command is stopped before it writes the file for clients. Typed again, it writes it."""
+    """All CAs are lost, and the command is stopped before it writes the file for clients. Typed again, it writes it."""
     old = parameters.client_file(parameters.new("orders", NOW), NOW)
     text = next_step("orders", None, old, NOW).authorities
     assert text is not None

@@ -1,4 +1,4 @@
-"""A node's certificate. It is made from the authorities in SSM, renewed in time, and kept while SSM is away."""
+"""A node's certificate. It is made from the CAs in SSM, renewed in time, and kept while SSM is away."""
 
 import json
 import ssl
@@ -160,11 +160,11 @@ def test_a_level_outlives_a_start_that_knows_no_record(node: Machine) -> None:
 @pytest.mark.parametrize(
     ("value", "says"),
     [
-        ("a password", "does not hold zkboot's certificate authorities: it has 0 PEM blocks"),
-        ("other", "holds the certificate authorities of cluster other, not of orders"),
-        ("half", "holds no authority for clients"),
+        ("a password", "does not hold zkboot's CAs: it has 0 PEM blocks"),
+        ("other", "holds the CAs of cluster other, not of orders"),
+        ("half", "holds no CA for clients"),
         ("swapped", "does not belong to the key before it"),
-        (None, "the parameter /zkboot/orders/ca is missing, which has the certificate authorities"),
+        (None, "the parameter /zkboot/orders/ca is missing, which has the CAs"),
     ],
 )
 def test_a_parameter_that_is_wrong_is_told_and_nothing_changes(node: Machine, ssm: Ssm, value: str | None, says: str) -> None:
@@ -183,13 +183,13 @@ def test_a_parameter_that_is_wrong_is_told_and_nothing_changes(node: Machine, ss
 
 
 def test_an_operator_is_told_in_time_that_the_authorities_end(node: Machine, ssm: Ssm) -> None:
-    """The renewal of the authorities takes 60 days. Then the figure and its alarm tell it, too."""
+    """The renewal of the CAs takes 60 days. Then the figure and its alarm tell it, too."""
     seen = {}
     for left in (100, 70, 0):
         node.time = NOW + (authority.AUTHORITY_DAYS - left) * DAY
         seen[left] = str(learn(lambda: node.tls.prepare(None))), tls_folder.days(str(node.conf), node.time)
     assert seen[100] == ("", 30.0)
-    assert seen[70] == ("; the certificate authorities end on 2037-01-12: run `zkboot authority renew`", 10.0)
+    assert seen[70] == ("; the CAs expire on 2037-01-12: run `zkboot authority renew`", 10.0)
     assert "if this node's clock is right (chronyc tracking), run `zkboot authority renew`" in seen[0][0]
 
 

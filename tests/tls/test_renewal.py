@@ -1,4 +1,4 @@
-"""New authorities for a serving ensemble. Each run of `zkboot authority renew` does the step for the time that has passed."""
+"""New CAs for a serving ensemble. Each run of `zkboot authority renew` does the step for the time that has passed."""
 
 from unittest.mock import MagicMock
 
@@ -25,11 +25,11 @@ def test_members_come_first_then_the_clients_then_nothing_until_the_old_ones_are
         known = parameters.of_text(step.authorities, "orders", "ca") if step.authorities else known
         client = step.client or client
     assert said == [
-        (True, False, "there are new authorities, and members use them within an hour"),
-        (False, False, "not all members know the new authorities yet"),
+        (True, False, "there are new CAs, and members use them within an hour"),
+        (False, False, "not all members know the new CAs yet"),
         (False, True, "there is a new file for clients"),
         (False, False, "nothing is left to do"),
-        (True, False, "there are new authorities, and members use them within an hour"),
+        (True, False, "there are new CAs, and members use them within an hour"),
     ]
     assert len(known.of(MEMBERS)) == len(known.of(CLIENTS)) == 2, "the first ones are forgotten"
 
@@ -48,7 +48,7 @@ def test_what_a_client_shows_is_trusted_at_each_moment() -> None:
 
 def test_lost_authorities_are_made_anew() -> None:
     step = next_step("orders", None, None, NOW)
-    assert step.authorities and step.client and step.said.startswith("all authorities are new. Members use them")
+    assert step.authorities and step.client and step.said.startswith("all CAs are new. Members use them")
 
 
 def test_a_mistyped_cluster_gets_no_authorities(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:

@@ -1,8 +1,8 @@
-"""`zkboot authority renew`: replaces the certificate authorities of a running ensemble.
+"""`zkboot authority renew`: replaces the CAs of a running ensemble.
 
 The operator needs the right to overwrite the SSM parameters. The operator runs the command twice: the first run makes the new
-authorities, the second run makes a client file from them. In between, the members learn to trust the new authorities. They do so
-when they next ask AWS, after an hour at the latest. The age of the authorities decides when the new ones sign certificates for
+CAs, the second run makes a client file from them. In between, the members learn to trust the new CAs. They do so
+when they next ask AWS, after an hour at the latest. The age of the CAs decides when the new ones sign certificates for
 members, and how long the old ones are trusted.
 """
 
@@ -18,7 +18,7 @@ from zkboot.settings.loading import load
 from zkboot.tls import parameters
 from zkboot.tls.parameters import CLIENTS, MEMBERS, SPREAD, Authorities
 
-KNOWN = 2 * 3600.0  # seconds after which every running member trusts a new authority
+KNOWN = 2 * 3600.0  # seconds after which every running member trusts a new CA
 
 
 class Step(NamedTuple):
@@ -53,21 +53,21 @@ def renew(options: argparse.Namespace) -> str:
 def next_step(cluster: str, known: Authorities | None, client: str | None, now: float) -> Step:
     if known is None or known.of(MEMBERS)[-1].ends <= now:
         new = parameters.new(cluster, now)
-        said = "all authorities are new. Members use them within an hour, and then every client must fetch its file again"
+        said = "all CAs are new. Members use them within an hour, and then every client must fetch its file again"
         return Step(parameters.to_text(new), parameters.client_file(new, now), said)
     newest = known.of(CLIENTS)[-1]
     learned, signs = newest.begins + KNOWN, newest.begins + SPREAD
     if client is None or newest.pem not in client:
         if now < learned:
-            return Step(None, None, f"not all members know the new authorities yet: run this again after {_instant(learned)}")
+            return Step(None, None, f"not all members know the new CAs yet: run this again after {_instant(learned)}")
         said = f"there is a new file for clients: each must fetch it before {_instant(signs)}, when members use new certificates"
         return Step(None, parameters.client_file(known, now, newest), said)
     over = signs + parameters.LIFE
     if len(known.of(CLIENTS)) > 1 and now < over:
-        return Step(None, None, f"nothing is left to do: the old authorities stay valid until {_instant(over)}")
+        return Step(None, None, f"nothing is left to do: the old CAs stay valid until {_instant(over)}")
     trusted = Authorities(tuple(one for whose in (MEMBERS, CLIENTS) for one in known.trusted(whose, now)))
     both = Authorities(trusted.known + parameters.new(cluster, now).known)
-    said = f"there are new authorities, and members use them within an hour: run this again after {_instant(now + KNOWN)}"
+    said = f"there are new CAs, and members use them within an hour: run this again after {_instant(now + KNOWN)}"
     return Step(parameters.to_text(both), None, said)
 
 

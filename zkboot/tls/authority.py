@@ -1,6 +1,6 @@
-"""Makes certificate authorities, and signs certificates with them. This module never writes to a disk.
+"""Makes CAs, and signs certificates with them. This module never writes to a disk.
 
-The keys are P-256: they are so small that two authorities and their successors fit into one SSM parameter. Each certificate is
+The keys are P-256: they are so small that two CAs and their successors fit into one SSM parameter. Each certificate is
 valid from one hour before it was made, because another member's clock may be behind.
 """
 
@@ -19,7 +19,7 @@ BACK = timedelta(hours=1)
 
 
 class Authority(NamedTuple):
-    """A certificate authority with its key and certificate. `of` is `members` or `clients`: the certificates that it signs."""
+    """A CA with its key and certificate. `of` is `members` or `clients`: the certificates that it signs."""
 
     of: str
     cluster: str
@@ -36,12 +36,12 @@ class Authority(NamedTuple):
 
     @property
     def pem(self) -> str:
-        """The certificate without the key, for a list of trusted authorities."""
+        """The certificate without the key, for a list of trusted CAs."""
         return pem_of(self.certificate)
 
 
 class Signed(NamedTuple):
-    """A new certificate with its key, as one PEM text that ends with its authority's certificate."""
+    """A new certificate with its key, as one PEM text that ends with its CA's certificate."""
 
     pem: str
     ends: float  # seconds since 1970
@@ -71,7 +71,7 @@ def make(of: str, cluster: str, now: float) -> Authority:
 def sign(authority: Authority, name: str, names: Iterable[str], now: float, days: float) -> Signed:
     """Sign a new certificate, which both a server and a client can use.
 
-    `names` are the IP addresses and host names in the certificate. It never ends later than its authority.
+    `names` are the IP addresses and host names in the certificate. It never ends later than its CA.
     """
     key = ec.generate_private_key(ec.SECP256R1())
     days = min(days, (authority.ends - now) / 86_400)

@@ -3,8 +3,6 @@
 Two servers understand each other if their levels differ by at most 1. So a running ensemble can change to TLS and back: its
 members are replaced, and each replacement changes the level by 1 ("Upgrading existing non-TLS cluster" in ZooKeeper's
 administrator's guide).
-
-The quick check of each minute reads the level, so this module imports nothing slow.
 """
 
 from collections.abc import Collection
@@ -14,11 +12,7 @@ from zkboot.model import Level
 # accepts and makes only TLS connections
 
 
-WANTED_LEVEL = {
-    "off": Level.PLAIN,
-    "on": Level.ALONE,
-    "required": Level.ALONE,
-}  # the level that the setting zookeeper.tls asks for
+WANTED_LEVEL = {"off": Level.PLAIN, "on": Level.ALONE, "required": Level.ALONE}  # by the setting zookeeper.tls
 
 
 def for_new_member(wish: Level, others: Collection[Level]) -> Level:

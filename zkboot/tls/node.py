@@ -1,6 +1,6 @@
 """Manages TLS on this node: makes and renews its certificate, stores its server's level, and lets zkboot itself connect.
 
-The authorities' keys are only in the memory of this process, and only while it signs a certificate. They are never on the disk.
+The CAs' keys are only in the memory of this process, and only while it signs a certificate. They are never on the disk.
 """
 
 import hashlib
@@ -65,7 +65,7 @@ class NodeTls(Tls):
                 if held is None:
                     raise
                 if held.ends <= self._clock.now():
-                    raise UnknownFact(f"this node's certificate has ended, and there is no new one: {error}") from error
+                    raise UnknownFact(f"this node's certificate has expired, and there is no new one: {error}") from error
                 tls_folder.write(self._conf_dir, held._replace(level=level))
                 return f"; the present certificate stays in use, because of this error: {error}"
 
@@ -93,9 +93,9 @@ class NodeTls(Tls):
         return for_new_member(wished(self._settings.zookeeper, others), others) if others else Level.PLAIN
 
     def _certify(self, level: Level | None, held: Held | None) -> str:
-        """Update the files on the disk: renew the certificate if necessary, and write the authorities that are trusted now.
+        """Update the files on the disk: renew the certificate if necessary, and write the CAs that are trusted now.
 
-        Returns an addition to the turn's sentence if an operator must renew the authorities, else "".
+        Returns an addition to the turn's sentence if an operator must renew the CAs, else "".
         """
         from zkboot.tls import authority, parameters
 
@@ -105,8 +105,7 @@ class NodeTls(Tls):
         ended = time.strftime("%Y-%m-%d", time.gmtime(signing.ends))
         if signing.ends <= now:
             raise UnknownFact(
-                f"the certificate authorities ended on {ended}: if this node's clock is right (chronyc tracking), run `zkboot"
-                " authority renew`"
+                f"the CAs expired on {ended}: if this node's clock is right (chronyc tracking), run `zkboot authority renew`"
             )
         me = self._metadata.me()
         names = (me.address, *LOCAL, load_balancer(me.scope.region), *self._names(), *self._settings.zookeeper.tls_names)
@@ -122,7 +121,7 @@ class NodeTls(Tls):
         with step("write certificate"):
             tls_folder.write(self._conf_dir, held, contents)
         due = authorities.renew_by - now < parameters.LIFE / 2
-        return f"; the certificate authorities end on {ended}: run `zkboot authority renew`" if due else ""
+        return f"; the CAs expire on {ended}: run `zkboot authority renew`" if due else ""
 
     def _names(self) -> tuple[str, ...]:
         """This server's names in DNS."""
@@ -130,9 +129,9 @@ class NodeTls(Tls):
         return (name, *([name_of(name, server_id)] if server_id else [])) if name else ()
 
     def _authorities(self, held: Held | None, now: float) -> "Authorities":
-        """The authorities from SSM. If there are none, this node creates them.
+        """The CAs from SSM. If there are none, this node creates them.
 
-        But if this cluster already uses certificates, the authorities must have existed before. Then this raises UnknownFact,
+        But if this cluster already uses certificates, the CAs must have existed before. Then this raises UnknownFact,
         because an operator must put them back or renew them.
         """
         from zkboot.tls import parameters
@@ -143,8 +142,7 @@ class NodeTls(Tls):
         if text is None:
             if held is not None or client is not None:
                 raise UnknownFact(
-                    f"the parameter {at} is missing, which has the certificate authorities: put its value back, or"
-                    " run `zkboot authority renew`"
+                    f"the parameter {at} is missing, which has the CAs: put its value back, or run `zkboot authority renew`"
                 )
             self._store.create_secret(at, parameters.to_text(parameters.new(self._settings.cluster, now)))
             text = self._store.secret(at)  # read them back: another node may have been first

@@ -1,8 +1,8 @@
-"""Reads and writes the texts of two SSM parameters: the certificate authorities with their keys, and the file for clients.
+"""Reads and writes the texts of two SSM parameters: the CAs with their keys, and the file for clients.
 
-Only nodes may read the parameter with the authorities. It contains PEM blocks: each key is followed by its certificate, the
-oldest authority first. A new authority is trusted at once. It signs certificates for members only after every client had enough
-time to learn of it. The old authority is trusted until the last certificate that it signed has ended.
+Only nodes may read the parameter with the CAs. It contains PEM blocks: each key is followed by its certificate, the
+oldest CA first. A new CA is trusted at once. It signs certificates for members only after every client had enough
+time to learn of it. The old CA is trusted until the last certificate that it signed has ended.
 """
 
 import re
@@ -21,12 +21,12 @@ from zkboot.tls.authority import Authority
 MEMBERS, CLIENTS = "members", "clients"
 CLIENT = "client"  # the name in a client's certificate; ACLs of the scheme x509 contain it
 LIFE = 30 * 86_400.0  # seconds for which a member's certificate is valid
-SPREAD = 30 * 86_400.0  # seconds until a new authority signs for members; the first authority signs at once
+SPREAD = 30 * 86_400.0  # seconds until a new CA signs for members; the first CA signs at once
 BLOCK = re.compile("-----BEGIN ([A-Z ]+)-----.*?-----END \\1-----\n?", re.DOTALL)
 
 
 class Authorities(NamedTuple):
-    """All certificate authorities of a cluster, the oldest first."""
+    """All CAs of a cluster, the oldest first."""
 
     known: tuple[Authority, ...]
 
@@ -34,17 +34,17 @@ class Authorities(NamedTuple):
         return tuple(one for one in self.known if one.of == whose)
 
     def signing(self, whose: str, now: float) -> Authority:
-        """The authority that signs now: the newest one that all members and clients trust by now."""
+        """The CA that signs now: the newest one that all members and clients trust by now."""
         first, *more = self.of(whose)
         return next((one for one in reversed(more) if one.begins + SPREAD <= now), first)
 
     @property
     def renew_by(self) -> float:
-        """When the newest authorities need successors, which must have spread before these end. Seconds since 1970."""
+        """When the newest CAs need successors, which must have spread before these end. Seconds since 1970."""
         return min(self.of(whose)[-1].ends for whose in (MEMBERS, CLIENTS)) - SPREAD - LIFE
 
     def trusted(self, whose: str, now: float) -> tuple[Authority, ...]:
-        """The trusted authorities: all except those whose signed certificates have all ended."""
+        """The trusted CAs: all except those whose signed certificates have all ended."""
         known = self.of(whose)
         successors = (*known[1:], None)
         return tuple(
@@ -55,7 +55,7 @@ class Authorities(NamedTuple):
 
 
 def names(cluster: str) -> tuple[str, str]:
-    """The names of both parameters: the one with the authorities, and the one with the file for clients."""
+    """The names of both parameters: the one with the CAs, and the one with the file for clients."""
     return f"/zkboot/{cluster}/ca", f"/zkboot/{cluster}/client"
 
 
@@ -73,23 +73,20 @@ def of_text(text: str, cluster: str, parameter: str) -> Authorities:
     try:
         known = tuple(_pairs(text))
     except ValueError as error:
-        raise UnknownFact(
-            f"the parameter {parameter} does not hold zkboot's certificate authorities: {error}; {advice}"
-        ) from error
+        raise UnknownFact(f"the parameter {parameter} does not hold zkboot's CAs: {error}; {advice}") from error
     if missing := [whose for whose in (MEMBERS, CLIENTS) if whose not in {one.of for one in known}]:
-        raise UnknownFact(f"the parameter {parameter} holds no authority for {' and '.join(missing)}; {advice}")
+        raise UnknownFact(f"the parameter {parameter} holds no CA for {' and '.join(missing)}; {advice}")
     if others := {one.cluster for one in known} - {cluster}:
         raise UnknownFact(
-            f"the parameter {parameter} holds the certificate authorities of cluster {', '.join(sorted(others))}, not of"
-            f" {cluster}; {advice}"
+            f"the parameter {parameter} holds the CAs of cluster {', '.join(sorted(others))}, not of {cluster}; {advice}"
         )
     return Authorities(known)
 
 
 def client_file(authorities: Authorities, now: float, by: Authority | None = None) -> str:
-    """The file for clients: a client's key and certificate, and the authorities that it trusts.
+    """The file for clients: a client's key and certificate, and the CAs that it trusts.
 
-    The certificate is valid as long as its authority.
+    The certificate is valid as long as its CA.
     """
     signing = by or authorities.signing(CLIENTS, now)
     signed = authority.sign(signing, CLIENT, (), now, (signing.ends - now) / 86_400)
@@ -101,7 +98,7 @@ def bundle(trusted: Iterable[Authority]) -> str:
 
 
 def _pairs(text: str) -> Iterable[Authority]:
-    """The authorities in a text. Raises ValueError if the text is not valid."""
+    """The CAs in a text. Raises ValueError if the text is not valid."""
     blocks = [match.group().encode() for match in BLOCK.finditer(text)]
     if not blocks or len(blocks) % 2:
         raise ValueError(f"it has {len(blocks)} PEM blocks, and each key must be followed by its certificate")

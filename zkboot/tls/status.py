@@ -10,14 +10,14 @@ SPEAKS = {
     Level.PLAIN: "plain text",
     Level.TAKES: "plain text (TLS is understood too)",
     Level.SPEAKS: "TLS (plain text is understood too)",
-    Level.ALONE: "TLS alone",
+    Level.ALONE: "TLS alone (mTLS)",
 }
 
 RENEWED = 15  # days: a certificate is renewed at the latest this long before its end, or slightly later if a turn is late
 
 
 def is_late(days: float | None) -> bool:
-    """Whether a renewal is late, if so many days are left: that of the node's certificate, or of the authorities."""
+    """Whether a renewal is late, if so many days are left: that of the node's certificate, or of the CAs."""
     return days is not None and days < RENEWED - 1
 
 
@@ -54,4 +54,4 @@ class TlsStatus(NamedTuple):
         if is_late(self.certificate_days):
             yield f"TLS: a renewal is late, with {self.certificate_days:.0f} days left: `sudo zkboot recover` says why"
         elif self.certificate_days is not None:
-            yield f"TLS: this node's certificate lasts {self.certificate_days:.0f} more days"
+            yield f"TLS: this node's certificate expires in {self.certificate_days:.0f} days"

@@ -1,20 +1,14 @@
-"""The TLS level that the settings ask for.
-
-The quick check of each minute checks the settings with this module, so it imports nothing slow.
-"""
+"""The TLS level that the settings ask for."""
 
 from collections.abc import Collection
-from typing import TYPE_CHECKING
 
 from zkboot.model import Level
+from zkboot.settings.keys import Zookeeper
 from zkboot.settings.tls_properties import by_hand
 from zkboot.tls.levels import WANTED_LEVEL
 
-if TYPE_CHECKING:
-    from zkboot.settings.keys import Zookeeper
 
-
-def wished(zookeeper: "Zookeeper", known: Collection[int]) -> Level:
+def wished(zookeeper: Zookeeper, known: Collection[int]) -> Level:
     """The level that the settings ask for. `known` are the levels of all members, and this node's own former level.
 
     Without the setting, an ensemble keeps what it has. A new ensemble uses TLS, unless the operator has set properties for TLS by
@@ -26,12 +20,12 @@ def wished(zookeeper: "Zookeeper", known: Collection[int]) -> Level:
     return Level.PLAIN if plain else Level.ALONE
 
 
-def named(zookeeper: "Zookeeper", known: Collection[int]) -> str:
+def named(zookeeper: Zookeeper, known: Collection[int]) -> str:
     """The setting, or what it stands for where it is not given: `on` or `off`."""
     return zookeeper.tls or ("on" if wished(zookeeper, known) else "off")
 
 
-def why_off(zookeeper: "Zookeeper", known: Collection[int]) -> str:
+def why_off(zookeeper: Zookeeper, known: Collection[int]) -> str:
     """Why TLS is off although the settings do not say so; "" if it is on, or was switched off. `known` is as for `wished`."""
     if zookeeper.tls or wished(zookeeper, known):
         return ""

@@ -5,15 +5,12 @@ It is in an argument file (java(1)), which zkboot rewrites before each start. It
 
 import os
 import shutil
-from typing import TYPE_CHECKING
 
 from zkboot import files
 from zkboot.errors import SettingsError
 from zkboot.settings import sizing
+from zkboot.settings.keys import Settings
 from zkboot.zookeeper import configuration, tls_folder
-
-if TYPE_CHECKING:
-    from zkboot.settings.loading import Settings
 
 MAIN = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
 
@@ -33,7 +30,7 @@ TLS_FLAGS = (
 )
 
 
-def arguments(settings: "Settings", memory: int) -> list[str]:
+def arguments(settings: Settings, memory: int) -> list[str]:
     """The JVM's arguments for a machine with `memory` bytes of memory."""
     node, zookeeper = settings.node, settings.zookeeper
     heap = zookeeper.heap or sizing.heap(memory)
@@ -69,7 +66,7 @@ def _diagnostics(heap: int) -> list[str]:
     return [collector, "-XX:+HeapDumpOnOutOfMemoryError", f"-XX:HeapDumpPath={dump}"]
 
 
-def jars(settings: "Settings") -> list[str]:
+def jars(settings: Settings) -> list[str]:
     """The paths of ZooKeeper's jars and of all jars that it needs. Raises SettingsError if there are none."""
     lib = f"{settings.node.zookeeper_home}/lib"
     found = [f"{lib}/{name}" for name in files.listing(lib) if name.endswith(".jar")]
@@ -78,7 +75,7 @@ def jars(settings: "Settings") -> list[str]:
     return found
 
 
-def java(settings: "Settings") -> str:
+def java(settings: Settings) -> str:
     """The path of the java command. Raises SettingsError if there is no such command."""
     found = shutil.which(settings.node.java)
     if found is None:
@@ -88,7 +85,7 @@ def java(settings: "Settings") -> str:
     return found
 
 
-def expect_heap(settings: "Settings") -> None:
+def expect_heap(settings: Settings) -> None:
     """Raises SettingsError for a flag that stops every JVM on this machine from starting: an initial heap above the maximum.
 
     If the heap is set, this was already checked when the settings were read.
@@ -102,7 +99,7 @@ def expect_heap(settings: "Settings") -> None:
             )
 
 
-def write_arguments(settings: "Settings") -> str:
+def write_arguments(settings: Settings) -> str:
     """Write the argument file, with one quoted argument on each line. Returns its path."""
     path = f"{settings.node.run_dir}/java.arguments"
     with files.unknown_on_error():

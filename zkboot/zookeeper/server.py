@@ -1,22 +1,19 @@
 """This node's server and the ensemble: ServerApi on real servers."""
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from zkboot import files
 from zkboot.errors import SettingsError, UnknownFact
 from zkboot.model import Change, Comparison, Configuration, Identity, Mode, Process
+from zkboot.settings.keys import Settings
 from zkboot.world import PLAIN, Peer, Tls, View
 from zkboot.zookeeper import configuration, fourletter, membership, service
-
-if TYPE_CHECKING:
-    from zkboot.settings.loading import Settings
 
 
 class NodeServer:
     """See zkboot.world.ServerApi."""
 
-    def __init__(self, settings: "Settings", tls: Tls = PLAIN, password: membership.Password = lambda: None) -> None:
+    def __init__(self, settings: Settings, tls: Tls = PLAIN, password: membership.Password = lambda: None) -> None:
         self._settings = settings
         self._tls = tls
         self._password = password

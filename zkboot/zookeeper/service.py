@@ -10,14 +10,12 @@ import signal
 import subprocess
 import time
 from contextlib import suppress
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from zkboot import files
 from zkboot.errors import SettingsError, UnknownFact
+from zkboot.settings.keys import Node, Settings
 from zkboot.zookeeper import jvm
-
-if TYPE_CHECKING:
-    from zkboot.settings.keys import Node, Settings
 
 UNIT = "zookeeper.service"
 STOP_SECONDS = 5.0  # an orderly stop takes less; the SIGKILL after it loses no data, because every transaction was synced
@@ -62,7 +60,7 @@ class Service(Protocol):
         """Check that the server can start on this machine. Raises SettingsError if it cannot."""
 
 
-def of(settings: "Settings") -> Service:
+def of(settings: Settings) -> Service:
     return Systemd(settings) if settings.node.service == "systemd" else Supervised(settings)
 
 
@@ -82,7 +80,7 @@ class Supervised:
     If there is a file `zookeeper.wanted` beside the pid file, the server should be running, and its end is unexpected.
     """
 
-    def __init__(self, settings: "Settings") -> None:
+    def __init__(self, settings: Settings) -> None:
         self._settings = settings
         self._data_dir = settings.node.data_dir
         self._pid_file = f"{settings.node.run_dir}/zookeeper.pid"
@@ -194,7 +192,7 @@ class Supervised:
         return False
 
 
-def owners(node: "Node") -> dict[str, int]:
+def owners(node: Node) -> dict[str, int]:
     """The user id that owns each folder and file that a server writes. Raises OSError."""
     below = f"{node.data_dir}/version-2", f"{node.log_dir}/version-2"
     found = {}
@@ -204,7 +202,7 @@ def owners(node: "Node") -> dict[str, int]:
     return found
 
 
-def user_of(node: "Node") -> int:
+def user_of(node: Node) -> int:
     """The user id for a supervised server: the owner of its files. If these have several owners, only root can use them all."""
     found = set(owners(node).values())
     return found.pop() if len(found) == 1 and os.geteuid() == 0 else os.geteuid()
@@ -240,7 +238,7 @@ class Systemd:
     checks again.
     """
 
-    def __init__(self, settings: "Settings") -> None:
+    def __init__(self, settings: Settings) -> None:
         self._settings = settings
 
     def age(self) -> float | None:

@@ -20,15 +20,15 @@ class Held(NamedTuple):
 
     level: Level | None  # the TLS level for which the server was last prepared; None before the first time
     ends: float = 0.0  # seconds since 1970: when the node's certificate ends; 0 without one
-    made_for: str = ""  # a hash of the authority and the names in the certificate: if it changes, a new certificate is made
-    renew_by: float = math.inf  # seconds since 1970: when an operator must have renewed the authorities
+    made_for: str = ""  # a hash of the CA and the names in the certificate: if it changes, a new certificate is made
+    renew_by: float = math.inf  # seconds since 1970: when an operator must have renewed the CAs
 
 
 class Contents(NamedTuple):
     """The PEM texts of the files.
 
-    `node` is the node's key and certificate. `members` are the authorities that the server trusts for connections of members,
-    `everybody` are the authorities that it trusts for all connections.
+    `node` is the node's key and certificate. `members` are the CAs that the server trusts for connections of members,
+    `everybody` are the CAs that it trusts for all connections.
     """
 
     node: str
@@ -51,7 +51,7 @@ def read(conf_dir: str) -> Held | None:
 
 
 def days(conf_dir: str, now: float) -> float | None:
-    """The number of days until the certificate ends or the authorities must be renewed; None if the server does not use TLS."""
+    """The number of days until the certificate ends or the CAs must be renewed; None if the server does not use TLS."""
     held = read(conf_dir)
     return round((min(held.ends, held.renew_by) - now) / 86_400, 1) if held and held.level else None
 
@@ -59,7 +59,7 @@ def days(conf_dir: str, now: float) -> float | None:
 def write(conf_dir: str, held: Held, contents: Contents | None = None) -> None:
     """Write the files. Each file is written whole or not at all, and only if it changes, because the server watches the files.
 
-    The trusted authorities are written before the node's certificate, because a new authority must be trusted before certificates
+    The trusted CAs are written before the node's certificate, because a new CA must be trusted before certificates
     from it are used. `held` is written last, because it says that the other files are complete.
     """
     folder = place(conf_dir)

@@ -2,18 +2,14 @@
 
 from collections.abc import Mapping
 from os.path import realpath
-from typing import TYPE_CHECKING
 
 from zkboot import files
 from zkboot.errors import UnknownFact
 from zkboot.settings import metrics_properties, properties
+from zkboot.settings.keys import Node, Settings, Zookeeper
 from zkboot.settings.problems import written_as
 from zkboot.zookeeper import configuration, formats
 from zkboot.zookeeper.fourletter import WHITELIST
-
-if TYPE_CHECKING:
-    from zkboot.settings.keys import Node, Zookeeper
-    from zkboot.settings.loading import Settings
 
 DIGEST = "DigestAuthenticationProvider.superDigest"
 TREE_DIGESTS, LAST_ZXID = "digest.enabled", "serializeLastProcessedZxid.enabled"
@@ -38,7 +34,7 @@ def is_written(conf_dir: str) -> bool:
     return "dataDir" in configuration.properties(files.read_text(configuration.zoo_cfg(conf_dir)) or "")
 
 
-def render(settings: "Settings", init_limit: int, digest: str, dynamic_file: str | None) -> str:
+def render(settings: Settings, init_limit: int, digest: str, dynamic_file: str | None) -> str:
     """The text of zoo.cfg. `digest` is from `super_digest`; `dynamic_file` is the path of the committed configuration."""
     from jinja2 import Environment, PackageLoader, StrictUndefined
 
@@ -61,7 +57,7 @@ def render(settings: "Settings", init_limit: int, digest: str, dynamic_file: str
     )
 
 
-def expect_in_place(node: "Node") -> None:
+def expect_in_place(node: Node) -> None:
     """Check that the server's files are in the folders that the settings name. Raises OSError, and UnknownFact with what to do.
 
     If files were left in another folder, zkboot would read an older state or none, and ZooKeeper could not start from it.
@@ -70,13 +66,7 @@ def expect_in_place(node: "Node") -> None:
     data = before.get("dataDir", node.data_dir)
     for setting, now, what, kind, places in (
         ("data_dir", node.data_dir, "snapshots", formats.SNAPSHOT, (data,)),
-        (
-            "data_log_dir",
-            node.log_dir,
-            "logs",
-            formats.LOG,
-            (before.get("dataLogDir", data), node.data_dir),
-        ),
+        ("data_log_dir", node.log_dir, "logs", formats.LOG, (before.get("dataLogDir", data), node.data_dir)),
     ):
         for place in places:
             if realpath(place) != realpath(now) and formats.named(f"{place}/version-2", kind):
@@ -126,7 +116,7 @@ def keep(conf_dir: str) -> None:
         files.write(kept, text)
 
 
-def passed_on(zookeeper: "Zookeeper") -> dict[str, str]:
+def passed_on(zookeeper: Zookeeper) -> dict[str, str]:
     """The lines of zoo.cfg from `[zookeeper.extra]`, and the defaults that neither `[zookeeper.extra]` nor a JVM flag replaces.
 
     A snapshot may end with a digest of the tree and with its last zxid. ZooKeeper cannot tell one from the other: servers can
@@ -150,7 +140,7 @@ def _words(extra: Mapping[str, str | int | bool]) -> str:
     return ", ".join(dict.fromkeys([*own, *filter(None, given)]))
 
 
-def _tls(settings: "Settings") -> Mapping[str, str]:
+def _tls(settings: Settings) -> Mapping[str, str]:
     """The lines of zoo.cfg for TLS. Raises OSError."""
     from zkboot.settings import tls_properties
     from zkboot.zookeeper import tls_folder
