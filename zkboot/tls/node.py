@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from zkboot import files
 from zkboot.errors import Stale, UnknownFact
 from zkboot.model import Level
-from zkboot.policy.names import name_of
+from zkboot.policy.names import names_of
 from zkboot.record import store as records
 from zkboot.steps import step
 from zkboot.tls.levels import for_new_member, speaks
@@ -126,7 +126,7 @@ class NodeTls(Tls):
     def _names(self) -> tuple[str, ...]:
         """This server's names in DNS."""
         name, server_id = self._settings.dns.name, configuration.own_id(self._settings.node.data_dir)
-        return (name, *([name_of(name, server_id)] if server_id else [])) if name else ()
+        return names_of(name, server_id) if name else ()
 
     def _authorities(self, held: Held | None, now: float) -> "Authorities":
         """The CAs from SSM. If there are none, this node creates them.
