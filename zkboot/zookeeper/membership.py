@@ -230,7 +230,13 @@ def _past_acls(
 
 
 def reconfigure(
-    address: str, port: int, timeout: float, password: str, change: Change, tls: Mapping[str, Any] = PLAIN_TEXT
+    address: str,
+    port: int,
+    timeout: float,
+    password: str,
+    change: Change,
+    tls: Mapping[str, Any] = PLAIN_TEXT,
+    done: Callable[[], None] = lambda: None,
 ) -> Configuration:
     """See ServerApi.reconfigure. Even after an error, the configuration that is read afterwards decides whether it succeeded."""
     failure: Stale | UnknownFact | None = None
@@ -241,11 +247,13 @@ def reconfigure(
             except Stale as error:
                 failure = error
             if (now := opened.view().configuration).version != change.version and applied(change, now):
+                done()  # before the session is closed: a former leader answers that only at its next tick
                 return now
     except UnknownFact as error:
         failure = failure or error
         now = view(address, port, timeout, tls, lambda: password).configuration
         if now.version != change.version and applied(change, now):
+            done()
             return now
     if failure is None:
         raise UnknownFact(f"{address} accepted the reconfiguration but still shows version 0x{now.version:x}; zkboot looks again")

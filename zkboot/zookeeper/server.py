@@ -1,6 +1,6 @@
 """This node's server and the ensemble: ServerApi on real servers."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from zkboot import files
 from zkboot.errors import SettingsError, UnknownFact
@@ -58,8 +58,8 @@ class NodeServer:
             mismatches=mismatches(own) - mismatches(first),
         )
 
-    def reconfigure(self, address: str, password: str, change: Change) -> Configuration:
-        return membership.reconfigure(address, self._port, self._timeout, password, change, self._tls.to_connect())
+    def reconfigure(self, address: str, password: str, change: Change, done: Callable[[], None] = lambda: None) -> Configuration:
+        return membership.reconfigure(address, self._port, self._timeout, password, change, self._tls.to_connect(), done)
 
     def prove(self, address: str, password: str, identity: Identity, former: Identity | None = None) -> None:
         membership.prove(address, self._port, self._timeout, password, identity, former, self._tls.to_connect())
