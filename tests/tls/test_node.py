@@ -126,7 +126,7 @@ def test_half_its_life_is_left_without_ssm(node: Machine, ssm: Ssm) -> None:
     assert "the present certificate stays in use, because of this error: ssm:GetParameter" in node.tls.prepare(None)
     assert "stays in use" in node.tls.prepare(Level.ALONE), "a reboot starts"
     node.time += 2 * DAY
-    with pytest.raises(UnknownFact, match="has ended, and there is no new one: ssm:GetParameter"):
+    with pytest.raises(UnknownFact, match="has expired, and there is no new one: ssm:GetParameter"):
         node.tls.prepare(None)
     ssm.away = False
     assert node.tls.prepare(None) == "" and node.days == 30
