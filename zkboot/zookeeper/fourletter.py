@@ -105,7 +105,7 @@ def _connect(endpoint: Endpoint) -> socket.socket | None:
     try:
         connection = socket.socket(socket.AF_INET6 if ":" in endpoint[0] else socket.AF_INET, socket.SOCK_STREAM)
         connection.setblocking(False)
-        _come_apart(connection, endpoint)
+        come_apart(connection, endpoint)
         if connection.connect_ex(endpoint) in (0, errno.EINPROGRESS):
             return connection
     except OSError:
@@ -115,7 +115,7 @@ def _connect(endpoint: Endpoint) -> socket.socket | None:
     return None
 
 
-def _come_apart(connection: socket.socket, endpoint: Endpoint) -> None:
+def come_apart(connection: socket.socket, endpoint: Endpoint) -> None:
     """Connect to a server on this machine from another address than its local clients use.
 
     A server accepts `maxClientCnxns` connections from one address. It closes the next connection without reading it, and would

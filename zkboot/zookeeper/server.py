@@ -4,10 +4,10 @@ from collections.abc import Callable, Mapping
 
 from zkboot import files
 from zkboot.errors import SettingsError, UnknownFact
-from zkboot.model import Change, Comparison, Configuration, Identity, Mode, Process
+from zkboot.model import Change, Comparison, Configuration, Identity, Mode, Process, Pulse
 from zkboot.settings.keys import Settings
 from zkboot.world import PLAIN, Peer, Tls, View
-from zkboot.zookeeper import configuration, fourletter, membership, service
+from zkboot.zookeeper import configuration, fourletter, membership, pulse, service
 
 
 class NodeServer:
@@ -26,8 +26,12 @@ class NodeServer:
             age = self._service.age()
             if age is None:
                 self._service.check()  # a node that can never serve must not report or claim anything
-                return Process(running=False)
-            return Process(running=True, age=age, mode=self._own_mode())
+                return Process(running=False, out_of_memory=self._service.out_of_memory())
+            return Process(running=True, age=age, mode=self._own_mode(), moved=self._service.moved())
+
+    def pulse(self, address: str) -> Pulse | None:
+        with files.unknown_on_error():
+            return pulse.take(self._settings, address)
 
     def start(self) -> None:
         self._service.start()

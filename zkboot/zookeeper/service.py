@@ -26,6 +26,7 @@ NO_SYSTEMD = 'use the image (make ami), or set it to "process"'
 SHOWN = ("LoadState", "ActiveState", "MainPID", SINCE)
 
 LOG_BYTES = 64 << 20  # if the log is larger, a start begins a new log and keeps the previous one
+LAST_BYTES = 2048  # of the log: other threads may still write after the JVM has said why it ends
 
 LAUNCH_SECONDS = 5.0  # a started server has its pid file within milliseconds, on a busy machine perhaps later
 LOOK_AGAIN = 0.01  # seconds
@@ -49,6 +50,12 @@ class Service(Protocol):
 
     def age(self) -> float | None:
         """For how many seconds the server has been running; None if it is not running."""
+
+    def moved(self) -> int:
+        """The bytes that the running server has read and written, of files and connections; 0 if that is unknown."""
+
+    def out_of_memory(self) -> bool:
+        """Whether the stopped server has ended for lack of memory."""
 
     def start(self) -> None:
         """Start the server if it is not running."""
@@ -91,6 +98,15 @@ class Supervised:
         if running is None:
             return None
         return max(time.clock_gettime(time.CLOCK_BOOTTIME) - running.started / os.sysconf("SC_CLK_TCK"), 0.0)
+
+    def moved(self) -> int:
+        return _moved(running.pid) if (running := self._recorded()) else 0
+
+    def out_of_memory(self) -> bool:
+        with suppress(OSError), open(f"{self._settings.node.state_dir}/zookeeper.log", "rb") as log:
+            log.seek(max(log.seek(0, os.SEEK_END) - LAST_BYTES, 0))
+            return b"Terminating due to java.lang.OutOfMemoryError" in log.read()
+        return False
 
     def start(self) -> None:
         node = self._settings.node
@@ -220,6 +236,13 @@ def as_user(user: int) -> list[str]:
     return ["setpriv", f"--reuid={user}", f"--regid={group}", f"--groups={','.join(map(str, groups))}", "--"]
 
 
+def _moved(pid: int) -> int:
+    """For a process of another user, this needs CAP_SYS_PTRACE."""
+    with suppress(OSError), open(f"/proc/{pid}/io", encoding="ascii") as file:
+        return sum(int(line.split()[1]) for line in file if line.startswith(("rchar", "wchar")))
+    return 0
+
+
 def _started(pid: int) -> int | None:
     """When a process started, in clock ticks since boot (proc(5)); None if there is no such process, or if it has ended."""
     try:
@@ -243,6 +266,15 @@ class Systemd:
 
     def age(self) -> float | None:
         return parse_show(self._systemctl("show", f"--property={','.join(SHOWN)}", UNIT), time.monotonic())
+
+    def moved(self) -> int:
+        pid = self._systemctl("show", "--property=MainPID", "--value", UNIT).strip()
+        return _moved(int(pid)) if pid.isdecimal() else 0
+
+    def out_of_memory(self) -> bool:
+        """The JVM exits with 3 (-XX:+ExitOnOutOfMemoryError), or the kernel kills it."""
+        shown = self._systemctl("show", "--property=ExecMainStatus,Result", UNIT).split()
+        return "ExecMainStatus=3" in shown or "Result=oom-kill" in shown
 
     def start(self) -> None:
         """Start the unit, also from a failed state. A second call while it starts does no harm: systemd merges the jobs."""

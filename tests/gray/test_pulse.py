@@ -1,0 +1,74 @@
+"""What the pulse shows of real servers that are well, and of servers that only say so."""
+
+import os
+import time
+from pathlib import Path
+
+import pytest
+
+from tests.gray import faults
+from tests.integration.servers import IDENTITY, Machine, machines
+from tests.lab import processes
+from zkboot.model import Configuration, Level, Mode, Pulse, Role
+from zkboot.tls import authority
+from zkboot.zookeeper import pulse, tls_folder
+
+pytestmark = pytest.mark.slow
+
+
+def take(machine: Machine, timeout: float = 60) -> Pulse:
+    settings = machine.settings._replace(timing=machine.settings.timing._replace(client_timeout=timeout))
+    return machine.wait("a pulse", lambda: pulse.take(settings, machine.address))
+
+
+def expect_well(machine: Machine) -> None:
+    first = take(machine)
+    assert first.seconds is not None and not first.deaf and not first.mismatches
+    machine.wait(
+        "its counters",
+        lambda: (now := take(machine)).answered > first.answered and now.flushed > first.flushed and now.zxid > first.zxid,
+    )
+
+
+def pid_of(machine: Machine) -> int:
+    return processes.pid_of(machine.root / "run/zookeeper.pid")
+
+
+def test_each_fault_shows_also_with_local_sessions(tmp_path: Path) -> None:
+    with machines(tmp_path, 2, extra={"localSessionsEnabled": True}) as (leader, observer):
+        assert leader.server.pulse(leader.address) is None
+        leader.create()
+        observer.join(leader, Role.OBSERVER)
+        observer.wait_for(Mode.OBSERVER)
+        expect_well(leader)
+        expect_well(observer)
+        assert leader.server.process().moved
+        with faults.stuck(pid_of(observer), faults.FSYNC):
+            first, second = take(observer), take(observer)
+            assert second.seconds is not None and second.zxid > first.zxid and second.flushed == first.flushed
+        with faults.deaf(pid_of(leader)):
+            assert take(leader).deaf
+        with faults.stuck(pid_of(leader), faults.REQUESTS_OF_A_LEADER):
+            assert take(observer, 0.5).seconds is None
+            first = take(leader, 0.5)
+            assert first.seconds is None and take(leader, 0.5)._replace(deaf=first.deaf) == first
+
+
+def test_with_required_tls_and_the_prometheus_provider(tmp_path: Path) -> None:
+    with machines(tmp_path, 1, tls="required", metrics_port=20_000 + os.getpid() % 10_000) as (one,):
+        ca = authority.make("members", "test", time.time())
+        own = authority.sign(ca, "member", [one.address], time.time(), 1)
+        tls_folder.write(str(one.conf), tls_folder.Held(Level.ALONE, own.ends), tls_folder.Contents(own.pem, ca.pem, ca.pem))
+        one.create()
+        expect_well(one)
+        assert "ERROR" not in one.log()
+        tls_folder.write(str(one.conf), tls_folder.Held(Level.ALONE, ends=1))
+        assert take(one).seconds is not None, "a server whose certificate has expired would not come back from a restart"
+
+
+def test_a_server_that_ran_out_of_memory_is_known_by_that(tmp_path: Path) -> None:
+    with machines(tmp_path, 1, heap="4m") as (one,):
+        assert not one.server.process().out_of_memory
+        one.disk.build_empty(IDENTITY, 1, Configuration(0, (one.line(),)), 0)
+        one.start()
+        one.wait("its end", lambda: one.server.process().out_of_memory)
