@@ -41,7 +41,7 @@ def test_authorities_are_replaced_under_a_writing_client(region: Region) -> None
     with every_write_kept(zk):
         assert "run this again after" in renew(region)
         everybody(zk, lambda m: trusts(m) == 2 and presents(m, authorities(zk).of(MEMBERS)[0]), "both are trusted")
-        assert "not all members know the new authorities yet" in renew(region)
+        assert "not all members know the new CAs yet" in renew(region)
 
         time_passes(zk, hours=3)
         assert "there is a new file for clients" in renew(region)
@@ -75,7 +75,7 @@ def test_a_leader_is_lost_while_only_one_member_knows_the_new_authorities(region
     with every_write_kept(zk):
         for name in parameters.names(zk.plan.cluster):
             region.client("ssm").delete_parameter(Name=name)
-        assert "all authorities are new" in renew(region)
+        assert "all CAs are new" in renew(region)
         first = zk.followers()[0]
         have_it_look(first)
         first.zkboot("recover")
