@@ -9,7 +9,10 @@ resource "aws_lb" "clients" {
   name               = "${trim(substr(local.name, 0, 23), "-")}-${substr(sha256(local.cluster), 0, 8)}"
   internal           = true
   load_balancer_type = "network"
-  subnets            = values(merge(local.zone_subnets, terraform_data.load_balancer_subnets[0].input))
+  # Its first subnets, and one in each new zone. As `endpoint_subnets`, the list has a known length.
+  subnets = concat(values(terraform_data.load_balancer_subnets[0].input), [
+    for subnet in data.aws_subnet.given : merge(local.zone_subnets, terraform_data.load_balancer_subnets[0].input)[subnet.availability_zone]
+  ])
   # The members' own security groups: they allow the clients, and the load balancer itself, to connect to the client port.
   security_groups                  = local.security_group_ids
   enable_cross_zone_load_balancing = true # a zone may have no member

@@ -42,6 +42,8 @@ locals {
 
   # Interface endpoints and load balancers need exactly one subnet in each zone.
   zone_subnets = { for zone, ids in { for subnet in data.aws_subnet.given : subnet.availability_zone => subnet.id... } : zone => ids[0] }
+  # A list of known length, with repetitions. The provider takes a list that is unknown as a whole for unchanged, and then fails in the apply.
+  endpoint_subnets = [for subnet in data.aws_subnet.given : local.zone_subnets[subnet.availability_zone]]
 
   ipv6_only_subnets = distinct([for subnet in concat(data.aws_subnet.given, data.aws_subnet.observers) : subnet.id if subnet.ipv6_native])
 
@@ -239,7 +241,7 @@ resource "aws_vpc_endpoint" "interface" {
   vpc_id              = local.vpc_id
   service_name        = "${contains(local.endpoint_services_cn, each.value) ? "cn." : ""}com.amazonaws.${local.region}.${each.value}"
   vpc_endpoint_type   = "Interface"
-  subnet_ids          = values(local.zone_subnets)
+  subnet_ids          = local.endpoint_subnets
   security_group_ids  = aws_security_group.endpoints[*].id
   private_dns_enabled = true
   tags                = merge(local.tags, { Name = "${local.name}-${each.value}" })

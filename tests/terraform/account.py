@@ -19,13 +19,14 @@ from unittest.mock import patch
 
 import boto3
 import pytest
+from moto.autoscaling.models import FakeAutoScalingGroup
 from moto.core import DEFAULT_ACCOUNT_ID
 from moto.ec2.models import ec2_backends
 from werkzeug.serving import make_server
 
 from tests.lab import gateway, monitoring
 from tests.lab.corrections import corrected
-from tests.terraform.module import CHECKOUT, NEEDED, Stack
+from tests.terraform.module import CHECKOUT, NEEDED, REATTACH, Stack
 
 REGION = "us-west-2"  # it has four zones
 SURROUNDINGS = (Path(__file__).parent / "surroundings/main.tf").read_text()
@@ -38,11 +39,12 @@ class Account:
     def __init__(self, endpoint: str, folder: Path, program: str, stack: Stack) -> None:
         self._endpoint, self._folder, self._program, self._today = endpoint, folder, program, stack.folder.parent
         # Both programs use the provider that `stack` has. This way they also do not compute its checksum in each run.
-        (provider,) = stack.folder.glob(".terraform/providers/*/hashicorp/aws/*/*_*/")
+        provider = stack.provider.parent
         (folder / "cli.tfrc").write_text(f'provider_installation {{\n dev_overrides {{\n "hashicorp/aws" = "{provider}"\n }}\n}}')
         self._environment = {
             **stack.environment,
             "TF_CLI_CONFIG_FILE": str(folder / "cli.tfrc"),
+            REATTACH: "",
             "TF_INPUT": "0",
             "AWS_ENDPOINT_URL": endpoint,
             "AWS_REGION": REGION,
@@ -113,6 +115,7 @@ def serve() -> None:
     """Print the port, and answer until the standard input is closed."""
     image = ec2_backends[DEFAULT_ACCOUNT_ID][REGION].register_image(name="zkboot-1")
     image.architecture = "x86_64"  # moto ignores it in RegisterImage
+    FakeAutoScalingGroup.capacity_reservation_specification = {"CapacityReservationPreference": "default"}  # as in AWS
     moto = partial(gateway.run, gateway.Moto())
 
     def application(environ: dict[str, Any], start_response: Any) -> list[bytes]:

@@ -4,6 +4,7 @@ Without Terraform or the AWS provider, the tests that need it are skipped with a
 """
 
 import json
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -34,12 +35,14 @@ run "planned" {
 
 
 @pytest.fixture(scope="session")
-def stack(tmp_path_factory: pytest.TempPathFactory) -> Stack:
+def stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
     """An initialised copy of the module, into which Terraform may write."""
     try:
-        return copied(tmp_path_factory.mktemp("stack"))
+        copy = copied(tmp_path_factory.mktemp("stack"))
     except NoTerraform as error:
         pytest.skip(str(error))
+    with copy.with_one_provider() as stack:
+        yield stack
 
 
 @pytest.fixture(scope="session")

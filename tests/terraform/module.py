@@ -6,8 +6,10 @@ import re
 import shutil
 import subprocess
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 
 import hcl2
@@ -20,6 +22,7 @@ MODULE = CHECKOUT / "terraform"
 EXAMPLES = sorted(path.parent for path in MODULE.glob("examples/*/main.tf"))
 NEEDED = ("terraform", "cloudinit")
 FOREIGN = ("AWS_", "TF_VAR_", "TF_CLI_ARGS", "TF_LOG")
+REATTACH = "TF_REATTACH_PROVIDERS"
 NO_PROVIDER = re.compile(r"Error: Failed to (query available provider packages|install provider)")
 PLAIN = hcl2.SerializationOptions(with_comments=False, explicit_blocks=False, strip_string_quotes=True)
 
@@ -29,6 +32,30 @@ class Stack(NamedTuple):
 
     folder: Path
     environment: Mapping[str, str]
+
+    @property
+    def provider(self) -> Path:
+        """The AWS provider's program."""
+        return next(self.folder.glob(".terraform/providers/*/hashicorp/aws/*/*/terraform-provider-aws*"))
+
+    @contextmanager
+    def with_one_provider(self) -> Iterator["Stack"]:
+        """Keep one provider running, for tests that mock it. Its starts would take half of their time."""
+        with (
+            TemporaryDirectory() as folder,
+            subprocess.Popen(
+                [self.provider, "-debug"],
+                env={**self.environment, "TMPDIR": folder},
+                stdout=subprocess.PIPE,
+                stderr=subprocess.DEVNULL,
+                text=True,
+            ) as process,
+        ):
+            try:
+                address = next((line.split("'")[1] for line in process.stdout or () if f"{REATTACH}=" in line), "")
+                yield self._replace(environment={**self.environment, REATTACH: address})
+            finally:
+                process.kill()
 
     def init(self, folder: str = ".") -> subprocess.CompletedProcess[str]:
         """Run `terraform init`, which may download the provider."""

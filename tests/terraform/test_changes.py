@@ -99,9 +99,11 @@ class TestOneStack:
         assert "set the ports back" in " ".join(account.run(*APPLY).stderr.split())
         assert account.client("ec2").describe_security_group_rules()["SecurityGroupRules"] == rules
 
-    def test_default_tags_reach_the_group_and_what_it_launches(self, account: Account) -> None:
-        account.edit(*UNKNOWN, CHANGES["default_tags"], CHANGES["new subnet first"])
+    def test_new_subnets_and_default_tags_are_applied(self, account: Account) -> None:
+        account.edit(*UNKNOWN, CHANGES["default_tags"], CHANGES["new subnet first"], CHANGES["new zone"])
         assert account.destroys(*APPLY) == []
+        (load_balancer,) = account.client("elbv2").describe_load_balancers()["LoadBalancers"]
+        assert len(load_balancer["AvailabilityZones"]) == 4
         versions = account.client("ec2").describe_launch_template_versions(LaunchTemplateName=GROUP, Versions=["$Latest"])
         template = versions["LaunchTemplateVersions"][0]["LaunchTemplateData"]
         tagged = {one["ResourceType"]: one["Tags"] for one in template["TagSpecifications"]} | {"group": group(account)["Tags"]}
