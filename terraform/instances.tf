@@ -84,7 +84,7 @@ locals {
       proxy     = try(var.http_proxy.url, null)
     })
     zookeeper = merge(try(var.settings.zookeeper, {}), var.prometheus == null ? {} : { metrics_port = local.metrics_port })
-    dns       = var.dns
+    dns       = var.dns == null ? null : { name = var.dns.name, zone_id = local.zone_id }
     node = merge(try(var.settings.node, {}), {
       volume       = var.data_volume == null ? null : local.volume_mount
       log_volume   = var.log_volume == null ? null : local.log_mount

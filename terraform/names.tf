@@ -1,7 +1,7 @@
-# The members' DNS records in Route 53. The leader keeps them: Terraform makes the permission for it alone.
+# The members' DNS records in Route 53. The leader keeps them: Terraform makes only the permission, and the zone if asked.
 
 data "aws_route53_zone" "names" {
-  count   = var.dns == null ? 0 : 1
+  count   = var.dns == null || local.own_zone ? 0 : 1
   zone_id = var.dns.zone_id
 
   lifecycle {
@@ -12,11 +12,39 @@ data "aws_route53_zone" "names" {
   }
 }
 
+resource "aws_route53_zone" "own" {
+  # checkov:skip=CKV2_AWS_38:a private zone has no DNSSEC
+  # checkov:skip=CKV2_AWS_39:a private zone has no query log
+  count = local.own_zone ? 1 : 0
+
+  name          = regex("[.](.*)", var.dns.name)[0]
+  comment       = "ZooKeeper ${local.cluster}"
+  force_destroy = true # Terraform does not know the leader's records
+  tags          = local.tags
+
+  vpc {
+    vpc_id = local.vpc_id
+  }
+
+  lifecycle {
+    ignore_changes = [name, vpc] # see fixed.tf; and operators associate their clients' VPCs
+
+    postcondition {
+      condition     = endswith(var.dns.name, ".${self.name}")
+      error_message = "dns.name is ${var.dns.name}, but clients find the members in the zone ${self.name}: set the name back. If no client uses it, replace aws_route53_zone.own[0] in the same apply (-replace)."
+    }
+  }
+}
+
 locals {
+  own_zone         = var.dns == null ? false : var.dns.create_zone
+  zone_id          = one(concat(aws_route53_zone.own[*].zone_id, data.aws_route53_zone.names[*].zone_id))
+  route53_endpoint = var.vpc_endpoints == null ? false : coalesce(var.vpc_endpoints.route53, local.own_zone)
+
   names_policy = var.dns == null ? {} : {
     names = templatefile("${path.module}/policies/names.json.tftpl", {
       partition = local.partition
-      zone      = data.aws_route53_zone.names[0].zone_id
+      zone      = local.zone_id
       name      = var.dns.name
       each      = replace(var.dns.name, "/^([^.]*)/", "$1-*")
     })
@@ -25,7 +53,7 @@ locals {
 
 check "way_to_route_53" {
   assert {
-    condition     = var.dns == null || var.vpc_endpoints == null || var.http_proxy != null
-    error_message = "dns: vpc_endpoints do not reach Route 53. Without a NAT gateway or http_proxy the leader cannot write the members' DNS records."
+    condition     = var.dns == null || var.vpc_endpoints == null || local.route53_endpoint
+    error_message = "dns: vpc_endpoints do not reach Route 53. Without a NAT gateway the leader cannot write the members' DNS records: set vpc_endpoints.route53 = true."
   }
 }

@@ -55,6 +55,7 @@ locals {
   endpoint_services = var.vpc_endpoints == null ? [] : concat(
     ["autoscaling", "ec2", "logs", "ssm"],
     var.session_manager ? ["ssmmessages"] : [],
+    local.route53_endpoint ? ["route53"] : [],
   )
   # The names of these begin differently in China.
   endpoint_services_cn = local.partition == "aws-cn" ? ["autoscaling", "ec2"] : []
@@ -238,8 +239,10 @@ resource "aws_vpc_security_group_ingress_rule" "endpoint_ranges" {
 resource "aws_vpc_endpoint" "interface" {
   for_each = toset(local.endpoint_services)
 
-  vpc_id              = local.vpc_id
-  service_name        = "${contains(local.endpoint_services_cn, each.value) ? "cn." : ""}com.amazonaws.${local.region}.${each.value}"
+  vpc_id = local.vpc_id
+  # Route 53's API is in us-east-1 alone.
+  service_region      = each.value == "route53" && local.region != "us-east-1" ? "us-east-1" : null
+  service_name        = each.value == "route53" ? "com.amazonaws.route53" : "${contains(local.endpoint_services_cn, each.value) ? "cn." : ""}com.amazonaws.${local.region}.${each.value}"
   vpc_endpoint_type   = "Interface"
   subnet_ids          = local.endpoint_subnets
   security_group_ids  = aws_security_group.endpoints[*].id
@@ -247,7 +250,7 @@ resource "aws_vpc_endpoint" "interface" {
   tags                = merge(local.tags, { Name = "${local.name}-${each.value}" })
 
   lifecycle {
-    ignore_changes = [service_name] # see fixed.tf
+    ignore_changes = [service_name, service_region] # see fixed.tf
   }
 }
 

@@ -53,13 +53,30 @@ output "connect_string" {
   value       = var.load_balancer ? "${aws_lb.clients[0].dns_name}:${local.ports.client}" : var.dns != null ? "${var.dns.name}:${local.ports.client}" : null
 }
 
+output "java_connect_string" {
+  description = "The connect string for Java clients, such as Curator, Kafka and Solr. It has several entries, because Java divides the session timeout among them: with one entry, a dead host can cost the session. null without `load_balancer` and `dns`."
+  value = !var.load_balancer && var.dns == null ? null : join(",", formatlist("%s:%d", (
+    var.load_balancer ? [for _ in range(3) : aws_lb.clients[0].dns_name] :
+    [for index in range(min(6, max(3, local.size))) : replace(var.dns.name, "/^([^.]*)/", "$1-${index + 1}")]
+  ), local.ports.client))
+}
+
+output "zone_id" {
+  description = "The hosted zone of `dns`, or null. Associate it with the VPCs of your clients."
+  value       = local.zone_id
+}
+
 output "commands" {
-  description = "Commands to copy: show the members' addresses, show those of the observers' group, scale the group, list its instances and activities, read the logs (with zkboot, or only with the AWS CLI), open a shell on an instance, get a client certificate."
+  description = "Commands to copy: show the members' addresses, show those of the observers' group, show the load balancer's fixed addresses, scale the group, list its instances and activities, read the logs (with zkboot, or only with the AWS CLI), open a shell on an instance, get a client certificate."
   value = {
     addresses = "aws ec2 describe-instances --region ${local.region} --filters Name=tag:aws:autoscaling:groupName,Values=${local.name} Name=instance-state-name,Values=running --query 'join(`,`, Reservations[].Instances[].join(`:`, [PrivateIpAddress, to_string(`${local.ports.client}`)]))' --output text"
     observers = (
       var.observers == null ? "none, as observers is not set" :
       "aws ec2 describe-instances --region ${local.region} --filters Name=tag:aws:autoscaling:groupName,Values=${local.name}.observers Name=instance-state-name,Values=running --query 'join(`,`, Reservations[].Instances[].join(`:`, [PrivateIpAddress, to_string(`${local.ports.client}`)]))' --output text"
+    )
+    load_balancer_addresses = (
+      !var.load_balancer ? "none, as load_balancer is not set" :
+      "aws ec2 describe-network-interfaces --region ${local.region} --filters 'Name=description,Values=ELB ${aws_lb.clients[0].arn_suffix}' --query 'NetworkInterfaces[].PrivateIpAddress' --output text"
     )
     scale      = "aws autoscaling set-desired-capacity --region ${local.region} --auto-scaling-group-name ${local.name} --desired-capacity 5"
     instances  = "aws autoscaling describe-auto-scaling-groups --region ${local.region} --auto-scaling-group-names ${local.name} --query 'AutoScalingGroups[].Instances[]' --output table"

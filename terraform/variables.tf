@@ -46,22 +46,28 @@ variable "clients" {
 }
 
 variable "load_balancer" {
-  description = "Whether to create an internal Network Load Balancer. It gives clients one name that never changes, the output `connect_string`; without it, each replaced member has a new address. It is in the members' security groups, so it admits the same clients."
+  description = "Whether to create an internal Network Load Balancer. It gives clients one name (the output `connect_string`) whose addresses never change, as clients need that resolve a name only once; without it, each replaced member has a new address. It is in the members' security groups, so it admits the same clients."
   type        = bool
   default     = false
 }
 
 variable "dns" {
-  description = "One name for clients that stays when members are replaced: a `name` in the Route 53 hosted zone `zone_id`, such as zk.orders.internal. It leads to all members that serve. Server 1 is also zk-1.orders.internal, and so on. The leader writes these DNS records. They must not be in use, and the instances must reach route53.amazonaws.com. null makes none."
+  description = "A DNS name for clients that stays when members are replaced, such as zk.orders.internal. It leads to all members that serve; zk-1.orders.internal and so on lead to one each. The leader writes these records, so the instances must reach Route 53. Give your hosted zone's `zone_id`, or set `create_zone`: the module then creates the private zone orders.internal, which hides all other names of that domain in the VPC. The VPC needs DNS support and DNS hostnames. null makes no name."
   type = object({
-    zone_id = string
-    name    = string
+    name        = string
+    zone_id     = optional(string)
+    create_zone = optional(bool, false) # not derived from zone_id, which may be unknown in the plan
   })
   default = null
 
   validation {
-    condition     = var.dns == null ? true : can(regex("^Z[A-Z0-9]+$", var.dns.zone_id)) && can(regex("^[a-z0-9]([a-z0-9-]{0,57}[a-z0-9])?([.][a-z0-9]([a-z0-9-]{0,57}[a-z0-9])?)+$", var.dns.name))
-    error_message = "dns: zone_id must be a hosted zone's id such as Z0123456789ABCDEFGHIJ, and name a domain name in small letters without a dot at its end, such as zk.orders.internal."
+    condition     = var.dns == null ? true : can(regex(local.known_settings["dns.name"].pattern, var.dns.name)) && length(split(".", var.dns.name)) > (var.dns.create_zone ? 2 : 1) && !can(regex(local.known_settings["dns.name"].never, var.dns.name))
+    error_message = "dns.name must be a domain name in small letters without a dot at its end, such as zk.orders.internal. With create_zone it needs three labels or more."
+  }
+
+  validation {
+    condition     = var.dns == null ? true : var.dns.create_zone ? var.dns.zone_id == null : can(regex("^Z[A-Z0-9]+$", var.dns.zone_id))
+    error_message = "dns: either give a hosted zone's zone_id, such as Z0123456789ABCDEFGHIJ, or set create_zone = true."
   }
 }
 
@@ -124,9 +130,10 @@ variable "dns_cidrs" {
 }
 
 variable "vpc_endpoints" {
-  description = "VPC endpoints for subnets without internet access: a gateway endpoint for S3 in these route tables, and interface endpoints for EC2, Auto Scaling, SSM and CloudWatch Logs. Everyone in the VPC then reaches these services through the interface endpoints, which admit only the members and `cidrs`: if others use the services too, add the VPC's range. Leave this out if the VPC already has these endpoints."
+  description = "VPC endpoints for subnets without internet access: a gateway endpoint for S3 in these route tables, and interface endpoints for EC2, Auto Scaling, SSM and CloudWatch Logs. Everyone in the VPC then reaches these services through the interface endpoints, which admit only the members and `cidrs`: if others use the services too, add the VPC's range. `route53` adds the endpoint that `dns` needs (not in China and GovCloud); it is on with `dns.create_zone`. Leave all of this out if the VPC already has these endpoints."
   type = object({
     route_table_ids = list(string)
+    route53         = optional(bool)
     cidrs           = optional(list(string), [])
   })
   default = null

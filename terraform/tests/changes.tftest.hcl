@@ -7,6 +7,7 @@ mock_provider "aws" {
 variables {
   cluster    = "orders"
   subnet_ids = ["subnet-a", "subnet-b", "subnet-c"]
+  dns        = { name = "zk.orders.internal", create_zone = true }
 }
 
 run "created_with_its_hooks" {
@@ -72,6 +73,16 @@ run "other_ports_would_cut_the_members_off" {
   }
 
   expect_failures = [aws_security_group.members]
+}
+
+run "another_zone_would_strand_the_clients" {
+  command = plan
+
+  variables {
+    dns = { name = "zk.order.internal", create_zone = true }
+  }
+
+  expect_failures = [aws_route53_zone.own]
 }
 
 run "another_bucket_would_be_an_empty_one" {

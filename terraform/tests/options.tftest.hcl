@@ -211,7 +211,7 @@ run "with_everything_asked_for" {
   }
 
   assert {
-    condition     = output.connect_string == "zk.orders.internal:12181"
+    condition     = output.connect_string == "zk.orders.internal:12181" && output.java_connect_string == "zk-1.orders.internal:12181,zk-2.orders.internal:12181,zk-3.orders.internal:12181" && length(aws_route53_zone.own) == 0
     error_message = "clients are told of the name"
   }
 
@@ -536,10 +536,20 @@ run "with_a_name_for_clients" {
     cluster       = "a-name-of-forty-characters-is-just-right"
     load_balancer = true
     settings      = { zookeeper = { client_port = 12181 } }
+    dns           = { name = "zk.orders.internal", create_zone = true }
+    vpc_endpoints = { route_table_ids = ["rtb-1"] }
   }
 
   assert {
-    condition     = output.connect_string == "${aws_lb.clients[0].dns_name}:12181"
+    condition = (
+      aws_route53_zone.own[0].name == "orders.internal" && aws_vpc_endpoint.interface["route53"].service_region == "us-east-1" &&
+      strcontains(base64decode(yamldecode(local.user_data).write_files[0].content), "zone_id = \"${aws_route53_zone.own[0].zone_id}\"")
+    )
+    error_message = "the members know their own zone, and reach Route 53 without the internet"
+  }
+
+  assert {
+    condition     = output.connect_string == "${aws_lb.clients[0].dns_name}:12181" && output.java_connect_string == join(",", [for _ in range(3) : output.connect_string])
     error_message = "clients connect to the load balancer"
   }
 

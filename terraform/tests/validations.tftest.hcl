@@ -135,12 +135,13 @@ run "fifth" {
   command = plan
 
   variables {
+    dns          = { name = "zk.orders.internal" }
     initial_size = 0
     settings     = { zookeeper = { jvm_flags = "-Xss1m" } }
     bucket       = { undo_days = 1 }
   }
 
-  expect_failures = [var.initial_size, var.settings, var.bucket]
+  expect_failures = [var.dns, var.initial_size, var.settings, var.bucket]
 }
 
 run "sixth" {

@@ -45,6 +45,7 @@ CHANGES: dict[str, Edit] = {
     },
 }
 UNKNOWN = CHANGES["depends_on"], CHANGES["unknown inputs"]
+OWN_ZONE = {"zone_id = aws_route53_zone.first.zone_id": "create_zone = true", "zk.orders.": "zk.${local.given.cluster}."}
 
 
 def group(account: Account) -> Any:
@@ -110,6 +111,13 @@ class TestOneStack:
         for kind in ("group", "instance", "volume", "network-interface"):
             assert {"cost center", "example.com/team", "zkboot:cluster"} <= {tag["Key"] for tag in tagged[kind]}
         assert template["MetadataOptions"]["InstanceMetadataTags"] == "disabled", "EC2 would refuse these keys"
+
+    def test_its_own_zone_stays_if_the_name_is_unknown(self, account: Account) -> None:
+        applied = *UNKNOWN, CHANGES["new subnet first"], CHANGES["new zone"], OWN_ZONE
+        account.edit(*applied)
+        assert account.destroys(*APPLY) == []
+        account.edit(*applied, {"revision = 2": "revision = 3"})
+        assert account.destroys(*PLAN) == []
 
     def test_backups_stay_protected_and_a_foreign_policy_stops_no_destroy(self, account: Account) -> None:
         iam, s3 = account.client("iam"), account.client("s3")
