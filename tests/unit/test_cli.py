@@ -50,13 +50,15 @@ def test_options_stand_before_or_after_the_command() -> None:
     options = parser.parse(["--set", "cluster=a", "--json", "config", "--set", "aws.region=eu-west-1", "--config", "/x"])
     assert (options.command, options.config, options.json, options.debug) == ("config", "/x", True, False)
     assert options.set == {"cluster": "a", "aws.region": "eu-west-1"}
+    options = parser.parse(["--cluster", "backup", "status"])
+    assert (options.command, options.cluster) == ("status", "backup")
 
 
 @pytest.mark.parametrize(
     ("argv", "says"),
     [
         ([], "required: COMMAND; see zkboot --help"),
-        (["rebuild"], "see zkboot --help"),
+        (["statsu"], "there is no command statsu (did you mean status?); see zkboot --help"),
         (["pause", "--for", "3w"], "3w: write a time from 1m to 1d, such as 90m or 2h"),
         (["pause", "--for", "2d"], "2d: write a time from 1m to 1d, such as 90m or 2h"),
         (["recover", "--gently"], "zkboot recover does not know --gently; see zkboot recover --help"),
@@ -243,7 +245,7 @@ def _raise(error: Exception) -> int:
 
 
 def test_version(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["version"]) == 0
+    assert main(["--version"]) == 0
     assert main(["version", "--json"]) == 0
     assert capsys.readouterr().out == f'zkboot {__version__}\n{{"version": "{__version__}"}}\n'
 

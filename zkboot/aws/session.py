@@ -226,7 +226,8 @@ def _after_refusal(error: ClientError, action: str) -> str:
     if code in DENIED or (status == 403 and code not in NOT_BELIEVED):
         return f"the instance role needs the permission {action}{HINTS.get(action, '')}"
     if code in NOT_BELIEVED:
-        return "AWS does not accept the credentials: check the instance role, and the node's clock (chronyc tracking)"
+        node = "check the instance role, and the node's clock (chronyc tracking)"
+        return f"AWS does not accept the credentials: {node}; on another machine, sign in again or check AWS_PROFILE"
     if code in TOO_MANY or status == 429:
         return "AWS limits the rate of calls; zkboot asks again"
     if status >= 500:

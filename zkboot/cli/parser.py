@@ -8,6 +8,7 @@ import sys
 import textwrap
 import traceback
 from collections.abc import Callable
+from difflib import get_close_matches
 from shutil import get_terminal_size
 from types import FrameType
 from typing import Any, NoReturn
@@ -107,12 +108,24 @@ def _what_is_left(argv: list[str]) -> str:
 
 def parse(argv: list[str]) -> argparse.Namespace:
     """The parsed command line: command, config, set (a dict), json, debug and the command's options. Raises UsageError."""
-    options, rest = _parser().parse_known_args(argv)
+    options, rest = _parser().parse_known_args(_command_first(argv))
     if rest:
         unknown = secrets.without(" ".join(rest))
         raise UsageError(f"zkboot {options.command} does not know {unknown}", f"see zkboot {options.command} --help")
-    options.set = dict(_override(text) for text in (*options.set_before, *options.set_after))
+    options.set = dict(map(_override, options.set))
     return options
+
+
+def _command_first(argv: list[str]) -> list[str]:
+    """The command line with the command's name in front, so that options may stand before it too."""
+    for place, word in enumerate(argv):
+        if word.startswith("-") or (place and argv[place - 1] in ("--config", "--set", "--cluster", "--region")):
+            continue
+        if word not in COMMANDS:
+            guess = "".join(f" (did you mean {name}?)" for name in get_close_matches(word, COMMANDS, 1))
+            raise UsageError(f"there is no command {secrets.without(word)}{guess}", "see zkboot --help")
+        return [word, *argv[:place], *argv[place + 1 :]]
+    return ["version"] if argv == ["--version"] else argv
 
 
 def _dispatch(options: argparse.Namespace, argv: list[str]) -> int:
@@ -153,7 +166,7 @@ def _parser() -> argparse.ArgumentParser:
         description="\n\n".join(["ZooKeeper ensembles on EC2 that build and repair themselves.", *map(_overview, Group)]),
         epilog=f"{EXIT_CODES}\n\n`zkboot COMMAND --help` tells more, with an example.",
     )
-    _add_common(parser, "set_before", config=None, switch=False)
+    _add_common(parser)
     commands = parser.add_subparsers(prog="zkboot", dest="command", metavar="COMMAND", required=True, help=argparse.SUPPRESS)
     wrap = textwrap.TextWrapper(max(get_terminal_size().columns - 2, 40), break_on_hyphens=False).fill
     for name, one in COMMANDS.items():
@@ -168,8 +181,7 @@ def _with_options(parser: Parser, definition: Command) -> Parser:
     parser.set_defaults(definition=definition)
     for add in definition.options:
         add(parser)
-    # An option given before the command's name must not be overwritten by a default after it.
-    _add_common(parser, "set_after", config=argparse.SUPPRESS, switch=argparse.SUPPRESS)
+    _add_common(parser)
     return parser
 
 
@@ -177,14 +189,14 @@ def _overview(group: Group) -> str:
     return "\n".join([f"{group}:", *(f"  {one.name:10}  {one.what}" for one in COMMANDS.values() if one.group is group)])
 
 
-def _add_common(parser: argparse.ArgumentParser, overrides: str, config: object, switch: object) -> None:
-    """The options of every command. `overrides` is the attribute that keeps the --set options; the others are defaults."""
+def _add_common(parser: argparse.ArgumentParser) -> None:
+    """The options of every command."""
     settings = "the settings file; default: $ZKBOOT_CONFIG, else /etc/zkboot/zkboot.toml"
-    parser.add_argument("--config", metavar="FILE", default=config, help=settings)
+    parser.add_argument("--config", metavar="FILE", help=settings)
     one = "override one setting, such as zookeeper.tick_time=1000; can be repeated"
-    parser.add_argument("--set", metavar="KEY=VALUE", action="append", default=[], dest=overrides, help=one)
-    parser.add_argument("--json", action="store_true", default=switch, help="print JSON, one object per line")
-    parser.add_argument("--debug", action="store_true", default=switch, help="print a traceback with each error")
+    parser.add_argument("--set", metavar="KEY=VALUE", action="append", default=[], help=one)
+    parser.add_argument("--json", action="store_true", help="print JSON, one object per line")
+    parser.add_argument("--debug", action="store_true", help="print a traceback with each error")
 
 
 def _override(text: str) -> tuple[str, str]:
