@@ -3,6 +3,7 @@
 Three voters write about 29,000 segments a day, and a listing has 1,000 in each answer.
 """
 
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
 
@@ -58,22 +59,29 @@ def merge(store: Store, prefix: str, cluster_id: str, confirm: Callable[[], None
     listing = store.list(f"{prefix}{cluster_id}/")
     found = list(segments.listed(listing.objects.items(), prefix, cluster_id))
     small = sorted(s for s in found if s.server_id != MERGED and is_within_epoch(s) and listing.date - s.written > SETTLED)
-    merged = set[Segment]()
+    merged = 0
     for generation, some in groupby(small, lambda segment: segment.generation):
         of_generation = list(some)
-        stream = replay.Stream(store, of_generation)
+        left = deque(sorted(of_generation, key=lambda segment: segment.last))
         for run in runs(of_generation):
-            for after, last, payloads in _pieces(stream, run):
+            of_run = deque(_taken(left, run.last))
+            for after, last, payloads in _pieces(replay.Stream(store, of_run), run):
                 confirm()
                 key = segments.key_of(prefix, Identity(cluster_id, generation), after, last, MERGED)
                 with step("write merged segment"):
                     store.put(key, segments.pack(map(formats.pack_record, payloads)))
-                parts = [s for s in of_generation if run.after <= s.after and s.last <= last and s not in merged]
+                parts = list(_taken(of_run, last))
                 with step("delete merged parts"):
                     store.delete_all([name for part in parts for name in _objects(part, listing)])
-                merged.update(parts)
+                merged += len(parts)
     if merged:
-        tell(f"merged {len(merged)} segments of the stream")
+        tell(f"merged {merged} segments of the stream")
+
+
+def _taken(left: deque[Segment], last: int) -> Iterator[Segment]:
+    """Take the segments that end up to a transaction. They are in the order of their ends."""
+    while left and left[0].last <= last:
+        yield left.popleft()
 
 
 def is_within_epoch(segment: Segment) -> bool:
