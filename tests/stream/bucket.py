@@ -27,8 +27,8 @@ class Bucket:
         self.objects: dict[str, bytes] = {}
         self.written: dict[str, float] = {}
 
-    def list(self, prefix: str) -> Listing:
-        return Listing({key: instant for key, instant in self.written.items() if key.startswith(prefix)}, time.time())
+    def list(self, prefix: str, after: str = "") -> Listing:
+        return Listing({key: at for key, at in list(self.written.items()) if key.startswith(prefix) and key > after}, time.time())
 
     def get(self, key: str) -> bytes | None:
         return self.objects.get(key)

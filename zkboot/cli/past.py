@@ -36,6 +36,8 @@ def history(told: History, below: bool) -> str:
     path, backup = readable(told.path), told.whole.manifest.name
     gap = f", because {told.whole.gap}" if told.whole.gap else ""
     until = f"The bucket has all changes up to {span(told.whole.age)} ago{gap}."
+    if not told.events and told.since.text:
+        return f"No change of {path} is known since {told.since.text} (read from backup {backup} on). {until}"
     if not told.events:
         return f"{path} did not exist since backup {backup}. {until}"
     rows = [_cells(event, below) for event in told.events]

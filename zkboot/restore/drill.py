@@ -125,10 +125,10 @@ def unpack(store: Store, settings: Settings, manifest: Manifest, data_dir: str) 
 
 
 def add(stream: Moment, data_dir: str) -> float:
-    """Write the stream's transactions as one more log. Returns how many seconds that took."""
+    """Write the stream's transactions as further logs. Returns how many seconds that took."""
     began = time.monotonic()
     with files.unknown_on_error(), Files(Folders(data_dir, data_dir)) as written, step("add stream"):
-        written.add(stream.stream, stream.parts)
+        written.add(stream.stream.blocks(stream.parts, "adding"))
     return time.monotonic() - began
 
 

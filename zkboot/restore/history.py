@@ -4,10 +4,10 @@ from typing import NamedTuple
 
 from zkboot.backup.store import Store
 from zkboot.restore import moment
-from zkboot.restore.moment import Moment
+from zkboot.restore.moment import END, Moment, Point
 from zkboot.settings.loading import Settings
 from zkboot.zookeeper.transactions import SETS, Change, header_of
-from zkboot.zookeeper.znodes import Znode
+from zkboot.zookeeper.znodes import Depth, Znode
 
 
 class Event(NamedTuple):
@@ -30,19 +30,22 @@ class History(NamedTuple):
     path: str
     events: tuple[Event, ...]
     whole: Moment
+    since: Point = END
 
 
-def read(store: Store, settings: Settings, cluster_id: str, path: str, below: bool) -> History:
+def read(store: Store, settings: Settings, cluster_id: str, path: str, below: bool, since: Point = END) -> History:
     """The life of the znode `path`; with `below`, also of all znodes below it. Raises ZkbootError, Damaged, UnknownFact."""
-    whole = moment.earliest(store, settings, cluster_id)
-    tree = moment.subtree_of(store, settings, whole.manifest, path)
+    whole = moment.earliest(store, settings, cluster_id, since)
+    tree = moment.subtree_of(store, settings, whole.manifest, path, Depth.ALL if below else Depth.ALONE)
     events = sorted(event for name, znode in tree.znodes.items() for event in _of_znode(name, znode))
-    for record in moment.records(whole):
+    events = [event for event in events if since.has_come(event.zxid, event.instant)]
+    for record in (record for block in whole.stream.blocks(whole.parts) for record in block.having(tree.signs)):
         header = header_of(record)
         for change in tree.follow(record, "the stream"):
             size = len(change.data) if change.creates or change.kind in SETS else None
-            events.append(Event(header.zxid, header.time / 1000, _what(change), change.path, header.session, size))
-    return History(path, tuple(event for event in events if below or event.path == path), whole)
+            if since.has_come(header.zxid, header.time / 1000):
+                events.append(Event(header.zxid, header.time / 1000, _what(change), change.path, header.session, size))
+    return History(path, tuple(events), whole, since)
 
 
 def _of_znode(path: str, znode: Znode) -> list[Event]:

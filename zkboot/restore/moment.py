@@ -5,12 +5,14 @@ import re
 import time
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from itertools import chain, islice
 from typing import BinaryIO, NamedTuple, cast
 
 from zkboot.backup import archive, catalogue, progress
 from zkboot.backup.catalogue import Catalogue, Entry
+from zkboot.backup.compressed import FAST
 from zkboot.backup.manifest import ARCHIVE, Manifest
 from zkboot.backup.store import Store
 from zkboot.errors import Damaged, UsageError, ZkbootError
@@ -19,9 +21,9 @@ from zkboot.stream import replay
 from zkboot.stream.replay import Part, Stream
 from zkboot.stream.segments import Segment
 from zkboot.text import SECONDS, instant_in_ms, of_instant
-from zkboot.zookeeper import formats
+from zkboot.zookeeper import blocks, formats
 from zkboot.zookeeper.transactions import effect_of, header_of
-from zkboot.zookeeper.znodes import Subtree, Znode, parent_of
+from zkboot.zookeeper.znodes import Depth, Subtree, Znode, parent_of
 
 SETTLED = 60.0  # seconds: until then, another member may still send what is missing
 DOUBT = 1.0  # seconds: the store's clock, and so the name of a backup, has whole seconds only
@@ -42,6 +44,10 @@ class Point(NamedTuple):
         if self.zxid is not None:
             return record.zxid >= self.zxid
         return self.instant is not None and header_of(record).time / 1000 >= self.instant
+
+    def has_come(self, zxid: int, instant: float) -> bool:
+        """Whether a transaction is from this moment on; without a moment, each is."""
+        return zxid >= (self.zxid or 0) and instant >= (self.instant or 0)
 
     def may_follow(self, entry: Entry) -> bool:
         """Whether a backup may be from before this moment, as far as its name tells."""
@@ -115,14 +121,20 @@ def find(store: Store, settings: Settings, point: Point, cluster_id: str, differ
     Raises UsageError if the moment is in the future, UnknownFact.
     """
     prefix = settings.backup.prefix
-    listed, stream = catalogue.read(store, prefix), replay.read(store, prefix, cluster_id)
+    listed = catalogue.read(store, prefix)
     if point.instant is not None and point.instant > listed.date + AHEAD:
         raise UsageError(
             f"{point.text} is in the future: it is {instant_in_ms(listed.date)} now, and a time without a zone is UTC",
             "add your time zone, as in 2026-11-22T10:47+05:30, or write '10m ago'",
         )
     usable = (e for e in reversed(listed.entries) if point.may_follow(e) and (differed or e.differs is None))
-    found = _find(catalogue.of_cluster(store, prefix, usable, cluster_id), stream, point, listed.date)
+    backups = (one for one in catalogue.of_cluster(store, prefix, usable, cluster_id) if point.follows(*one))
+    newest = list(islice(backups, 1))
+    stream = replay.read(store, prefix, cluster_id, newest[0][1] if newest else None)
+    found = _find(newest, stream, point, listed.date)
+    if found is None or found.gap or not found.parts:  # mostly the newest backup and the stream after it are enough
+        stream = replay.read(store, prefix, cluster_id)
+        found = _find(chain(newest, backups), stream, point, listed.date)
     if found is None:
         raise _too_early(listed, point, cluster_id)
     end = stream.segments[-1].last if stream.segments else 0
@@ -147,7 +159,7 @@ def _find(backups: Iterable[tuple[Entry, Manifest]], stream: Stream, point: Poin
     """The moment, from the first of these backups that leads to it."""
     wanted = target(stream, point)
     for entry, manifest in backups:
-        if not point.follows(entry, manifest) or _ends_later(entry, manifest, stream, point, wanted):
+        if _ends_later(entry, manifest, stream, point, wanted):
             continue
         alone = Moment(entry, manifest, manifest.generation, manifest.last, None, now - entry.as_of, "", stream, ())
         gap = ""
@@ -181,15 +193,23 @@ def _too_early(listed: Catalogue, point: Point, cluster_id: str) -> TooEarly:
     return TooEarly(f"no backup of cluster {cluster_id} is from before {point.text}{but}", "zkboot backups lists them all")
 
 
-def earliest(store: Store, settings: Settings, cluster_id: str) -> Moment:
-    """The end, from the oldest backup that the stream continues without a gap. Raises TooEarly, UnknownFact."""
-    end, prefix = find(store, settings, END, cluster_id), settings.backup.prefix
-    older = (entry for entry in catalogue.read(store, prefix).entries if entry.name < end.entry.name and entry.differs is None)
+def earliest(store: Store, settings: Settings, cluster_id: str, since: Point = END) -> Moment:
+    """The end, from the oldest backup that the stream continues without a gap; but from none older than `since` needs.
+
+    Raises TooEarly, UsageError, UnknownFact.
+    """
+    end, prefix, first = find(store, settings, END, cluster_id), settings.backup.prefix, None
+    if since != END:
+        with suppress(TooEarly):
+            first = find(store, settings, since, cluster_id)
+    names = first.entry.name if first else "", end.entry.name
+    older = [entry for entry in catalogue.read(store, prefix).entries if names[0] <= entry.name < names[1] and not entry.differs]
+    stream = first.stream if first else replay.read(store, prefix, cluster_id)
     for entry, manifest in catalogue.of_cluster(store, prefix, older, cluster_id):
-        parts = end.stream.way(manifest.last, end.last)
-        if parts and end.stream.reachable(parts) == parts:
-            return end._replace(entry=entry, manifest=manifest, parts=tuple(parts))
-    return end
+        parts = stream.way(manifest.last, end.last)
+        if parts and stream.reachable(parts) == parts:
+            return end._replace(entry=entry, manifest=manifest, stream=stream, parts=tuple(parts))
+    return earliest(store, settings, cluster_id) if first and older else end  # a restore has given that moment up
 
 
 def _along(base: Moment, parts: list[Part], wanted: "Target", now: float) -> Moment:
@@ -266,44 +286,51 @@ def records(found: Moment) -> Iterator[formats.Record]:
     return found.stream.records(found.parts)
 
 
-def znodes_at(store: Store, settings: Settings, found: Moment, path: str) -> dict[str, Znode]:
+def znodes_at(store: Store, settings: Settings, found: Moment, path: str, depth: Depth = Depth.ALL) -> dict[str, Znode]:
     """The znode `path` and all below it, as they were at that moment: {} if there was none. Raises Damaged, UnknownFact."""
-    tree = subtree_of(store, settings, found.manifest, path)
-    for record in records(found):
-        tree.follow(record, "the stream")
+    tree = subtree_of(store, settings, found.manifest, path, depth)
+    for block in found.stream.blocks(found.parts):
+        for record in block.having(tree.signs):
+            tree.follow(record, "the stream")
     return tree.znodes
 
 
 def counted_on(found: Moment, tree: dict[str, Znode], path: str) -> dict[str, Znode]:
     """The same znodes from `path` on, each with the highest counter of children that the stream shows after that moment."""
-    tree, wanted = dict(tree), path.encode()
+    tree = dict(tree)
     ends = {segment.generation: segment.last for segment in found.stream.segments}
     ways = (found.stream.way(found.last, end) for end in reversed(ends.values()))
     with suppress(Damaged):
-        for record in found.stream.records(next(filter(None, ways), ())):
-            for change in effect_of(record, "the stream").changes if wanted in record.payload else ():
+        for block in found.stream.blocks(next(filter(None, ways), ())):
+            for change in (one for record in block.having([path.encode()]) for one in effect_of(record, "the stream").changes):
                 above = parent_of(change.path)
                 if change.creates and above in tree and change.version > tree[above].stat.created:
                     tree[above] = tree[above]._replace(stat=tree[above].stat._replace(created=change.version))
     return tree
 
 
-def subtree_of(store: Store, settings: Settings, manifest: Manifest, path: str) -> Subtree:
-    """The same, of a backup alone."""
-    tree = Subtree(path)
+def subtree_of(store: Store, settings: Settings, manifest: Manifest, path: str, depth: Depth = Depth.ALL) -> Subtree:
+    """The znode `path` and those below it, in a backup alone."""
+    tree = Subtree(path, depth)
+    for block in of_backup(store, settings, manifest, tree.load):
+        for record in block.having(tree.signs):
+            tree.follow(record, manifest.name)
+    return tree
+
+
+def of_backup(
+    store: Store, settings: Settings, manifest: Manifest, load: Callable[[BinaryIO, str], None]
+) -> Iterator[blocks.Block]:
+    """The transactions after a backup's snapshot. First `load` gets the snapshot's content and name. Raises Damaged."""
     archived = store.read(f"{settings.backup.prefix}{manifest.name}{ARCHIVE}")
     with progress.shown(f"reading backup {manifest.name}", manifest.bytes) as moved:
-        for file, stream in archive.opened(manifest, archived, lambda path, piece: moved(len(piece))):
+        for file, stream in archive.opened(manifest, archived, lambda path, piece: moved(len(piece)), FAST):
             with io.BufferedReader(stream, formats.PIECE) as buffered:
                 content = cast(BinaryIO, buffered)
                 if file.path.startswith("version-2/snapshot."):
                     with formats.unpacked(content, file.path) as snapshot:
-                        tree.load(snapshot, file.path)
-                    while buffered.read(formats.PIECE):
-                        pass
+                        load(snapshot, file.path)
                 else:
-                    formats.expect_header(content, file.path)
-                    for record in formats.read_records(content, file.path, formats.LOG_HEADER.size, manifest.largest):
-                        if record.zxid > manifest.first:
-                            tree.follow(record, file.path)
-    return tree
+                    yield from (block.between(manifest.first) for block in blocks.of_log(content, file.path, manifest.largest))
+                while buffered.read(formats.PIECE):
+                    pass

@@ -15,7 +15,7 @@ from zkboot.backup.sequence import expect_fit
 from zkboot.backup.source import Source, source_of
 from zkboot.backup.store import Store
 from zkboot.backup.verify import Tell, figures, mark_damaged
-from zkboot.errors import Damaged, NoRoom
+from zkboot.errors import HALTED, Damaged, Halted, NoRoom
 from zkboot.model import Archive, Backup, Identity
 from zkboot.restore import moment
 from zkboot.restore.moment import TooEarly
@@ -30,6 +30,12 @@ from zkboot.zookeeper.generation import Generation
 SPARE = 128 << 20  # bytes that a server needs beside its data: it allocates logs in steps of 64 MiB
 
 
+class DoesNotFit(NoRoom, Halted):
+    """The seed's disk is too small for the restore. Waiting does not help."""
+
+    exit_code = HALTED
+
+
 class NodeBackups:
     """See zkboot.world.BackupsApi."""
 
@@ -38,6 +44,7 @@ class NodeBackups:
         self._store = store
         self._settings = settings
         self._copy = copy
+        self._too_large = f"{settings.node.run_dir}/too-large"
 
     def traces(self) -> str:
         backup = self._settings.backup
@@ -89,19 +96,22 @@ class NodeBackups:
             with files.unknown_on_error():
                 data, log = archives.clear(name)
                 expect_fit(manifest, settings)
-                expect_room(manifest, settings)
+                expect_room(manifest, settings, self._known_size(wanted))
+                room = room_for_stream(manifest, settings)
                 try:
                     with progress.kept(keep), Files(Folders(data, log)) as unpacked:
                         self._download(manifest, wanted, unpacked, tell)
-                        self._replay(manifest, wanted, unpacked, tell)
+                        self._replay(manifest, wanted, unpacked, room, tell)
                 except BaseException as error:
                     archives.clear(name)
                     if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
-                        raise NoRoom(full(manifest, settings)) from error
+                        raise NoRoom(full(manifest, settings, self._known_size(wanted))) from error
                     raise
                 Generation(identity, server_id, seeded=True).write(data)
                 found = self.backup(source)
                 archives.enter(Archive(name, found.identity, found.epoch, found.zxid))
+        except NoRoom as short:
+            raise DoesNotFit(f"halted: {short}", "the restore then goes on by itself") from short
         except DamagedStream as damage:
             if wanted.prefix == settings.backup.prefix:
                 replay.mark_damaged(self._store, damage)
@@ -115,7 +125,16 @@ class NodeBackups:
         return catalogue.load(self._store, wanted.prefix, wanted.name)
 
     def _stream(self, wanted: Source, manifest: Manifest) -> Stream:
-        return replay.read(self._store, wanted.prefix, manifest.cluster_id)
+        stream = replay.read(self._store, wanted.prefix, manifest.cluster_id, manifest)
+        parts = stream.way(manifest.last, wanted.last or 0)
+        return (
+            stream if parts and stream.reachable(parts) == parts else replay.read(self._store, wanted.prefix, manifest.cluster_id)
+        )
+
+    def _known_size(self, wanted: Source) -> int:
+        """The bytes of its stream, if an earlier attempt found that they do not fit; else 0."""
+        size, _, source = (files.read_text(self._too_large) or "").partition(" ")
+        return int(size) if source == str(wanted) else 0
 
     def _download(self, manifest: Manifest, wanted: Source, unpacked: Files, tell: Tell) -> None:
         name, began = manifest.name, time.monotonic()
@@ -123,15 +142,19 @@ class NodeBackups:
         unpacked.unpack(manifest, self._store.read(f"{wanted.backup}{ARCHIVE}"), "restoring")
         tell(f"the backup {name} is whole: verified to 0x{manifest.last:x}, {figures(manifest, time.monotonic() - began)}")
 
-    def _replay(self, manifest: Manifest, wanted: Source, unpacked: Files, tell: Tell) -> None:
-        """Write the stream's transactions after the backup as one more log."""
+    def _replay(self, manifest: Manifest, wanted: Source, unpacked: Files, room: int, tell: Tell) -> None:
+        """Write the stream's transactions after the backup. Raises OSError if they are more than `room` bytes."""
         if wanted.last is None:
             return
         began, stream = time.monotonic(), self._stream(wanted, manifest)
         parts = stream.way(manifest.last, wanted.last)
         if parts is None:
             raise DamagedStream(f"the stream does not lead from the backup {manifest.name} to 0x{wanted.last:x}")
-        count = unpacked.add(stream, parts)
+        if (size := unpacked.add(stream.blocks(parts, "adding"), room)) > room:
+            files.make_folder(self._settings.node.run_dir)
+            files.write(self._too_large, f"{size} {wanted}")
+            raise OSError(errno.ENOSPC, "the stream does not fit")
+        count = sum(part.last - part.after for part in parts)
         tell(f"the stream is whole: {count} transactions, up to 0x{wanted.last:x}, in {span(time.monotonic() - began)}")
 
 
@@ -159,16 +182,22 @@ def expect_room(manifest: Manifest, settings: Settings, stream: int = 0) -> None
                 raise NoRoom(full(manifest, settings, stream))
 
 
+def room_for_stream(manifest: Manifest, settings: Settings) -> int:
+    """The bytes that the disk of the logs has left beside the backup. Raises OSError."""
+    *_, (folder, needed) = needs(manifest, settings).items()
+    return files.room(folder) - needed
+
+
 def needs(manifest: Manifest, settings: Settings, stream: int = 0) -> dict[str, int]:
     """How many bytes are needed on each disk. A disk is named by a folder on it. Raises OSError."""
     node, found = settings.node, dict[int, tuple[str, int]]()
-    for folder, part, more in ((node.data_dir, "version-2/snapshot.", 0), (node.data_log_dir, "version-2/log.", stream)):
+    snapshot = manifest.files[0].size  # the server writes a second one before it serves
+    for folder, size in ((node.data_dir, 2 * snapshot), (node.log_dir, manifest.bytes - snapshot + stream)):
         above = os.path.dirname(folder)
         files.make_folder(above)
         device = os.stat(above).st_dev
         first, sum_so_far = found.get(device, (above, SPARE))
-        size = sum(file.size for file in manifest.files if file.path.startswith(part))
-        found[device] = first, sum_so_far + size + more
+        found[device] = first, sum_so_far + size
     return dict(found.values())
 
 

@@ -3,9 +3,10 @@
 The download, the unpacking and the writing each have a thread, and take the time of the slowest.
 """
 
+import math
 import os
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import NamedTuple
@@ -14,9 +15,11 @@ from zkboot import files
 from zkboot.backup import archive, progress
 from zkboot.backup.compressed import FAST, Inflater
 from zkboot.backup.manifest import Manifest
-from zkboot.stream import replay
+from zkboot.zookeeper import formats
+from zkboot.zookeeper.blocks import Block
 
 AHEAD = 8  # pieces of about 1 MiB that one thread may be ahead of the next
+LOG = 64 << 20  # bytes of a log: the next backup and the stream's sender read the last one from its beginning
 SYNCED = 32 << 20  # bytes that are written before the disk must have them, so that little is left at the end
 
 
@@ -79,14 +82,17 @@ class Files:
 
             archive.check(manifest, pieces, store, library=library)
 
-    def add(self, stream: replay.Stream, parts: Sequence[replay.Part]) -> int:
-        """Write these parts of the stream as one more log. Returns the number of transactions. Raises DamagedStream."""
-        total = sum(part.last - part.after for part in parts)
-        with progress.shown("adding the stream", total, "transactions") as moved:
-            for piece in replay.as_log(stream.records(parts)):
-                self.write(f"version-2/log.{parts[0].after + 1:x}", piece.data)
-                moved(piece.transactions)
-        return total
+    def add(self, blocks: Iterable[Block], room: float = math.inf) -> int:
+        """Write transactions as further logs. Returns their size in bytes. Those beyond `room` bytes are only counted."""
+        size, path, full = 0, "", 0
+        for block in blocks:
+            if size + block.size <= room:
+                if size >= full:
+                    path, full = f"version-2/log.{block.after + 1:x}", size + LOG
+                    self.write(path, formats.LOG_BEGIN + bytes(8))
+                self.write(path, block.logged)
+            size += block.size
+        return size
 
     def write(self, path: str, piece: bytes) -> None:
         """Append bytes to a file. The path is from a verified manifest, so it cannot lead out of the folder.

@@ -5,20 +5,23 @@ of the former epoch after that one are dead: they were never committed, or a res
 backwards: from its end to the beginning of that epoch, from there to the transaction before it, and so on.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from zkboot import parallel
+from zkboot.backup import progress
+from zkboot.backup.manifest import Manifest
 from zkboot.backup.store import Store
 from zkboot.errors import Damaged, Denied
+from zkboot.model import Identity
 from zkboot.stream import segments
 from zkboot.stream.segments import Segment
 from zkboot.zookeeper import formats
+from zkboot.zookeeper.blocks import Block
 from zkboot.zookeeper.formats import Record
 from zkboot.zookeeper.transactions import header_of
 
 AT_ONCE = 8  # segments that are fetched together
-PIECE = 1 << 20  # bytes
 DAMAGED = ".damaged"  # ends the key of the mark beside a damaged segment
 
 
@@ -140,10 +143,16 @@ class Stream:
 
     def records(self, parts: Iterable[Part]) -> Iterator[Record]:
         """All transactions of the parts. Raises DamagedStream, UnknownFact."""
-        for part in parts:
-            yield from self._part(part)
+        return (record for part in parts for block in self._part(part) for record in block.records())
 
-    def _part(self, part: Part) -> Iterator[Record]:
+    def blocks(self, parts: Sequence[Part], doing: str = "reading") -> Iterator[Block]:
+        """The same in blocks, which is much quicker. A terminal shows the progress."""
+        with progress.shown(f"{doing} the stream", sum(part.last - part.after for part in parts), "transactions") as moved:
+            for block in (block for part in parts for block in self._part(part)):
+                yield block
+                moved(block.transactions)
+
+    def _part(self, part: Part) -> Iterator[Block]:
         reached, damaged = part.after, list[str]()
         while reached < part.last:
             chosen = segments.chain((s for s in self.segments if s.key not in damaged), reached, part.last)
@@ -153,14 +162,10 @@ class Stream:
                 if content is None and self._is_merged(segment):
                     break
                 try:
-                    for record in records_of(segment, content):
-                        if reached < record.zxid <= part.last:
-                            if record.zxid != reached + 1:
-                                raise Damaged(
-                                    f"{segment.key}: 0x{record.zxid:x} follows 0x{reached:x}: those between are missing"
-                                )
-                            reached = record.zxid
-                            yield record
+                    for whole in segments.blocks_of(content or b"", segment.key):
+                        if (block := whole.between(reached, part.last)).transactions and block.after == reached:
+                            reached = block.last
+                            yield block
                     if reached < min(segment.last, part.last):
                         raise Damaged(f"{segment.key}: it ends with 0x{reached:x}")
                 except Damaged:  # another server's segment may have the same transactions
@@ -171,7 +176,7 @@ class Stream:
         """The records of one segment. Raises Damaged, UnknownFact."""
         content = self._store.get(segment.key)
         if content is None and self._is_merged(segment):
-            return self._part(Part(segment.after, segment.last))
+            return self.records([Part(segment.after, segment.last)])
         return records_of(segment, content)
 
     def _fetched(self, chosen: list[Segment]) -> Iterator[tuple[Segment, bytes | None]]:
@@ -185,41 +190,27 @@ def _in_order(found: Iterable[Segment]) -> list[Segment]:
     return sorted(found, key=lambda segment: (segment.generation, segment.last, segment.after))
 
 
-class Piece(NamedTuple):
-    """The next bytes of a log, with so many transactions."""
-
-    data: bytes
-    transactions: int
-
-
-def as_log(records: Iterable[Record]) -> Iterator[Piece]:
-    """The transactions as one log that a server reads, without its padding."""
-    data, count = bytearray(formats.LOG_BEGIN + bytes(8)), 0
-    for record in records:
-        data += formats.pack_record(record.payload)
-        count += 1
-        if len(data) >= PIECE:
-            yield Piece(bytes(data), count)
-            data, count = bytearray(), 0
-    yield Piece(bytes(data), count)
-
-
 def records_of(segment: Segment, content: bytes | None) -> Iterator[Record]:
     if content is None:
         raise Damaged(f"{segment.key} was listed but no longer exists")
     return segments.unpack(content, segment.key, formats.LONGEST)
 
 
-def read(store: Store, backups: str, cluster_id: str) -> Stream:
+def read(store: Store, backups: str, cluster_id: str, since: Manifest | None = None) -> Stream:
     """The stream of a cluster, as the bucket has it now. `backups` is `backup.prefix`. Raises UnknownFact.
+
+    A week may have 150,000 segments. With `since`, the listing begins shortly before the end of that backup.
 
     A node that may not list it has not sent anything there either: its role is from before there was a stream.
     """
-    prefix = segments.prefix_of(backups)
+    prefix, after = segments.prefix_of(backups), ""
+    if since is not None:
+        zxid = since.last - segments.MOST if since.last & 0xFFFFFFFF > segments.MOST else 0
+        after = segments.key_of(prefix, Identity(cluster_id, since.generation), zxid, 0, 0)
 
     def found() -> Iterator[Segment]:
         try:
-            objects = store.list(f"{prefix}{cluster_id}/").objects
+            objects = store.list(f"{prefix}{cluster_id}/", after).objects
         except Denied:
             objects = {}
         whole = [(key, written) for key, written in objects.items() if key + DAMAGED not in objects]

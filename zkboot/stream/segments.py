@@ -12,17 +12,20 @@ import io
 import re
 import zlib
 from collections.abc import Iterable, Iterator
-from typing import NamedTuple
+from typing import Any, NamedTuple, cast
+
+from isal import igzip, isal_zlib
 
 from zkboot.errors import Damaged
 from zkboot.model import Identity
-from zkboot.zookeeper import formats
+from zkboot.zookeeper import blocks, formats
 from zkboot.zookeeper.formats import Record
 
 NAME = re.compile(r"(?P<generation>[0-9]{8})/(?P<after>[0-9a-f]{16})-(?P<last>[0-9a-f]{16})-(?P<server>[0-9]+)\.gz")
 MERGED = 0  # the server id of a segment that was made from several others
 MOST = 20_000  # transactions in a segment: so a look for the one with a certain transaction begins shortly before it
 FAST = 1  # zlib's level: higher ones cost the server's CPU, and save little
+NOT_GZIP: tuple[Any, ...] = (EOFError, gzip.BadGzipFile, isal_zlib.error)
 GZIP = 31  # zlib's `wbits` for the format of gzip
 
 
@@ -96,10 +99,7 @@ def pack(records: Iterable[bytes]) -> bytes:
 
 def unpack(content: bytes, key: str, largest: int = formats.LONGEST) -> Iterator[Record]:
     """The records of a segment, each verified. Raises Damaged with the key, also if the last record is incomplete."""
-    try:
-        plain = gzip.decompress(content)
-    except (EOFError, gzip.BadGzipFile, zlib.error) as error:
-        raise Damaged(f"{key}: the gzip data is incomplete or damaged: {error}") from error
+    plain = inflated(content, key)
     end = formats.LOG_HEADER.size
     with io.BytesIO(plain) as file:
         formats.expect_header(file, key)
@@ -108,3 +108,19 @@ def unpack(content: bytes, key: str, largest: int = formats.LONGEST) -> Iterator
             end = record.end
     if end != len(plain):
         raise Damaged(f"{key}, offset {end}: a record is incomplete")
+
+
+def blocks_of(content: bytes, key: str) -> list[blocks.Block]:
+    """The same, in blocks."""
+    plain = inflated(content, key)
+    found, end = blocks.split(plain, formats.LOG_HEADER.size)
+    if end != len(plain) or not plain.startswith(formats.LOG_BEGIN):
+        raise Damaged(f"{key}, offset {end}: a record is incomplete or damaged")
+    return found
+
+
+def inflated(content: bytes, key: str) -> bytes:
+    try:
+        return cast(bytes, igzip.decompress(content))  # type: ignore[no-untyped-call]
+    except NOT_GZIP as error:
+        raise Damaged(f"{key}: the gzip data is incomplete or damaged: {error}") from error

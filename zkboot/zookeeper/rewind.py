@@ -6,6 +6,7 @@ zxids are unique, and followers, backups and the stream read them like any other
 """
 
 import os
+import struct
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from itertools import chain
@@ -14,14 +15,15 @@ from zkboot import files
 from zkboot.errors import Damaged, ZkbootError
 from zkboot.settings.keys import Node
 from zkboot.text import readable
-from zkboot.zookeeper import contents, formats, txnlog, znodes
+from zkboot.zookeeper import blocks, contents, formats, znodes
 from zkboot.zookeeper.archives import Archives
-from zkboot.zookeeper.transactions import CREATE, DELETE, HEAD, INT, MULTI, effect_of, header_of, is_old_close
+from zkboot.zookeeper.transactions import CREATE, DELETE, HEAD, INT, MULTI
 
 SKIPPED = 100_000  # numbers for each generation: twice what 5,000 writes a second draw in the 10 s that the stream may lack
 EPOCH_MARGIN = 65_536  # each generation begins at least this many epochs above all before it
 HIGHEST = (1 << 31) - 1 - SKIPPED  # a counter has 32 bits with a sign, and skipping must not use up the last numbers
 TOGETHER = 32 << 10  # bytes of changes in one transaction
+COUNTER_AND_OWNER = struct.Struct(">44xi4xq")  # behind the data of a znode in a snapshot
 
 Operation = tuple[int, bytes]  # its type and its body
 
@@ -32,69 +34,72 @@ class Held:
     `counters` also has those of the znodes `wanted` that exist and never had a child. Raises Damaged, UnknownFact, OSError.
     """
 
-    def __init__(self, data_dir: str, log_dir: str, largest: int, wanted: Collection[str] = ()) -> None:
-        reader = contents.Reader(data_dir, log_dir, largest)
-        found = reader.read()
+    def __init__(self, reader: contents.Reader, wanted: Collection[bytes] = (), found: contents.Contents | None = None) -> None:
+        found = found or reader.read()
         if found.snapshot is None or found.damage:
-            raise Damaged(found.damage or f"{data_dir} holds no data")
+            raise Damaged(found.damage or f"{reader.snapshots} holds no data")
         self.last, begin = found.zxid, found.snapshot.zxid
-        self.owners: dict[str, int] = {}
-        self.counters: dict[str, int] = {}
+        self.owners: dict[bytes, int] = {}
+        self.counters: dict[bytes, int] = {}  # the root's path is empty
         self._wanted = wanted
         snapshot = dict(formats.named(reader.snapshots, formats.SNAPSHOT))[begin]
         with open(snapshot, "rb") as plain, formats.unpacked(plain, snapshot) as file:
-            self.sessions = znodes.sessions_in(file, snapshot)
-            file.seek(0)
-            for path, znode in znodes.in_snapshot(file, snapshot, lambda path: True):
-                self._add(path, znode.stat.owner, znode.stat.created)
+            self._load(znodes.Walk(file, snapshot))
         logs = formats.named(reader.logs, formats.LOG)
         first = max((log.zxid for log in logs if log.zxid <= begin), default=0)
-        for path in (log.path for log in logs if log.zxid >= first):
-            for record in txnlog.read_log(path, largest):
-                if record.zxid > begin:
-                    self._follow(record, path)
+        for path in (log.path for log in logs if log.zxid >= first and os.stat(log.path).st_size):
+            with open(path, "rb") as file:
+                for block in blocks.of_log(file, path, reader.largest):
+                    self._follow(block.between(begin))
 
-    def _add(self, path: str, owner: int, created: int) -> None:
-        if owner and (owner in self.sessions or znodes.kind_of(owner) == "ephemeral"):  # server 255's sessions look like TTLs
-            self.owners[path] = owner
-        elif created or path in self._wanted:
-            self.counters.setdefault(path, created)
+    def _load(self, walk: znodes.Walk) -> None:
+        self.sessions = walk.sessions
+        for path, _, data, end in walk:
+            counter, owner = COUNTER_AND_OWNER.unpack_from(data, end)
+            if owner and (owner in self.sessions or znodes.kind_of(owner) == "ephemeral"):  # server 255's look like TTLs
+                self.owners[path] = owner
+            elif counter or path in self._wanted:
+                self.counters[path] = counter
 
-    def _follow(self, record: formats.Record, log: str) -> None:
-        header = header_of(record)
-        if header.kind == formats.CREATE_SESSION:
-            self.sessions.add(header.session)
-        elif header.kind == formats.CLOSE_SESSION:
-            self.sessions.discard(header.session)
-            if is_old_close(record.payload):
-                self.owners = {path: owner for path, owner in self.owners.items() if owner != header.session}
-        for change in effect_of(record, log).changes:
-            if change.deletes:
-                self.owners.pop(change.path, None)
-                self.counters.pop(change.path, None)
-            elif change.creates:
-                parent = znodes.parent_of(change.path)
-                count = self.counters.get(parent, 0)
-                self.counters[parent] = count + 1 if change.version == -1 else max(count, change.version)
-                self._add(change.path, change.owner, 0)
+    def _follow(self, block: blocks.Block) -> None:
+        owners, counters, wanted = self.owners, self.counters, self._wanted
+        for session, kind, path, size, counter, ephemeral in block.steps():
+            if kind == CREATE:
+                parent = path.rpartition(b"/")[0]
+                counters[parent] = counters.get(parent, 0) + 1 if counter == -1 else counter
+                if ephemeral:
+                    owners[path] = session
+                elif wanted and path in wanted:
+                    counters.setdefault(path, 0)
+            elif kind == DELETE:
+                if path in owners:
+                    del owners[path]
+                if path in counters:
+                    del counters[path]
+            elif kind == formats.CREATE_SESSION:
+                self.sessions.add(session)
+            elif kind == formats.CLOSE_SESSION:
+                self.sessions.discard(session)
+                if size < 0:
+                    self.owners = owners = {path: owner for path, owner in owners.items() if owner != session}
 
-    def skipped(self, epoch: int) -> dict[str, int]:
+    def skipped(self, epoch: int) -> dict[bytes, int]:
         """The counters for the generation of this epoch. Each one in between may have begun from the same data."""
         more = SKIPPED * max((epoch - (self.last >> 32)) // EPOCH_MARGIN, 1)
-        return {path: count + more for path, count in self.counters.items() if not f"{path}/".startswith("/zookeeper/")}
+        return {path: count + more for path, count in self.counters.items() if not (path + b"/").startswith(b"/zookeeper/")}
 
 
-def write(node: Node, largest: int, epoch: int, now: float, skip: bool) -> str:
+def write(node: Node, largest: int, epoch: int, now: float, skip: bool, found: contents.Contents | None = None) -> str:
     """Write the log, whole or not at all. Returns a log message; "" if the log is there already, or would be empty.
 
     `largest` is the longest payload that the server loads, in bytes. `now` is seconds since 1970. Without `skip`, only the
-    sessions end. Raises Damaged, UnknownFact, OSError.
+    sessions end. `found` are the disk's contents, if they were read already. Raises Damaged, UnknownFact, OSError.
     """
     first, logs = (epoch << 32) + 1, formats.named(f"{node.log_dir}/version-2", formats.LOG)
     if logs and logs[-1].zxid >= first:
         return ""
     former = _given_up(node, largest, epoch) if skip else {}
-    held = Held(node.data_dir, node.log_dir, largest, former)
+    held = Held(contents.Reader(node.data_dir, node.log_dir, largest), former, found)
     wanted = {path: max(count, former.get(path, 0)) for path, count in held.skipped(epoch).items()} if skip else {}
     counters = {path: count for path, count in wanted.items() if 0 < count <= HIGHEST}
     if not (held.sessions or held.owners or counters):
@@ -109,34 +114,35 @@ def write(node: Node, largest: int, epoch: int, now: float, skip: bool) -> str:
     if skip:
         said += f", and skipped at least {SKIPPED:,} sequence numbers below {len(counters)} parents"
     if full := sorted(wanted.keys() - counters.keys()):
-        said += f". WARNING: {len(full)} counters are at the end of their 32 bits and may repeat, first {readable(full[0])}"
+        example = readable(full[0].decode() or "/")
+        said += f". WARNING: {len(full)} counters are at the end of their 32 bits and may repeat, first {example}"
     return said
 
 
-def _given_up(node: Node, largest: int, epoch: int) -> dict[str, int]:
+def _given_up(node: Node, largest: int, epoch: int) -> dict[bytes, int]:
     """The counters that follow from the newest set-aside data of this node: a restore may leave out days of it."""
     archives = Archives(node.data_dir, node.log_dir, node.conf_dir)
     for archive in sorted(archives.whole(), key=lambda archive: archive.zxid, reverse=True):
         with suppress(ZkbootError):  # no restore may fail for the data that it replaces
-            return Held(*archives.folders(archive.name), largest).skipped(epoch)
+            return Held(contents.Reader(*archives.folders(archive.name), largest)).skipped(epoch)
     return {}
 
 
-def _transactions(held: Held, counters: dict[str, int], epoch: int, limit: int) -> Iterator[tuple[int, Operation]]:
+def _transactions(held: Held, counters: dict[bytes, int], epoch: int, limit: int) -> Iterator[tuple[int, Operation]]:
     """Each with its session. The ephemeral znodes are deleted first: all of one session may not fit into one record."""
     deleted = ([(DELETE, _string(path))] for path in sorted(held.owners))
-    counted = (_counting(f"{path.rstrip('/')}/zkboot-{epoch}", count) for path, count in sorted(counters.items()))
+    counted = (_counting(b"%b/zkboot-%d" % (path, epoch), count) for path, count in sorted(counters.items()))
     for body in _multis(chain(deleted, counted), limit):
         yield 0, (MULTI, body)
     for session in sorted(held.sessions):
         yield session, (formats.CLOSE_SESSION, INT.pack(0))
 
 
-def _counting(child: str, count: int) -> list[Operation]:
+def _counting(child: bytes, count: int) -> list[Operation]:
     """A child comes and goes. Its `CreateTxn` has path, data, ACLs, "not ephemeral", and the parent's new counter."""
     (acl,) = znodes.ANYBODY
-    acls = INT.pack(1) + INT.pack(acl.perms) + _string(acl.scheme) + _string(acl.id)
-    return [(CREATE, _string(child) + _string("") + acls + b"\0" + INT.pack(count)), (DELETE, _string(child))]
+    acls = INT.pack(1) + INT.pack(acl.perms) + _string(acl.scheme.encode()) + _string(acl.id.encode())
+    return [(CREATE, _string(child) + _string(b"") + acls + b"\0" + INT.pack(count)), (DELETE, _string(child))]
 
 
 def _multis(groups: Iterable[list[Operation]], limit: int) -> Iterator[bytes]:
@@ -153,5 +159,5 @@ def _multis(groups: Iterable[list[Operation]], limit: int) -> Iterator[bytes]:
         yield INT.pack(count) + body
 
 
-def _string(text: str) -> bytes:
-    return INT.pack(len(text.encode())) + text.encode()
+def _string(text: bytes) -> bytes:
+    return INT.pack(len(text)) + text

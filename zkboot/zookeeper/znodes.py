@@ -6,11 +6,14 @@ Only the subtree is kept in memory. The rules are those of `DataTree` (3.9).
 import re
 import struct
 from collections.abc import Callable, Iterator
+from contextlib import suppress
+from enum import Enum, auto
+from functools import lru_cache
 from typing import BinaryIO, NamedTuple
 
 from zkboot.errors import Damaged, UsageError
 from zkboot.zookeeper import formats
-from zkboot.zookeeper.snapshot import BEGIN, END, HEADER, INT, LONG, NODE, OPEN, SESSION, Pieces
+from zkboot.zookeeper.snapshot import BEGIN, BEHIND, END, HEADER, INT, LONG, NODE, OPEN, SESSION, Pieces
 from zkboot.zookeeper.transactions import CONTAINER, DELETE, SET_ACL, SETS, Acl, Change, effect_of, header_of, is_old_close
 
 STAT = struct.Struct(">qqqqiiiqq")
@@ -69,19 +72,38 @@ def kind_of(owner: int) -> str:
     return "ttl" if (owner >> 56) & 0xFF == 0xFF else "ephemeral"
 
 
-class Subtree:
-    """The znode `path` and all znodes below it. First `load` a snapshot, then `follow` the transactions after it."""
+class Depth(Enum):
+    """How much below a znode is kept."""
 
-    def __init__(self, path: str) -> None:
+    ALONE = auto()  # nothing, nor its counter of children
+    NAMES = auto()  # the paths and owners of its children
+    ALL = auto()
+
+
+@lru_cache
+def _named(owner: int) -> Znode:
+    return Znode(b"", (), Stat(0, 0, 0, 0, 0, 0, 0, owner, 0))
+
+
+class Subtree:
+    """The znode `path` and the znodes below it. First `load` a snapshot, then `follow` the transactions after it.
+
+    Only transactions in which one of the `signs` occurs can change them.
+    """
+
+    def __init__(self, path: str, depth: Depth = Depth.ALL) -> None:
         self.path = path
         self.znodes: dict[str, Znode] = {}
+        self._depth = depth
         self._below = path.rstrip("/") + "/"
-        self._in_payload = path.encode()
+        self._in_payload = (INT.pack(len(path.encode())) if depth is Depth.ALONE else b"") + path.encode()
+        self.signs = self._in_payload, INT.pack(formats.CLOSE_SESSION)
 
     def load(self, file: BinaryIO, name: str) -> None:
         """Read a snapshot's uncompressed content. Its checksums are not verified here. Raises Damaged with the offset."""
-        root, below = self.path.rstrip("/").encode(), self._below.encode()
-        self.znodes.update(in_snapshot(file, name, lambda path: path == root or path.startswith(below)))
+        root = self.path.rstrip("/").encode()
+        for path, znode in in_snapshot(file, name, lambda path: path.startswith(root) and self._holds(path.decode() or "/")):
+            self.znodes[path] = znode if self._is_whole(path) else _named(znode.stat.owner)
 
     def follow(self, record: formats.Record, log: str) -> list[Change]:
         """Carry out the next transaction. Returns its changes of these znodes. Raises Damaged.
@@ -97,23 +119,29 @@ class Subtree:
             changes = list(effect_of(record, log).changes)
         else:
             return []
+        changes = [change for change in changes if self._holds(change.path or "/")]
         for change in changes:
             self._change(change, header.zxid, header.time)
-        return [change for change in changes if self._holds(change.path or "/")]
+        return changes
 
     def _holds(self, path: str) -> bool:
-        return path == self.path or path.startswith(self._below)
+        if path == self.path or self._depth is Depth.ALONE:
+            return path == self.path
+        return path.startswith(self._below) and (self._depth is Depth.ALL or path.find("/", len(self._below)) < 0)
+
+    def _is_whole(self, path: str) -> bool:
+        return self._depth is Depth.ALL or path == self.path
 
     def _change(self, change: Change, zxid: int, time: int) -> None:
         path = change.path or "/"
-        if change.creates and self._holds(path):
-            stat = Stat(zxid, zxid, time, time, 0, 0, 0, change.owner, zxid)
-            self.znodes[path] = Znode(change.data, change.acls, stat, change.null)
         if change.creates:
+            stat = Stat(zxid, zxid, time, time, 0, 0, 0, change.owner, zxid)
+            new = Znode(change.data, change.acls, stat, change.null)
+            self.znodes[path] = new if self._is_whole(path) else _named(change.owner)
             self._created_below(path, zxid, change.version)
         elif change.deletes:
             self._delete(path, zxid)
-        elif (znode := self.znodes.get(path)) is None:
+        elif (znode := self.znodes.get(path)) is None or not self._is_whole(path):
             return
         elif change.kind in SETS:
             stat = znode.stat._replace(mzxid=zxid, mtime=time, version=change.version)
@@ -135,34 +163,48 @@ class Subtree:
             self.znodes[parent] = znode._replace(stat=znode.stat._replace(pzxid=max(zxid, znode.stat.pzxid)))
 
 
-def sessions_in(file: BinaryIO, name: str) -> set[int]:
-    """The ids of the sessions in a snapshot's uncompressed content."""
-    pieces = Pieces(file, name)
-    pieces.skip(HEADER.size)
-    return {LONG.unpack_from(pieces.take(SESSION))[0] for _ in range(pieces.number())}
+class Walk:
+    """A snapshot's uncompressed content: its sessions, its lists of ACLs, and then its znodes. Raises Damaged."""
+
+    def __init__(self, file: BinaryIO, name: str) -> None:
+        self._pieces = pieces = Pieces(file, name)
+        if pieces.take(HEADER.size)[: len(BEGIN)] != BEGIN:
+            raise Damaged(f"{name}, offset 0: not the header of a snapshot")
+        self.sessions = {int(LONG.unpack_from(pieces.take(SESSION))[0]) for _ in range(pieces.number())}
+        self.acls: dict[int, tuple[Acl, ...]] = {OPEN: ANYBODY}
+        for _ in range(pieces.number()):
+            (number,) = LONG.unpack(pieces.take(LONG.size))
+            self.acls[number] = tuple(_acl(pieces) for _ in range(pieces.number()))
+
+    def __iter__(self) -> Iterator[tuple[bytes, int, bytes, int]]:
+        """For each znode: its path, the size of its data, a buffer, and the offset in it at which the data ends."""
+        pieces, int_at, behind_at, no_path = self._pieces, INT.unpack_from, BEHIND.unpack_from, len(END)
+        length = pieces.number()
+        while length != no_path:
+            data, at = pieces.data, pieces.at
+            with suppress(struct.error):  # raised if the rest of a znode is in the next piece
+                while length != no_path:
+                    if length < 0:
+                        raise pieces.damage("neither a znode nor the end of the tree")
+                    end = at + length
+                    (size,) = int_at(data, end)
+                    behind = end + 4 + size if size > 0 else end + 4
+                    _, length = behind_at(data, behind)
+                    yield data[at:end], size, data, behind
+                    at = behind + NODE + 4
+            pieces.at = at
+            if length != no_path:
+                pieces.read_on()
 
 
 def in_snapshot(file: BinaryIO, name: str, wanted: Callable[[bytes], bool]) -> Iterator[tuple[str, Znode]]:
     """The znodes with a `wanted` path in a snapshot's uncompressed content, each after its parent. See `Subtree.load`."""
-    pieces = Pieces(file, name)
-    if pieces.take(HEADER.size)[: len(BEGIN)] != BEGIN:
-        raise Damaged(f"{name}, offset 0: not the header of a snapshot")
-    pieces.skip(pieces.number() * SESSION)
-    acls: dict[int, tuple[Acl, ...]] = {OPEN: ANYBODY}
-    for _ in range(pieces.number()):
-        (number,) = LONG.unpack(pieces.take(LONG.size))
-        acls[number] = tuple(_acl(pieces) for _ in range(pieces.number()))
-    while (path := pieces.take(pieces.number())) != END:
-        size = pieces.number()
-        if not wanted(path):
-            pieces.skip(size)
-            pieces.skip(NODE)
-            continue
-        data = pieces.take(max(size, 0))
-        (number,) = LONG.unpack(pieces.take(LONG.size))
-        stat = Stat(*STAT.unpack(pieces.take(STAT.size)))
-        # The list is missing if the ACLs were set while the snapshot was written: the transaction that set them follows.
-        yield path.decode() or "/", Znode(data, acls.get(number, ()), stat, size < 0)
+    walk = Walk(file, name)
+    for path, size, data, end in walk:
+        if wanted(path):
+            # The list is missing if the ACLs were set while the snapshot was written: the transaction that set them follows.
+            acls, stat = walk.acls.get(LONG.unpack_from(data, end)[0], ()), Stat(*STAT.unpack_from(data, end + LONG.size))
+            yield path.decode() or "/", Znode(data[end - max(size, 0) : end], acls, stat, size < 0)
 
 
 def _acl(pieces: Pieces) -> Acl:
