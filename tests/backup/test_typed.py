@@ -119,7 +119,7 @@ def test_the_older_tools_keys_reach_a_bucket_that_the_instance_role_does_not(zk:
     zk.region.client("s3").create_bucket(Bucket=elsewhere, CreateBucketConfiguration={"LocationConstraint": REGION})
     key = access_key(zk, elsewhere)
     before = place.read_text()
-    there = before.replace("[backup]\n", f'[backup]\nbucket = "{elsewhere}"\n')
+    there = before + f'\n[backup]\nbucket = "{elsewhere}"\n'
     keys = f'aws_access_key = "{key["AccessKeyId"]}"\naws_secret_key = "{key["SecretAccessKey"]}"\n'
     place.write_text(there.replace("[backup]\n", f"[backup]\n{keys}"))
     done = machine.zkboot("backup")

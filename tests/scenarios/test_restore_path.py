@@ -1,4 +1,4 @@
-"""An operator brings back a deleted znode while clients write on. There is a backup only, and no stream."""
+"""An operator brings back a deleted znode while clients write on."""
 
 import json
 
