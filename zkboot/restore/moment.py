@@ -206,10 +206,27 @@ def earliest(store: Store, settings: Settings, cluster_id: str, since: Point = E
     older = [entry for entry in catalogue.read(store, prefix).entries if names[0] <= entry.name < names[1] and not entry.differs]
     stream = first.stream if first else replay.read(store, prefix, cluster_id)
     for entry, manifest in catalogue.of_cluster(store, prefix, older, cluster_id):
-        parts = stream.way(manifest.last, end.last)
-        if parts and stream.reachable(parts) == parts:
+        if parts := stream.whole_way(manifest.last, end.last):
             return end._replace(entry=entry, manifest=manifest, stream=stream, parts=tuple(parts))
     return earliest(store, settings, cluster_id) if first and older else end  # a restore has given that moment up
+
+
+def reaching(store: Store, settings: Settings, cluster_id: str, last: int) -> Moment | None:
+    """The state that ends exactly with a transaction that a stopped member has named. None if the bucket lacks a part of it."""
+    prefix, stream = settings.backup.prefix, None
+    listed = catalogue.read(store, prefix)
+    usable = (entry for entry in reversed(listed.entries) if entry.differs is None)
+    for entry, manifest in catalogue.of_cluster(store, prefix, usable, cluster_id):
+        if manifest.last > last:
+            continue
+        stream = stream or replay.leading(store, prefix, manifest, last)
+        if (parts := stream.whole_way(manifest.last, last)) is not None:
+            written = max([entry.as_of, *(one.written for one in stream.segments if one.after <= last <= one.last)])
+            generation = stream.generation_of(last) if parts else manifest.generation
+            return Moment(
+                entry, manifest, generation, last, stream.instant(last), listed.date - written, "", stream, tuple(parts)
+            )
+    return None
 
 
 def _along(base: Moment, parts: list[Part], wanted: "Target", now: float) -> Moment:

@@ -21,8 +21,9 @@ from zkboot.restore import moment
 from zkboot.restore.moment import TooEarly
 from zkboot.restore.unpacked import Files, Folders
 from zkboot.settings.loading import Settings
-from zkboot.stream import replay
+from zkboot.stream import replay, ship
 from zkboot.stream.replay import DamagedStream, Stream
+from zkboot.stream.tail import Tail
 from zkboot.text import mib, span
 from zkboot.zookeeper.archives import Archives
 from zkboot.zookeeper.generation import Generation
@@ -77,6 +78,22 @@ class NodeBackups:
                 return found._replace(age=listed.date - entry.as_of)
         return found
 
+    def reaching(self, cluster_id: str, zxid: int) -> Backup | None:
+        found = moment.reaching(self._store, self._settings, cluster_id, zxid)
+        if found is None:
+            return None
+        return (
+            streamed(found.manifest, found.generation, zxid, found.age) if found.parts else of_manifest(found.manifest, found.age)
+        )
+
+    def send_rest(self, identity: Identity, server_id: int, zxid: int) -> None:
+        if self._settings.backup.stream != "off":
+            ship.send_rest(self._store, self._settings.backup.prefix, self._logs(), identity, server_id, zxid)
+
+    def _logs(self) -> Tail:
+        """The server's transaction logs. The simulation has its own in this place."""
+        return ship.logs_of(self._settings)
+
     def last(self, tell: Tell, keep: Callable[[], None]) -> None:
         with progress.kept(keep):
             self._copy(tell)
@@ -125,11 +142,7 @@ class NodeBackups:
         return catalogue.load(self._store, wanted.prefix, wanted.name)
 
     def _stream(self, wanted: Source, manifest: Manifest) -> Stream:
-        stream = replay.read(self._store, wanted.prefix, manifest.cluster_id, manifest)
-        parts = stream.way(manifest.last, wanted.last or 0)
-        return (
-            stream if parts and stream.reachable(parts) == parts else replay.read(self._store, wanted.prefix, manifest.cluster_id)
-        )
+        return replay.leading(self._store, wanted.prefix, manifest, wanted.last or 0)
 
     def _known_size(self, wanted: Source) -> int:
         """The bytes of its stream, if an earlier attempt found that they do not fit; else 0."""

@@ -16,8 +16,8 @@ from zkboot.backup.store import Store
 from zkboot.backup.verify import Tell, load, verify
 from zkboot.errors import DONE, FAILED, Damaged, UsageError
 from zkboot.loop.repeat import bootstrap
-from zkboot.loop.turn import Say, Turn
-from zkboot.model import Record, State
+from zkboot.loop.turn import Say, Turn, plan
+from zkboot.model import Backup, Record, State
 from zkboot.operator import commands
 from zkboot.operator.commands import Refused
 from zkboot.record import store as records
@@ -98,6 +98,8 @@ def choose(world: World, store: Store, settings: Settings, asked: Asked, tell: T
     if manifest.cluster_id != own and not asked.adopt:
         raise Refused(foreign(manifest, settings.cluster, own))
     found = None if asked.name else moment_of(store, settings, point, manifest.cluster_id)
+    if found is not None and recorded and asked.before in (None, moment.END):
+        found = with_rests(world, store, settings, found, point)
     if found is not None:
         entry, manifest = found.entry, found.manifest
         if newer := passed_over(listed, entry, point):
@@ -127,12 +129,22 @@ def moment_of(store: Store, settings: Settings, point: Point, cluster_id: str) -
         found = moment.find(store, settings, point, cluster_id)
     except moment.TooEarly:
         found = moment.find(store, settings, point, cluster_id, differed=True)
-    if point.zxid is not None and settings.backup.stream != "off" and found.stream.segments:
+    if point.text and point.zxid is not None and settings.backup.stream != "off" and found.stream.segments:
         end = max(found.last, *(segment.last for segment in found.stream.segments))
         if point.zxid >> 32 > end >> 32:  # as with one digit too many
             again = "check the zxid, and try again in some seconds; without --before, all is restored"
             raise UsageError(f"{point.text} is of a later epoch than the last transaction in the bucket, 0x{end:x}", again)
     return found
+
+
+def with_rests(world: World, store: Store, settings: Settings, end: moment.Moment, point: Point) -> moment.Moment:
+    """The end, with what members sent when they shut down, as far as the policy counts it or the `interrupted` restore did."""
+    if point.zxid is not None:
+        last = point.zxid - 1
+    else:
+        seen = plan(world, settings).observation
+        last = seen.backup.zxid if seen and isinstance(seen.backup, Backup) else 0
+    return (moment.reaching(store, settings, end.manifest.cluster_id, last) if last > end.last else None) or end
 
 
 def interrupted(record: Record, me: str) -> Point:

@@ -39,7 +39,7 @@ def outdated(
             continue
         older = [(m.generation, m.last) for e, m in verified if e.began <= limit]
         base = max(older) if older else min(((m.generation, m.last) for _, m in verified), default=None)
-        for segment in segments.listed(listing.objects.items(), prefix, cluster_id):
+        for segment in segments.listed(listing.objects.items(), prefix, cluster_id, rests=True):
             if segment.written <= limit and (base is None or (segment.generation, segment.last) <= base):
                 found += _objects(segment, listing)
     return tuple(found)

@@ -79,6 +79,11 @@ class Stream:
             return None
         return [Part(begin, last), *reversed(parts)] if last > begin else parts[::-1]
 
+    def whole_way(self, begin: int, last: int) -> list[Part] | None:
+        """The same, but also None if the way has a gap."""
+        parts = self.way(begin, last)
+        return parts if parts is not None and self.reachable(parts) == parts else None
+
     def _end_before(self, zxid: int) -> int:
         """The last known transaction before one. Its own generation counts first: it may leave out the end of the former."""
         earlier = [segment for segment in self.segments if segment.last < zxid]
@@ -196,7 +201,7 @@ def records_of(segment: Segment, content: bytes | None) -> Iterator[Record]:
     return segments.unpack(content, segment.key, formats.LONGEST)
 
 
-def read(store: Store, backups: str, cluster_id: str, since: Manifest | None = None) -> Stream:
+def read(store: Store, backups: str, cluster_id: str, since: Manifest | None = None, rests: bool = False) -> Stream:
     """The stream of a cluster, as the bucket has it now. `backups` is `backup.prefix`. Raises UnknownFact.
 
     A week may have 150,000 segments. With `since`, the listing begins shortly before the end of that backup.
@@ -214,9 +219,15 @@ def read(store: Store, backups: str, cluster_id: str, since: Manifest | None = N
         except Denied:
             objects = {}
         whole = [(key, written) for key, written in objects.items() if key + DAMAGED not in objects]
-        return segments.listed(whole, prefix, cluster_id)
+        return segments.listed(whole, prefix, cluster_id, rests)
 
     return Stream(store, found(), found)
+
+
+def leading(store: Store, backups: str, begin: Manifest, last: int) -> Stream:
+    """As much of the stream as leads from a backup to a known transaction, with the rests of stopped members."""
+    stream = read(store, backups, begin.cluster_id, begin, rests=True)
+    return stream if stream.whole_way(begin.last, last) else read(store, backups, begin.cluster_id, rests=True)
 
 
 def mark_damaged(store: Store, damage: DamagedStream) -> None:

@@ -5,6 +5,9 @@ follow `after`, up to `last`. So a listing alone shows how far the stream reache
 
 All members write the same transactions: segments of different servers overlap. A segment with `after` equal to `last` is empty.
 It says that nothing was written until then. Later, zkboot merges small segments: the server id of a merged one is 0.
+
+A member that shuts down sends the rest of its log in segments whose keys end with `.gz.rest`. These may hold proposals that were
+never committed. So they count only on the way to a transaction that is known from elsewhere, and never say where the stream ends.
 """
 
 import gzip
@@ -22,6 +25,7 @@ from zkboot.zookeeper import blocks, formats
 from zkboot.zookeeper.formats import Record
 
 NAME = re.compile(r"(?P<generation>[0-9]{8})/(?P<after>[0-9a-f]{16})-(?P<last>[0-9a-f]{16})-(?P<server>[0-9]+)\.gz")
+REST = ".rest"
 MERGED = 0  # the server id of a segment that was made from several others
 MOST = 20_000  # transactions in a segment: so a look for the one with a certain transaction begins shortly before it
 FAST = 1  # zlib's level: higher ones cost the server's CPU, and save little
@@ -61,11 +65,11 @@ def key_of(prefix: str, ensemble: Identity, after: int, last: int, server_id: in
     return f"{prefix}{ensemble.cluster_id}/{ensemble.generation:08}/{after:016x}-{last:016x}-{server_id}.gz"
 
 
-def listed(objects: Iterable[tuple[str, float]], prefix: str, cluster_id: str) -> Iterator[Segment]:
+def listed(objects: Iterable[tuple[str, float]], prefix: str, cluster_id: str, rests: bool = False) -> Iterator[Segment]:
     """The segments of a cluster, from the keys and times of a listing. Other objects are ignored."""
     begin = f"{prefix}{cluster_id}/"
     for key, written in objects:
-        if key.startswith(begin) and (name := NAME.fullmatch(key, len(begin))):
+        if key.startswith(begin) and (name := NAME.fullmatch(key.removesuffix(REST) if rests else key, len(begin))):
             numbers = int(name["generation"]), int(name["after"], 16), int(name["last"], 16), int(name["server"])
             yield Segment(*numbers, key, written)
 

@@ -12,6 +12,7 @@ from threading import Event
 from typing import NamedTuple, Protocol
 
 from zkboot import files
+from zkboot.backup.store import Store
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import SERVING, Identity
 from zkboot.settings import sizing
@@ -24,6 +25,7 @@ from zkboot.zookeeper.generation import Generation
 INTERVAL = 9.0  # seconds: with the time for sending, less than 10 s of writes are ever missing in the bucket
 QUIET = 60.0  # seconds after which an empty segment says that nothing was written
 AWAIT = 1.0  # seconds between two looks while the server does not serve: what it then serves may be on no other disk
+FORMER = 3  # generations whose streams are not sent again; older transactions are hardly ever in a log
 
 Tell = Callable[[str], None]
 
@@ -133,18 +135,45 @@ class Shipper:
 
     def _logs(self) -> Tail:
         """The server's transaction logs. The simulation has its own in this place."""
-        node = self._settings.node
-        logs, snapshots = f"{node.log_dir}/version-2", f"{node.data_dir}/version-2"
-        return Tail(logs, snapshots, 0, sizing.longest_record(self._settings.zookeeper.jute_maxbuffer))
+        return logs_of(self._settings)
 
     def _begin(self, identity: Identity) -> Tail:
-        """Go on from the first transaction that this server's logs have and the bucket lacks, whoever sent those before it."""
-        tail = self._logs()
-        begin = tail.beginning()
-        first = segments.key_of(self._prefix, identity, max(begin - segments.MOST, begin >> 32 << 32), 0, 0)
-        listed = self._bucket.list(f"{first.rpartition('/')[0]}/", first)
-        tail.reached = end_of(segments.listed(listed, self._prefix, identity.cluster_id), begin)
-        return tail
+        return unsent(self._logs(), self._bucket.list, self._prefix, identity)
+
+
+def logs_of(settings: Settings) -> Tail:
+    logs, snapshots = f"{settings.node.log_dir}/version-2", f"{settings.node.data_dir}/version-2"
+    return Tail(logs, snapshots, 0, sizing.longest_record(settings.zookeeper.jute_maxbuffer))
+
+
+def unsent(tail: Tail, listing: Callable[[str, str], Iterable[tuple[str, float]]], prefix: str, identity: Identity) -> Tail:
+    """The logs, from the first transaction that they have and the bucket lacks, whoever sent those before it.
+
+    A seed's logs begin in former generations, whose streams may lead on to transactions that it has left out.
+    """
+    tail.reached = tail.beginning()
+    for generation in range(max(identity.generation - FORMER, 1), identity.generation + 1):
+        begin = tail.reached
+        start = max(begin - segments.MOST, begin >> 32 << 32)
+        first = segments.key_of(prefix, identity._replace(generation=generation), start, 0, 0)
+        found = segments.listed(listing(f"{first.rpartition('/')[0]}/", first), prefix, identity.cluster_id)
+        if generation == identity.generation:
+            tail.reached = end_of(found, begin)
+        else:
+            tail.reached = tail.last_of([segment.last for segment in segments.chain(found, begin)]) or begin
+    return tail
+
+
+def send_rest(store: Store, backups: str, tail: Tail, identity: Identity, server_id: int, last: int) -> None:
+    """Send what the bucket lacks of a stopped server's logs, which end with `last`. Raises UnknownFact."""
+    prefix = segments.prefix_of(backups)
+    with files.unknown_on_error():
+        unsent(tail, lambda folder, after: sorted(store.list(folder, after).objects.items()), prefix, identity)
+        while batch := tail.read(last):
+            key = segments.key_of(prefix, identity, batch.after, batch.last, server_id) + segments.REST
+            store.put(key, segments.pack(map(formats.pack_record, batch.payloads)))
+    if tail.damage and tail.reached < last:
+        raise UnknownFact(tail.damage)
 
 
 def end_of(found: Iterable[segments.Segment], begin: int) -> int:

@@ -9,7 +9,7 @@ from the next leader. Two facts tell which records are committed:
   record, or a snapshot between two epochs.
 """
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
 from zkboot.errors import Damaged
@@ -49,6 +49,14 @@ class Tail:
         """The transaction before the oldest log; without logs, the newest snapshot."""
         logs = formats.named(self._folder, formats.LOG)
         return self._before(logs[0].zxid) if logs else self._newest_snapshot(NEVER)
+
+    def last_of(self, zxids: Collection[int]) -> int | None:
+        """The latest of these transactions that the logs have. Raises OSError."""
+        wanted, highest = set(zxids), max(zxids, default=-1)
+        for log in reversed(formats.named(self._folder, formats.LOG)):
+            if log.zxid <= highest and (found := wanted.intersection(record.zxid for record in self._of_log(log.path))):
+                return max(found)
+        return None
 
     def read(self, served: int) -> Batch | None:
         """The next records, about BATCH bytes; None if there are none.
@@ -113,11 +121,12 @@ class Tail:
 
     def _follows(self, zxid: int, before: int) -> bool:
         """Whether no transaction is missing between two records."""
-        return zxid == before + 1 or (_is_first(zxid) and self._newest_snapshot(zxid) <= before)
+        return zxid == before + 1 or (_is_first(zxid) and self._newest_snapshot(zxid - 1) <= before)
 
     def _before(self, zxid: int) -> int:
         """The transaction before a record that does not follow the one before it in the log."""
-        return self._newest_snapshot(zxid) if _is_first(zxid) else zxid - 1
+        known = self._newest_snapshot(zxid - 1)  # if that snapshot was purged, only the first epoch follows from nothing
+        return known if _is_first(zxid) and (known or zxid >> 32 == 1) else zxid - 1
 
     def _newest_snapshot(self, upto: int) -> int:
         """The newest snapshot up to a transaction; 0 if there is none."""
