@@ -279,7 +279,7 @@ def test_a_disk_that_fills_up_in_the_middle_keeps_what_it_held(
     place: Place, small: Other, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = small.hold()
-    monkeypatch.setattr(unpack, "expect_room", lambda manifest, settings: None)  # as if there had been enough room a moment ago
+    monkeypatch.setattr(unpack, "expect_room", lambda *_: None)  # as if there had been enough room a moment ago
     with pytest.raises(NoRoom, match=r"cannot be restored here: it needs 1[23]\d\.\d MiB .* The data on the disk is unchanged"):
         small.unpack(place.newest())
     assert (small.disk.read(), small.files()) == before
