@@ -4,7 +4,6 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from tests.demo.narrator import SHORT  # noqa: F401
 from tests.lab.machines import Machine
 from tests.lab.region import Region
 

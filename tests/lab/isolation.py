@@ -60,15 +60,13 @@ def download(
     return result
 
 
-def host_network() -> str:
-    """Return the file of the machine's own network namespace, for setns(2). Only root can enter it."""
-    return f"{os.environ[HELPER]}/net" if isolated() else "/proc/thread-self/ns/net"
-
-
 @contextmanager
 def outside() -> Iterator[None]:
     """Move this thread into the machine's own network inside this block, for downloads. Root only: others use `download`."""
-    with open("/proc/thread-self/ns/net", "rb") as inside, open(host_network(), "rb") as host:
+    if not isolated():
+        yield
+        return
+    with open("/proc/thread-self/ns/net", "rb") as inside, open(f"{os.environ[HELPER]}/net", "rb") as host:
         libc("setns", host.fileno(), CLONE_NEWNET)
         try:
             yield

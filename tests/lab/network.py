@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import IO, Protocol
 
 from tests.lab.errors import NotPossibleHere
-from tests.lab.isolation import CLONE_NEWNET, VOID, host_network, ip, isolated, libc
+from tests.lab.isolation import CLONE_NEWNET, VOID, ip, isolated, libc
 
 NOBODY = "02:00:00:00:00:01"  # no interface has this hardware address: packets to it are lost without an error
 GATEWAY = "02:00:00:00:00:02"  # the hardware address of the bridge
@@ -121,12 +121,10 @@ class Namespaces:
     PREFIX = "10.77"
 
     def __init__(self) -> None:
-        self._before = self._outside = -1
+        self._before = -1  # the namespace that the thread came from
 
     def prefixes(self) -> Iterator[str]:
         before = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
-        if not os.geteuid():
-            self._outside = os.open(host_network(), os.O_RDONLY)
         libc("unshare", CLONE_NEWNET)
         self._before = before
         ip("link set lo up", "link add lab type bridge", f"address add {self.PREFIX}.0.2/16 dev lab", "link set lab up")
