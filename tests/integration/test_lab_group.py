@@ -112,9 +112,9 @@ def test_scale_in_takes_the_oldest_of_the_fullest_zone_and_waits_for_it(region: 
 
 
 def test_an_instance_ended_behind_the_groups_back_is_replaced_at_its_address(region: Region) -> None:
-    region.autoscaling.reuse_addresses = True
     group = talking(region, 3, hooks=False)
     dead = group.living[1]
+    region.autoscaling.reused = dead.address
     region.client("ec2").terminate_instances(InstanceIds=[dead.instance_id])
     region.wait_until(lambda: len(group.machines) == 4 and len(group.living) == 3, "a replacement is launched")
     new = list(group.machines.values())[-1]

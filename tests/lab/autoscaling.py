@@ -4,7 +4,7 @@ It steers moto's own groups and instances, so that every API gives the same answ
 The rules come from the EC2 Auto Scaling User Guide, if the guide states them:
 - Launch: the instance is Pending, with a launch hook Pending:Wait and, once all hooks are completed, Pending:Proceed, then
   InService. It is launched in the zone with the fewest instances (of several, the first by name), at an address that no
-  instance had before. With `reuse_addresses` it gets the lowest free one.
+  instance had before. A story can ask for another with `reused`.
 - Termination: the instance is Terminating, with a termination hook Terminating:Wait and Terminating:Proceed. Then it is shut
   down. It leaves the group once EC2 says `terminated`. A terminating instance no longer counts, so its replacement starts at
   once.
@@ -80,7 +80,7 @@ class AutoScaling:
         self.power_on = power_on
         self.power_off = power_off
         self.tell = tell
-        self.reuse_addresses = False
+        self.reused = ""  # the next launch gets this address, if it is free
         self.full_zones: set[str] = set()
         self.lost_zones: set[str] = set()
         self.lock = threading.RLock()
@@ -403,8 +403,9 @@ class AutoScaling:
     def _address_in(self, subnet: Any) -> str:
         hosts = (str(subnet.cidr.network_address + offset) for offset in range(FIRST_HOST, subnet.cidr.num_addresses - 1))
         free = [host for host in hosts if host not in subnet._subnet_ips]
-        address = next((host for host in free if self.reuse_addresses or host not in self._used), free[0])
+        address = next((host for host in free if host == self.reused or host not in self._used), free[0])
         self._used.add(address)
+        self.reused = ""
         return address
 
     def _end(self, state: InstanceState, cause: str) -> None:

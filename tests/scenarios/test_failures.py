@@ -39,6 +39,17 @@ def test_leader_killed(zk: Group) -> None:
     zk.wait_until(lambda: zk.modes()[leader.instance_id] == "follower", "it follows the new leader")
 
 
+def test_a_healthy_member_asks_aws_nothing(zk: Group) -> None:
+    """If each turn were a full one, the stories would notice faults sooner than production does."""
+    follower = zk.followers()[0]
+
+    def is_quick() -> bool:
+        before = zk.region.calls(follower)["ec2:DescribeInstances"]
+        return follower.zkboot("recover").returncode == 0 and zk.region.calls(follower)["ec2:DescribeInstances"] == before
+
+    zk.wait_until(is_quick, "the quick check ends a turn")
+
+
 def test_follower_killed(zk: Group) -> None:
     follower = zk.followers()[0]
     dead = follower.server_pid
@@ -90,8 +101,8 @@ def test_the_leader_hangs_while_its_machine_lives(zk: Group) -> None:
 @pytest.mark.parametrize("reused", [True, pytest.param(False, marks=pytest.mark.long)], ids=["address-reused", "another-address"])
 def test_an_instance_is_terminated_and_replaced(zk: Group, reused: bool) -> None:
     generation = record(zk)["generation"]
-    zk.region.autoscaling.reuse_addresses = reused
     dead = zk.leader()
+    zk.region.autoscaling.reused = dead.address if reused else ""
     dead_id = holder(zk, dead)
     with every_write_kept(zk):
         new = launched(zk)
@@ -102,7 +113,6 @@ def test_an_instance_is_terminated_and_replaced(zk: Group, reused: bool) -> None
     assert (replacement.address == dead.address) is reused
     assert replacement.said(rf"joined as server \d, replacing {dead_id} \({dead.instance_id} is terminated\)")
     created_once(zk, generation)
-    zk.region.autoscaling.reuse_addresses = False
 
 
 @pytest.mark.slow

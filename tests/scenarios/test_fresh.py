@@ -6,7 +6,8 @@ from tests.lab.region import Region
 from tests.scenarios.story import Orders, created_once, every_write_kept, hear, looked_again, record, reports
 
 
-@pytest.mark.parametrize("size", [1, pytest.param(2, marks=pytest.mark.long), pytest.param(3, marks=pytest.mark.long)])
+@pytest.mark.long  # every other story begins with this one
+@pytest.mark.parametrize("size", [1, 2, 3])
 def test_fresh(region: Region, size: int) -> None:
     zk = region.group(size)
     with every_write_kept(zk):

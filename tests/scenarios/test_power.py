@@ -44,10 +44,8 @@ def test_two_of_three_lose_power_and_return(zk: Group) -> None:
     assert zk.tree_count() > before
 
 
-ORDERS = [order if order == (2, 0, 1) else pytest.param(order, marks=pytest.mark.long) for order in permutations(range(3))]
-
-
-@pytest.mark.parametrize("order", ORDERS)
+@pytest.mark.long  # all lose power in the stories of the record and of promises too
+@pytest.mark.parametrize("order", list(permutations(range(3))))
 def test_all_lose_power_and_return(zk: Group, order: tuple[int, int, int]) -> None:
     generation = record(zk)["generation"]
     machines = zk.living

@@ -60,8 +60,10 @@ def test_after_a_destroyed_stack_a_new_cluster_begins_when_its_parameter_is_dele
     hear(machine, rf"halted: .* the parameter {left} \(cluster deleted\)\. If .* on purpose, delete the parameter too", region)
     assert record(zk) == {}
     ssm.delete_parameter(Name=left)
-    zk.wait_serving(1)
+    with every_write_kept(zk):
+        zk.wait_serving(1)
     created_once(zk)
+    assert not region.gateway.refused, "the policy that Terraform attaches is enough"
 
 
 @pytest.mark.slow

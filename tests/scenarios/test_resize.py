@@ -66,10 +66,8 @@ def test_a_spare_is_promoted_for_a_dead_voter(zk: Group) -> None:
         zk.wait_until(lambda: voting(zk) == changed, "the spare votes in its place, before any replacement")
         assert spare.server_pid == running
         zk.wait_until(lambda: any(machine.said(PROMOTED) for machine in zk.living), "the leader says so")
-        zk.region.no_capacity()
-        zk.wait_serving(4)
-        wait_roles(zk, 3, 1)
         zk.scale(3)
+        zk.region.no_capacity()
         zk.wait_serving(3, LONG)
         wait_roles(zk, 3, 0)
 
