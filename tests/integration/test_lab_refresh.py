@@ -87,6 +87,17 @@ def test_a_deleted_hook_lets_everybody_go_who_waits_for_it(region: Region) -> No
     region.wait_until(lambda: region.ec2_state(taken) == region.ec2_state(waiting) == "terminated", "both end")
 
 
+def test_impaired_instances_are_replaced_one_at_a_time(region: Region) -> None:
+    group = in_service(region, 2)
+    first, second = group.living
+    for machine in (first, second):
+        region.autoscaling.fail(machine.instance_id)
+    successors = region.wait_until(lambda: group.living[2:], "a successor is launched")
+    assert [region.lifecycle(machine) for machine in (first, second)] == ["Terminating:Wait", "InService"]
+    let_in(region, successors)
+    region.wait_until(lambda: region.lifecycle(second) == "Terminating:Wait", "the second follows")
+
+
 def test_the_groups_termination_policies_choose(region: Region) -> None:
     group = in_service(region, 3)
     group.asg.termination_policies = ["OldestLaunchTemplate", "NewestInstance"]

@@ -15,6 +15,7 @@ The rules come from the EC2 Auto Scaling User Guide, if the guide states them:
   dies in Pending:Wait counts as capacity until its hook ends. The grace period is taken to be over. A data volume is not checked.
 - If an instance in service is stopped or terminated, fails EC2's status checks, or was set unhealthy, Auto Scaling terminates
   and replaces it. The termination hook also waits for an instance that is already terminated, in vain.
+- Instances that fail the status checks are replaced one at a time: the next one only when the successor is in service.
 - Scale-in: Auto Scaling chooses the zone with the most instances, and in this zone an instance by the group's termination
   policies. With one launch template, AWS's default policy picks the oldest instance closest to its billing hour. Protected
   instances are never picked.
@@ -292,7 +293,9 @@ class AutoScaling:
             state.instance.terminate()
         if state.lifecycle_state != "InService":
             return
-        if state.instance.state in FAILED or state.instance.id in self._impaired:
+        group = state.auto_scaling_group
+        complete = [one.lifecycle_state for one in group.instance_states].count("InService") >= group.desired_capacity
+        if state.instance.state in FAILED or (state.instance.id in self._impaired and complete):
             state.health_status = "Unhealthy"
             self._end(state, FAILED_HEALTH_CHECK)
         elif state.health_status == "Unhealthy":

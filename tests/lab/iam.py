@@ -132,6 +132,10 @@ def _resources(service: str, action: str, region: str, fields: Mapping[str, Any]
     if service == "autoscaling" and "AutoScalingGroupName" in fields and not action.startswith("Describe"):
         group = autoscaling_backends[ACCOUNT][region].autoscaling_groups.get(fields["AutoScalingGroupName"])
         return (group.arn if group else f"arn:{PARTITION}:autoscaling:{here}:autoScalingGroup:none",), {}
+    if service == "autoscaling" and "InstanceId" in fields:  # the resource is the instance's group
+        for group in list(autoscaling_backends[ACCOUNT][region].autoscaling_groups.values()):
+            if any(state.instance.id == fields["InstanceId"] for state in list(group.instance_states)):
+                return (group.arn,), {}
     return ("*",), {}
 
 
