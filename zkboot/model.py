@@ -124,6 +124,14 @@ class Intent(NamedTuple):
     requested: float
 
 
+class Origin(NamedTuple):
+    """The data from which a generation began, if it has replaced another. `at` is the time by S3's clock."""
+
+    at: float
+    zxid: int  # its last transaction; 0 for an empty tree
+    whole: bool = False  # it is proved to hold every acknowledged write
+
+
 class Record(NamedTuple):
     """The cluster's record (`control/<cluster>/record.json`), changed only by compare-and-set."""
 
@@ -140,6 +148,7 @@ class Record(NamedTuple):
     members: Mapping[int, Claim]
     source: str = ""  # of the seed's data: a backup (`zkboot.backup.source`; "" once it was given up), or the seed's archive
     intent: Intent | None = None
+    origin: Origin | None = None  # an older zkboot drops it; writes may then have been lost
 
 
 class Data(NamedTuple):

@@ -200,6 +200,12 @@ class DiskApi(Protocol):
         The configuration's version is below the members' own.
         """
 
+    def rewind(self, epoch: int) -> str:
+        """Add transactions of that epoch to a seed's data, which end all sessions and skip sequence numbers.
+
+        They are added whole or not at all, and only once. Returns a log message, or "".
+        """
+
     def fence(self) -> None:
         """Note in the generation file that the record is marked as started, so that the seed may start without reading it
         again."""

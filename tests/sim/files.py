@@ -11,6 +11,8 @@ from typing import NamedTuple
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Archive, Configuration, Data, Disk, DiskState, Identity, Level
 
+REWOUND = -1  # in place of a client's write: all sessions end
+
 
 class Transaction(NamedTuple):
     """One transaction. `what` is a client's write (int) or the identity znode."""
@@ -290,6 +292,13 @@ class NodeDisk:
         f.generation, f.marked = None, False
         f.current_epoch = f.accepted_epoch = 0
         f.committed = f.next = f.kept = None
+
+    def rewind(self, epoch: int) -> str:
+        f = self._undamaged()
+        self._point("rewind")
+        if f.log is not None and f.zxid >> 32 < epoch:
+            f.log = [*f.log, Transaction((epoch << 32) + 1, REWOUND)]
+        return ""
 
     def fence(self) -> None:
         f = self._mounted()

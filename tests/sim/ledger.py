@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from tests.sim.files import Files, written
+from tests.sim.files import REWOUND, Files, written
 from zkboot.model import Identity, Record, State
 from zkboot.policy.terms import majority
 from zkboot.record import store as records
@@ -26,6 +26,7 @@ class Write(NamedTuple):
     number: int
     at: float
     generation: int
+    zxid: int
 
 
 class Ledger:
@@ -40,6 +41,7 @@ class Ledger:
         self.records: list[Record] = []
         self.seen_zxid = 0  # the highest zxid that a client has received
         self._number = 0
+        self._served = 0  # the last generation that has acknowledged a write
         self._restoring = 0  # the generation in which an operator restores a backup
 
     def broken(self, text: str) -> None:
@@ -64,7 +66,17 @@ class Ledger:
             return
         self.seen_zxid = max(self.seen_zxid, zxid)
         identity = leader.files.generation.identity if leader.files.generation else None
-        self.acknowledged[self._number] = Write(self._number, self._sim.now, identity.generation if identity else 0)
+        self.acknowledged[self._number] = Write(self._number, self._sim.now, identity.generation if identity else 0, zxid)
+        if identity is not None and identity.generation > self._served:
+            self._served = identity.generation
+            self._expect_told(leader.files)
+
+    def _expect_told(self, files: Files) -> None:
+        """Check a generation's first write: if an acknowledged write is missing, no session from that time may be left."""
+        log = files.log or []
+        ended, held = max(t.zxid for t in log if t.what == REWOUND or t is log[0]), written(log)
+        if untold := [w.number for w in self.acknowledged.values() if w.zxid > ended and w.number not in held]:
+            self.broken(f"clients keep their sessions, although writes that they saw are missing: {untold[:5]}")
 
     @property
     def promised(self) -> set[int]:

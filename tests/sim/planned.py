@@ -24,6 +24,7 @@ EFFECTS: dict[str, tuple[set[Action], set[Action]]] = {
         {Action.STOP, Action.RESTART, Action.LEAVE, Action.LET_GO, Action.RESEED, Action.RESTORE, *JOINS},
         {Action.OBEY, Action.REPORT, *SEEDS},
     ),
+    "rewind": (set(), {Action.SEED}),
     "mend": ({Action.MEND}, set()),
     "archive": ({Action.ARCHIVE}, {Action.SEED, *JOINS}),
     "reconfigure request": ({Action.RECONFIGURE, Action.LEAVE}, set()),

@@ -8,7 +8,22 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from zkboot.errors import NewerSchema, UnknownFact
-from zkboot.model import Archive, Claim, Configuration, Data, Holds, Identity, Intent, Record, Report, Role, Scope, Server, State
+from zkboot.model import (
+    Archive,
+    Claim,
+    Configuration,
+    Data,
+    Holds,
+    Identity,
+    Intent,
+    Origin,
+    Record,
+    Report,
+    Role,
+    Scope,
+    Server,
+    State,
+)
 from zkboot.record import documents
 
 KEY = "control/a/record.json"
@@ -61,6 +76,7 @@ records = st.builds(
     members=st.dictionaries(server_ids, st.builds(Claim, words, addresses, words, instants, st.integers(0, 3)), max_size=4),
     source=st.just("") | words,
     intent=st.none() | st.builds(Intent, st.sampled_from(documents.COMMANDS), words, st.just("") | words, instants),
+    origin=st.none() | st.builds(Origin, instants, counts, st.booleans()),
 )
 
 CONFIGURATION = Configuration(0x100000003, (Server(4, "10.0.0.4"), Server(12, "fd00::12", Role.OBSERVER)))

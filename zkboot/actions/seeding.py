@@ -14,6 +14,7 @@ from zkboot.model import (
     DiskState,
     Holds,
     Identity,
+    Origin,
     Record,
     Report,
     State,
@@ -21,13 +22,13 @@ from zkboot.model import (
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.configurations import first_version
 from zkboot.policy.creating import build_seed
+from zkboot.policy.losses import may_go_back
 from zkboot.policy.reports import with_report
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.world import World
-
-EPOCH_MARGIN = 65_536
+from zkboot.zookeeper.rewind import EPOCH_MARGIN
 
 
 def create(a: ActionContext) -> str | None:
@@ -73,9 +74,9 @@ def seed_at_once(a: ActionContext, record: Record, etag: str, report: Report) ->
 def reseed(a: ActionContext) -> None:
     """Name this node, which has the newest data, as the seed of the next generation. The next turn builds its disk."""
     stop(a)  # a seed must acknowledge no write before its new disk is built
-    archive = a.view.holdings[0].archive
+    (_, zxid), _, archive = a.view.holdings[0]
     write_report(a, Holds.JOINING)
-    replace_record(a, next_generation(a, State.RESEEDING, archive.name if archive else ""), "reseed")
+    replace_record(a, next_generation(a, State.RESEEDING, archive.name if archive else "", zxid), "reseed")
 
 
 def restore(a: ActionContext) -> None:
@@ -92,17 +93,17 @@ def restoring(a: ActionContext, backup: Backup, source: str) -> Record:
 
     Generation and epoch are also above those in the backup, which may come from another cluster.
     """
-    new = next_generation(a, State.RESTORING, source)
+    new = next_generation(a, State.RESTORING, source, backup.zxid)
     return new._replace(
         generation=max(new.generation, backup.identity.generation + 1),
         zk_epoch=max(new.zk_epoch, max(backup.epoch, backup.zxid >> 32) + EPOCH_MARGIN),
     )
 
 
-def next_generation(a: ActionContext, state: State, source: str) -> Record:
+def next_generation(a: ActionContext, state: State, source: str, zxid: int = 0) -> Record:
     """The record that names this node as the seed of the next generation, above every known epoch.
 
-    It ends an operator command.
+    It ends an operator command. `zxid` is the last transaction of the seed's data.
     """
     return a.record._replace(
         generation=a.record.generation + 1,
@@ -112,6 +113,7 @@ def next_generation(a: ActionContext, state: State, source: str) -> Record:
         zk_epoch=highest_epoch(a) + EPOCH_MARGIN,
         source=source,
         intent=None,
+        origin=Origin(a.seen.date or (a.view.group.date if a.view.group else 0.0), zxid),
     )
 
 
@@ -161,12 +163,24 @@ def seed(a: ActionContext) -> str | None:
             a.world.disk.build_empty(identity, server_id, alone, record.zk_epoch)
         else:
             a.world.disk.build_from_own(identity, server_id, alone, record.zk_epoch)
+    rewind(a, record)
     prepare_tls(a, record)
     amend_record(a, lambda record: record._replace(started=True), "fence")
     release(a)  # before the fence on the disk, which means that earlier promises have ended
     fence_on_disk(a)
     start(a, secret)
     return None
+
+
+def rewind(a: ActionContext, record: Record) -> None:
+    """End all sessions and skip sequence numbers in the seed's data, so that no client trusts what it saw in the lost time."""
+    data = a.world.disk.read().data if record.origin and record.origin.whole else None
+    if may_go_back(record, data.zxid if data else -1):
+        a.keep()
+        with step("rewind"):
+            said = a.world.disk.rewind(record.zk_epoch)
+        if said:
+            a.tell(said)
 
 
 def unpack(a: ActionContext, identity: Identity, server_id: int) -> None:

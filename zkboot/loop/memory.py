@@ -8,7 +8,7 @@ from typing import Any, Literal, TypedDict, cast
 from zkboot.model import ConditionAge, Me, Scope
 from zkboot.world import World
 
-KEPT_OVER_BOOTS = ("me", "copied", "created", "let_in", "server_id", "address", "version")
+KEPT_OVER_BOOTS = ("me", "copied", "created", "let_in", "server_id", "address", "version", "went_back")
 Moment = Literal["audited", "deleted", "reported", "started"]
 
 
@@ -21,6 +21,7 @@ class Noted(TypedDict, total=False):
     held: dict[str, list[float]]  # when each condition was first found: seconds since boot, and S3's date
     reporters: list[str]  # instances to ask EC2 about
     paused: list[Any]  # the last pause that was read: its end in seconds since boot, `until` and `by`
+    went_back: float  # when the last generation began that may lack writes, by S3's clock; for a metric
     restarts: int
     starts: int
     started: float  # each `Moment` is in seconds since boot

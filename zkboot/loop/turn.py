@@ -109,6 +109,8 @@ def prepare(world: World, settings: Settings, notes: Notes, found: Seen, decisio
         notes.state["healthy"] = False
     if view.serves and view.quorum is not None:
         notes.state["restarts"] = 0
+    if view.record is not None and view.record.origin is not None and not view.record.origin.whole:
+        notes.state["went_back"] = view.record.origin.at
     notes.save()
     return found._replace(observation=seen)
 

@@ -295,7 +295,9 @@ def name_seed(world: World, settings: Settings, intended: Record) -> None:
     if command == "restore":
         new = restoring(act, world.backups.backup(record.intent.source), record.intent.source)
     elif command == "reseed":
-        new = next_generation(act, State.RESEEDING, own_archive(act.view))
+        name = own_archive(act.view)
+        data = next((kept for kept in seen.disk.archives if kept.name == name), None) or seen.disk.data
+        new = next_generation(act, State.RESEEDING, name, max(data.zxid, 0) if data else 0)
     else:
         new = next_generation(act, State.CREATING, ACCEPTED)
     replace_record(act, new, "name seed")

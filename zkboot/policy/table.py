@@ -249,7 +249,7 @@ ROWS = named(
                 lambda w: creating.buildable(w) or not creating.reported_true(w),
             ),
         ),
-        "Build the seed's disk, mark the record as started, and start the server.",
+        "Build the seed's disk. If writes may be missing, end all sessions. Mark the record as started, and start the server.",
         "Once the record says so, no other node can take the seed's place.",
         creating.build_seed,
     ),

@@ -24,6 +24,7 @@ from zkboot.model import (
     Identity,
     Intent,
     Level,
+    Origin,
     Record,
     Report,
     Scope,
@@ -42,7 +43,8 @@ Json = dict[str, Any]
 
 def record_to_json(record: Record) -> bytes:
     return _dump(
-        record._asdict()
+        {name: value for name, value in record._asdict().items() if name != "origin"}
+        | ({"origin": record.origin._asdict() | {"zxid": hex(record.origin.zxid)}} if record.origin else {})
         | {
             "scope": record.scope._asdict(),
             "created": list(record.created),
@@ -154,7 +156,7 @@ def _parse_json(body: bytes) -> Any:
 
 
 def _record(document: Field) -> Record:
-    f = document.fields("schema", *Record._fields)
+    f = document.fields("schema", *(name for name in Record._fields if name != "origin"))
     return Record(
         revision=f["revision"].number(1, HIGHEST_COUNT),
         nonce=f["nonce"].text(),
@@ -169,7 +171,13 @@ def _record(document: Field) -> Record:
         members={_id_of(name, claim): _claim(claim) for name, claim in f["members"].entries().items()},
         source=f["source"].text_or_empty(),
         intent=f["intent"].optional(_intent),
+        origin=f["origin"].optional(_origin) if "origin" in f else None,
     )
+
+
+def _origin(origin: Field) -> Origin:
+    f = origin.fields(*Origin._fields)
+    return Origin(f["at"].instant(), f["zxid"].zxid(), f["whole"].truth())
 
 
 def _scope(scope: Field) -> Scope:

@@ -20,7 +20,7 @@ from zkboot import files
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Archive, Configuration, Data, Disk, DiskState, Identity
 from zkboot.settings import sizing
-from zkboot.zookeeper import configuration, contents, formats, pending, txnlog, zoo_cfg
+from zkboot.zookeeper import configuration, contents, formats, pending, rewind, txnlog, zoo_cfg
 from zkboot.zookeeper.archives import Archives
 from zkboot.zookeeper.contents import ACCEPTED_EPOCH, CURRENT_EPOCH
 from zkboot.zookeeper.generation import Build, Generation, read_json
@@ -176,6 +176,11 @@ class NodeDisk:
             files.remove(self._marker)
             Generation(identity, server_id, seeded=True).write(self._data_dir)
             Build.end(self._data_dir)
+
+    def rewind(self, epoch: int) -> str:
+        skip = self._settings.ensemble.skip_sequence_numbers
+        with files.unknown_on_error():
+            return rewind.write(self._settings.node, self._contents.largest, epoch, time.time(), skip, self._contents.read())
 
     def fence(self) -> None:
         with files.unknown_on_error():
