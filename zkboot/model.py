@@ -191,7 +191,7 @@ class Holds(StrEnum):
     """What a report says of its node's disk.
 
     STOPPED is a promise: the server stays stopped until the report is replaced. The disk is empty; or it holds data, which the
-    report then names, and an operator command has stopped the server. (In JSON it is "empty".)
+    report then names, and an operator command or a shutdown has stopped the server. (In JSON it is "empty".)
     """
 
     DATA = "data"
@@ -227,6 +227,7 @@ class Report(NamedTuple):
     modified: float = 0.0
     tls: int = 0  # how far its server uses TLS (`zkboot.tls.levels`)
     observers: bool = False  # its zkboot knows the observers' group
+    last: bool = False  # written at a shutdown: `data` is whole, and all that its server has ever logged
 
 
 class DiskState(StrEnum):
@@ -480,4 +481,5 @@ class Decision(NamedTuple):
     marks: bool = False  # first mark the disk as replaced
     report: Holds | None = None  # first write this report
     hook: str = ""  # the lifecycle hook to extend
+    whole: bool = False  # the next generation begins with every acknowledged write
     pausable: bool = False  # a pause holds it back

@@ -258,6 +258,12 @@ class BackupsApi(Protocol):
     def newest(self, cluster_id: str) -> Backup | None:
         """The newest state of the cluster that the bucket can restore. This only reads: `unpack` verifies it."""
 
+    def reaching(self, cluster_id: str, zxid: int) -> Backup | None:
+        """The state that ends with exactly this transaction, with what `send_rest` has sent; None if the bucket lacks a part."""
+
+    def send_rest(self, identity: Identity, server_id: int, zxid: int) -> None:
+        """Send what the bucket lacks of the stopped server's log, which ends with `zxid`. Some of it may not be committed."""
+
     def last(self, tell: Callable[[str], None], keep: Callable[[], None]) -> None:
         """Back up this node's disk after its server was stopped for good. `keep` is called meanwhile. Raises ZkbootError."""
 

@@ -111,6 +111,7 @@ class Fleet:
         self.remembers = 120.0  # seconds for which EC2 still lists a terminated instance
         self.delay: Callable[[], float] = lambda: 0.0  # seconds until EC2 knows a new instance
         self.shuts_down: Callable[[], float] = lambda: 0.0  # seconds of a shutdown until EC2 says `terminated`
+        self.orderly: Callable[[Machine], float] = lambda machine: 0.0  # begins a shutdown in order, and returns its seconds
         self._ending: list[Machine] = []
         self.lag: Callable[[str], float] = lambda me: 0.0  # the age of EC2's answer to that instance, in seconds
         self.let_go: Callable[[Machine], None] = lambda machine: None  # called when an instance has completed its hook
@@ -160,7 +161,7 @@ class Fleet:
 
     def terminate(self, machine: Machine) -> None:
         """Terminate an instance. Its server may go on serving while the instance shuts down."""
-        machine.state, machine.ended = "shutting-down", self._now() + self.shuts_down()
+        machine.state, machine.ended = "shutting-down", self._now() + self.shuts_down() + self.orderly(machine)
         self._ending.append(machine)
         self._end()
 

@@ -207,6 +207,17 @@ class NodeBackups(unpack.NodeBackups):
         self.asked_at = self._node.sim.now
         return self._all.newest(cluster_id, super().newest)
 
+    def reaching(self, cluster_id: str, zxid: int) -> Backup | None:
+        self._asked("list backups")
+        return super().reaching(cluster_id, zxid)
+
+    def send_rest(self, identity: Identity, server_id: int, zxid: int) -> None:
+        self._asked("send rest")
+        super().send_rest(identity, server_id, zxid)
+
+    def _logs(self) -> streams.Tail:
+        return streams.Tail(self._node)
+
     def last(self, tell: Callable[[str], None], keep: Callable[[], None]) -> None:
         self._asked("back up")
         files, newest = self._node.files, self._all.newest_whole()

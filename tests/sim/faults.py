@@ -25,7 +25,7 @@ class Faults:
     def __init__(self, sim: Simulation, seed: int) -> None:
         self.sim, self.seed = sim, seed
         self.random = random.Random(f"chaos {seed}")
-        self.two_versions = self.late_disks = False
+        self.two_versions = self.late_disks = self.orderly = False
         self.wishes: random.Random | None = None  # each new instance has another setting zookeeper.tls
 
     @property
@@ -36,7 +36,7 @@ class Faults:
             self.stop: 2,
             self.wipe: 3,
             self.unmount: 1,
-            self.terminate: 4,
+            self.terminate: 12 if self.orderly else 4,
             self.part: 2,
             self.aws_away: 2,
             self.resize: 4,
@@ -47,6 +47,7 @@ class Faults:
             self.operator: 2,
             self.lag: 2,
             self.jump: 1,
+            self.stop_instances: 6 if self.orderly else 0,
             self.upgrade: 3 if self.two_versions else 0,
         }
 
@@ -149,6 +150,10 @@ class Faults:
     def terminate(self) -> None:
         for node in self.some():
             self.sim.fleet.terminate(node.machine)
+
+    def stop_instances(self) -> None:
+        for node in self.some():
+            self.sim.stop_instance(node, self.a_while())
 
     def part(self) -> None:
         self.sim.part(*self.some())

@@ -31,6 +31,7 @@ MOST_FAULTS = 8
 BACKED_UP = 3  # one in so many schedules has backups, and each other of these has a stream too
 CHANGES_TLS = 4  # in one of so many schedules, the operator changes the setting zookeeper.tls at any time
 NEW_IMAGES = 7  # in one of so many schedules, the image changes again and again, so that there are canaries
+ORDERLY = 5  # in one of so many schedules, EC2 shuts instances down in order before it stops or terminates them
 FORGETFUL = 0.3  # the share of schedules in which EC2 soon forgets terminated instances
 PARTS = (
     *(f"fault {number}" for number in range(MOST_FAULTS)),
@@ -47,6 +48,7 @@ PARTS = (
     "stream",
     "tls",
     "new images",
+    "orderly ends",
 )
 
 
@@ -104,6 +106,8 @@ class Schedule:
         if self.seed % CHANGES_TLS == 0 and "tls" not in self.left_out:
             self.faults.wishes = random.Random(f"tls {self.seed}")
         sim.fleet.new_images = self.seed % NEW_IMAGES == 1 and "new images" not in self.left_out
+        if self.seed % ORDERLY == 4 and "orderly ends" not in self.left_out:
+            self.faults.orderly, sim.fleet.orderly = True, sim.shut_down
         begun = choice(("nothing", "created", "whole", "whole"))
         if begun == "created":
             sim.run(BEGUN, sim.created)

@@ -15,7 +15,7 @@ from tests.sim.node import Node
 from tests.sim.quick import patches
 from zkboot import model, steps
 from zkboot.errors import Stale, ZkbootError
-from zkboot.loop import turn
+from zkboot.loop import shutdown, turn
 from zkboot.model import Action, Mode
 from zkboot.operator import commands
 from zkboot.policy.terms import target
@@ -32,6 +32,7 @@ SPEED = {
     "timing.canary": "5",
 }
 REST = 6.0  # seconds between two turns of a healthy node
+SHUTDOWN = 3.0
 AFTER_A_CHANGE = 0.3
 PAUSES = {Action.HEALTHY: REST, Action.WAIT: 0.8, Action.HALT: 1.0}
 AGAIN, LONGEST = 2.0, 5.0  # a node that repeats itself waits so many times longer each time; most seconds
@@ -117,6 +118,40 @@ class Simulation(Scheduler):
         node.tell(f"power cut{at}")
         self.power_off(node)
         self.after(seconds, lambda: self.boot(node))
+
+    def shut_down(self, machine: Machine) -> float:
+        """Shut the machine down in order, soon. Return the seconds after which its power is cut in any case."""
+        node = self.nodes[machine.id]
+        boots = node.boots
+
+        def last() -> str:
+            try:
+                return shutdown.shut_down(node.world, node.settings)
+            finally:
+                node.up = False
+
+        def begin() -> None:
+            if node.up and node.boots == boots:
+                self._hand(node, node.fiber.kill)
+                self.ensemble.end(node.address, silent=False)
+                self.command(node, "shutdown", last)
+
+        self.after(self.random.random(), begin)
+        return SHUTDOWN
+
+    def stop_instance(self, node: Node, seconds: float) -> None:
+        """Stop the instance in order. It is started again `seconds` after that."""
+
+        def go_on(before: str, state: str, then: Callable[[Node], None]) -> None:
+            if node.machine.state == before:
+                node.machine.state = state
+                then(node)
+
+        def stopped() -> None:
+            go_on("stopping", "stopped", self.power_off)
+            self.after(seconds, lambda: go_on("stopped", "running", self.boot))
+
+        go_on("running", "stopping", lambda node: self.after(self.shut_down(node.machine), stopped))
 
     def part(self, *nodes: Node) -> None:
         """Cut these nodes off from all others, but not from AWS."""

@@ -5,7 +5,9 @@ import pytest
 from tests.sim.director import Director
 from tests.sim.files import REWOUND, NodeDisk
 from tests.sim.node import Node
+from zkboot.model import Configuration, Holds
 from zkboot.policy import losses
+from zkboot.record.store import report_key
 
 
 def behind(d: Director) -> list[Node]:
@@ -41,3 +43,97 @@ def test_the_ledger_notices_clients_that_are_not_told(directed: Director, monkey
         directed.sim.fleet.terminate(node.machine)
     with pytest.raises(AssertionError, match="clients keep their sessions"):
         directed.ends_well()
+
+
+# --- shutdowns in order
+
+
+def shut_down(d: Director, *nodes: Node) -> None:
+    """Terminate these in order."""
+    d.sim.fleet.orderly = d.sim.shut_down
+    d.terminate(*nodes)
+    d.run(10)
+
+
+def ends_whole(d: Director) -> bool:
+    """Return whether zkboot says that nothing was lost, after checking that this is true."""
+    d.ends_well()
+    whole, leader = "nothing was lost" in losses.told(d.record()), d.sim.leader()
+    assert leader is not None and rewinds(d) == (not whole), "\n".join(d.sim.story[-40:])
+    assert not whole or d.sim.ledger.acknowledged.keys() <= leader.files.writes()
+    return whole
+
+
+@pytest.mark.parametrize(
+    ("orderly", "sudden", "whole"),
+    [((0, 1, 2), (), True), ((1, 2), (), True), ((1,), (2,), True), ((0, 1), (2,), True), ((1,), (0, 2), False)],
+)
+def test_nothing_is_lost_if_the_ends_of_a_majority_are_known(
+    directed: Director, orderly: tuple[int, ...], sudden: tuple[int, ...], whole: bool
+) -> None:
+    nodes = behind(directed)
+    directed.back_up()
+    directed.run(5)
+    directed.terminate(*(nodes[i] for i in sudden))
+    shut_down(directed, *(nodes[i] for i in orderly))
+    assert ends_whole(directed) == whole
+
+
+def test_a_last_report_does_not_count_if_its_server_has_run_again(directed: Director) -> None:
+    nodes = directed.grow(3)
+    directed.back_up()
+    for node in nodes:
+        directed.sim.stop_instance(node, 1)
+    directed.wait(lambda: all(directed.reports(node, Holds.STOPPED) for node in nodes), "three last reports")
+    for node in nodes:
+        node.aws = False
+    directed.run(30)
+    assert all(node.up and not node.process() for node in nodes)
+    for node in nodes:
+        node.aws = True
+    directed.wait(lambda: directed.serves(*nodes), "they serve again")
+    directed.terminate(*nodes)
+    assert not ends_whole(directed)
+
+
+def test_a_member_that_reboots_starts_without_aws(directed: Director) -> None:
+    (node,) = directed.grow(1)
+    directed.sim.shut_down(node.machine)
+    directed.wait(lambda: not node.up, "its end")
+    node.aws = False
+    directed.sim.boot(node)
+    directed.wait(lambda: directed.serves(node), "it serves")
+
+
+def test_a_proposed_configuration_needs_its_majority_too(directed: Director) -> None:
+    """One voter became three, but its disk has only the proposal. The two others may have gone on without it."""
+    first, *others = behind(directed)
+    directed.back_up()
+    directed.run(5)
+    directed.terminate(*others)
+    directed.sim.ensemble.end(first.address, silent=False)
+    three = first.files.committed
+    assert three is not None
+    alone = tuple(server for server in three.servers if server.address == first.address)
+    first.files.committed, first.files.next = Configuration(three.version - 1, alone), three
+    for node in others:
+        directed.sim.bucket.delete(report_key("c", node.id))
+    shut_down(directed, first)
+    assert not ends_whole(directed)
+
+
+@pytest.mark.parametrize("any_age", [True, False], ids=["by default", "auto_restore is set"])
+def test_a_group_that_was_scaled_to_zero_comes_back_whatever_the_age(
+    directed: Director, monkeypatch: pytest.MonkeyPatch, any_age: bool
+) -> None:
+    sim = directed.sim
+    directed.grow(3)
+    sim.fleet.orderly, sim.fleet.frozen = sim.shut_down, False
+    sim.scale(0)
+    directed.run(600)
+    limits = sim.settings.limits()._replace(auto_restore=60.0, any_age=any_age)
+    with monkeypatch.context() as patch:
+        patch.setattr(type(sim.settings), "limits", lambda self: limits)
+        sim.scale(3)
+        directed.ends_well()
+    assert ends_whole(directed) if any_age else sim.halted_rightly()

@@ -113,7 +113,7 @@ def next_generation(a: ActionContext, state: State, source: str, zxid: int = 0) 
         zk_epoch=highest_epoch(a) + EPOCH_MARGIN,
         source=source,
         intent=None,
-        origin=Origin(a.seen.date or (a.view.group.date if a.view.group else 0.0), zxid),
+        origin=Origin(a.seen.date or (a.view.group.date if a.view.group else 0.0), zxid, a.decision.whole),
     )
 
 

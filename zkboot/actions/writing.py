@@ -55,11 +55,15 @@ def write_report(a: ActionContext, holds: Holds) -> Report:
         return put_report(a.world, a.settings, a.seen, a.view, holds)
 
 
-def put_report(world: World, settings: Settings, seen: Observation, view: ClusterView, holds: Holds) -> Report:
+def put_report(
+    world: World, settings: Settings, seen: Observation, view: ClusterView, holds: Holds, last: bool = False
+) -> Report:
     """Write this node's report by compare-and-set. For `empty`, the promise is first written to the root disk."""
     if holds is Holds.STOPPED:
         world.disk.promise()
-    return records.write_report(world.store, settings.cluster, report_of(seen, view, holds)._replace(tls=world.tls.level()))
+    return records.write_report(
+        world.store, settings.cluster, report_of(seen, view, holds)._replace(tls=world.tls.level(), last=last)
+    )
 
 
 def report_membership(world: World, settings: Settings, seen: Observation, view: ClusterView) -> None:
@@ -129,5 +133,7 @@ def ids_in_use(a: ActionContext) -> set[int]:
 
 
 def report_joining(a: ActionContext) -> None:
-    if a.view.own_report is None or a.view.own_report.holds is not Holds.JOINING:
+    """Report `joining`. After a promise over data that is always written, so that a late last report is refused."""
+    promised = a.seen.disk.promised and a.seen.disk.state is DiskState.DATA
+    if promised or a.view.own_report is None or a.view.own_report.holds is not Holds.JOINING:
         write_report(a, Holds.JOINING)

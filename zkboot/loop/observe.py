@@ -14,6 +14,7 @@ from zkboot.host.logs import where_to_look
 from zkboot.loop.memory import Notes
 from zkboot.model import (
     SERVING,
+    Backup,
     Configuration,
     Disk,
     DiskState,
@@ -30,7 +31,7 @@ from zkboot.model import (
     Server,
     Unknown,
 )
-from zkboot.policy import canary, plan
+from zkboot.policy import canary, losses, plan, reported
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.table import BY_NUMBER
 from zkboot.policy.terms import PARAMETER, majority, unclaimed
@@ -148,7 +149,15 @@ def with_backup(world: World, seen: Observation) -> Observation:
     record = seen.record
     if seen.backup is not None or not isinstance(record, Record) or not backup_decides(seen):
         return seen
-    return seen._replace(backup=learn(lambda: world.backups.newest(record.cluster_id)))
+    return seen._replace(backup=learn(lambda: best_backup(world, ClusterView(reported(seen)[1]), record)))
+
+
+def best_backup(world: World, view: ClusterView, record: Record) -> Backup | None:
+    """The state in the bucket that is proved to have every acknowledged write; else the newest one. Raises UnknownFact."""
+    for epoch, zxid in losses.wanted_ends(view):
+        if found := world.backups.reaching(record.cluster_id, zxid):
+            return found._replace(epoch=epoch)
+    return world.backups.newest(record.cluster_id)
 
 
 def backup_decides(seen: Observation) -> bool:

@@ -3,6 +3,7 @@
 from zkboot.model import Action, Backup, Data, Decision, DiskState, Holds, Report, Server, State
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.creating import adopting
+from zkboot.policy.losses import Rank, has_all
 from zkboot.policy.shared import TERMINATING, halt, say
 from zkboot.policy.terms import majority, rank
 
@@ -72,8 +73,13 @@ def reseed(w: ClusterView) -> Decision:
     if best == w.seen.me.instance_id and w.observes and not w.registered:
         return say(Action.WAIT, f"waiting: {text}. It is an observer, and waits for instances that can vote. {others}")
     if best == w.seen.me.instance_id:
-        return say(Action.RESEED, f"{text}: it starts the next generation. {others}")
+        return with_proof(w, say(Action.RESEED, f"{text}: it starts the next generation. {others}"), (epoch, zxid))
     return say(Action.WAIT, f"waiting: {text}, and starts the next generation. {others}")
+
+
+def with_proof(w: ClusterView, found: Decision, held: Rank) -> Decision:
+    proof = "nothing was lost, because no majority of the voters had newer data"
+    return found._replace(reason=f"{found.reason}; {proof}", whole=True) if has_all(w, held) else found
 
 
 def last_known_data(w: ClusterView, server: Server) -> str:
@@ -84,7 +90,9 @@ def last_known_data(w: ClusterView, server: Server) -> str:
     if w.server_terminated(server):
         return f"{w.name(server)} is terminated, last reported {held}"
     if report is not None and report.holds is Holds.STOPPED and report.data is not None:
-        return f"{w.name(server)} was stopped by an operator command, last transaction {held}"
+        return (
+            f"{w.name(server)} was stopped by {'a shutdown' if report.last else 'an operator command'}, last transaction {held}"
+        )
     if report is not None and report.holds is Holds.STOPPED:
         return f"{w.name(server)} reports an empty disk{in_archive(report)}"
     return f"{w.name(server)} reports {held}"
@@ -96,8 +104,11 @@ def in_archive(report: Report) -> str:
 
 
 def may_restore(w: ClusterView) -> bool:
-    age = w.backup.age if w.backup is not None and backup_is_ahead(w) else None
-    return age is not None and 0 < age <= w.seen.limits.auto_restore
+    backup, limits = w.backup, w.seen.limits
+    if backup is None or not backup_is_ahead(w):
+        return False
+    young = backup.age is not None and 0 < backup.age <= limits.auto_restore
+    return young or (limits.any_age and has_all(w, (backup.epoch, backup.zxid)))
 
 
 def restore(w: ClusterView) -> Decision:
@@ -106,10 +117,10 @@ def restore(w: ClusterView) -> Decision:
     able = (i.id for i in w.registered if w.reports[i.id].holds is not Holds.UNKNOWN)
     chosen = next((i for _, i, _ in w.holdings if i not in w.observers), None) or min(able, default="")
     kind = "the stream after backup" if backup.streamed else "the backup"
-    about = f"{kind} {backup.name} ({backup.zxid:#x}, {backup.age:.0f} s old)"
+    about = f"{kind} {backup.name} ({backup.zxid:#x}, {backup.age or 0:.0f} s old)"
     text = f"too few voters remain; {about} is newer than the data of every survivor"
     if chosen == w.seen.me.instance_id:
-        return say(Action.RESTORE, f"{text}: restoring it")
+        return with_proof(w, say(Action.RESTORE, f"{text}: restoring it"), (backup.epoch, backup.zxid))
     return say(Action.WAIT, f"waiting: {text}; {chosen or 'no registered instance'} restores it")
 
 

@@ -6,7 +6,16 @@ from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.joining import undecided
 from zkboot.policy.leader import next_change, why_it_stays
 from zkboot.policy.pending import without_lost_proposal
-from zkboot.policy.shared import hung, not_adopted, not_serving_for, replaced_generation, say, to_be_adopted, why_it_cannot_follow
+from zkboot.policy.shared import (
+    BACK,
+    hung,
+    not_adopted,
+    not_serving_for,
+    replaced_generation,
+    say,
+    to_be_adopted,
+    why_it_cannot_follow,
+)
 from zkboot.policy.terminating import leave, way_out
 from zkboot.policy.terms import majority
 
@@ -35,6 +44,8 @@ def start(w: ClusterView) -> Decision:
         if w.promised and (w.record is None or isinstance(w.seen.reports, Unknown)):
             text = f"server {own.id} had reported an empty disk and holds data again, and it is unknown {undecided(w)}"
             return say(Action.WAIT, f"waiting: {text}")
+        if w.promised and w.own_report is not None and w.own_report.last:
+            return say(Action.WITHDRAW, BACK)
         if w.promised:
             return say(
                 Action.WITHDRAW,

@@ -4,7 +4,7 @@ from zkboot.model import Action, Decision, DiskState, Holds, State, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.creating import beside_seed
 from zkboot.policy.pending import cannot_commit, leads_in_vain, without_lost_proposal
-from zkboot.policy.shared import hung, lasting, not_serving_for, replaced_generation, say
+from zkboot.policy.shared import BACK, hung, lasting, not_serving_for, replaced_generation, say
 from zkboot.policy.terms import NO_QUORUM, UNSEEN
 
 
@@ -109,6 +109,8 @@ def lost_beneath(w: ClusterView) -> bool:
 
 
 def correct_report(w: ClusterView) -> Decision:
+    if promise_is_over(w) and w.own_report is not None and w.own_report.last:
+        return say(Action.WITHDRAW, BACK)
     if promise_is_over(w):
         held = "holds data again" if w.seen.disk.state is DiskState.DATA else "is again the one that this node built as the seed"
         return say(Action.WITHDRAW, f"this disk was reported empty and {held}: the report is corrected")

@@ -5,6 +5,7 @@ from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terms import SILENT
 
 TERMINATING = "Auto Scaling is terminating this instance"
+BACK = "this instance was shut down and runs again: it takes its last report back before it starts its server"
 
 
 def say(action: Action, reason: str, change: Change | None = None) -> Decision:

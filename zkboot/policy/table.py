@@ -290,9 +290,9 @@ ROWS = named(
     ),
     restore=Row(
         20,
-        when(("a backup is newer, and young enough for `auto_restore`", lambda w: majority_lost.may_restore(w))),
+        when(("a backup is newer, and `auto_restore` allows its age", lambda w: majority_lost.may_restore(w))),
         "Restore that backup into a new generation.",
-        "The operator has set how much age is acceptable.",
+        "The operator sets how much age is acceptable. By default any age is, if last reports prove that nothing is lost.",
         majority_lost.restore,
         compares_backups=True,
     ),

@@ -76,6 +76,7 @@ def report_to_json(report: Report) -> bytes:
             "ids": _ranges(report.ids),
             **({"tls": report.tls} if report.tls else {}),
             **({"observers": True} if report.observers else {}),
+            **({"last": True} if report.last else {}),
         },
         SCHEMA,
     )
@@ -228,6 +229,7 @@ def _report(document: Field) -> Report:
         ids=_ids(f["ids"]),
         tls=_tls(f),
         observers="observers" in f and f["observers"].truth(),
+        last="last" in f and f["last"].truth(),
     )
 
 

@@ -1,0 +1,49 @@
+"""`zkboot shutdown`: a voter's last report and the rest of its log, before EC2 stops or terminates its instance.
+
+`zkboot.policy.losses` says what they prove. Time is short, so this looks at less than a turn does.
+"""
+
+from zkboot.actions.writing import put_report
+from zkboot.model import Disk, DiskState, Holds, Observation, Process, Unknown
+from zkboot.policy import losses
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.trust import damaged_if_foreign
+from zkboot.record import store as records
+from zkboot.settings.loading import Settings
+from zkboot.steps import step
+from zkboot.world import World
+
+LOOKS = 4  # a second apart: EC2's answers may be a little behind
+
+
+def shut_down(world: World, settings: Settings) -> str:
+    """Returns the log message. Raises UnknownFact, Stale."""
+    for _ in range(LOOKS):
+        if losses.is_going(view := look(world, settings)):
+            break
+        world.clock.sleep(1.0)
+    if losses.is_going(view):
+        with step("stop"):
+            world.server.stop()
+        disk = damaged_if_foreign(world.disk.read(), view.record, view.seen.me.instance_id)
+        view = ClusterView(view.seen._replace(disk=disk))
+    if why := losses.why_no_last_report(view):
+        return f"no last report is written: {why}"
+    with step("report last"):  # first, because it helps even if no time is left for the log
+        report = put_report(world, settings, view.seen, view, Holds.STOPPED, last=True)
+    assert report.identity is not None and report.server_id is not None and report.data is not None
+    with step("send rest"):
+        world.backups.send_rest(report.identity, report.server_id, report.data.zxid)
+    return f"server {report.server_id} has stopped at transaction {report.data.zxid:#x}, and its last report is written"
+
+
+def look(world: World, settings: Settings) -> ClusterView:
+    """The record, the group and this node's report. The disk is read when the server has stopped."""
+    me, unasked = world.metadata.me(), Unknown("not asked")
+    record, _, date = records.read_dated(world.store, settings.cluster) or (None, "", 0.0)
+    own = records.read_report(world.store, settings.cluster, me.instance_id)
+    reports, group = {me.instance_id: own} if own else {}, world.group.describe(frozenset({me.instance_id}))
+    disk, limits = Disk(DiskState.UNKNOWN), settings.limits()
+    return ClusterView(
+        Observation(me, limits, settings.cluster, unasked, record, reports, group, (), None, disk, Process(), unasked, date=date)
+    )
