@@ -143,10 +143,11 @@ class ServerApi(Protocol):
     def compare(self, address: str, leader: str) -> Comparison:
         """Compare the server at that address with the leader: a client reads from it first."""
 
-    def reconfigure(self, address: str, password: str, change: Change) -> Configuration:
+    def reconfigure(self, address: str, password: str, change: Change, done: Callable[[], None] = ...) -> Configuration:
         """Change the members through that server, by compare-and-set. Returns the configuration afterwards.
 
         Raises Stale if the version is no longer `change.version`, or if the ensemble refuses for now (the message says why).
+        `done` is called if the change is seen committed before the session is closed.
         """
 
     def prove(self, address: str, password: str, identity: Identity, former: Identity | None = None) -> None:

@@ -6,6 +6,7 @@ may still arrive after its process was killed.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from tests.sim.aws import Machine
@@ -260,7 +261,7 @@ class Link:
             raise UnknownFact("compare: no answer")
         return Comparison("3.9.7", "3.9.7", after.behind(before), 0)
 
-    def reconfigure(self, address: str, password: str, change: Change) -> Configuration:
+    def reconfigure(self, address: str, password: str, change: Change, done: Callable[[], None] = lambda: None) -> Configuration:
         self.node.point("reconfigure request")
         found = self._serving(address)
         dies = any(s.address == self.node.address for s in change.joining) and self._sim.chance("dies joining")
@@ -274,7 +275,9 @@ class Link:
                 raise Killed from e
             raise UnknownFact("reconfigure: the connection was lost") from e
         self._answer("reconfigure")
-        return self._serving(address).committed
+        after = self._serving(address).committed
+        done()
+        return after
 
     def prove(self, address: str, password: str, identity: Identity, former: Identity | None = None) -> None:
         self.node.point("prove request")

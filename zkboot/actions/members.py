@@ -1,5 +1,6 @@
 """Members join, change and leave."""
 
+from collections.abc import Callable
 from contextlib import suppress
 
 from zkboot.actions.context import ActionContext, password
@@ -71,14 +72,14 @@ def with_voters(a: ActionContext, after: Configuration) -> str:
     return f"{a.decision.reason}; voters now {', '.join(str(v.id) for v in after.voters)}"
 
 
-def change_members(a: ActionContext) -> Configuration:
+def change_members(a: ActionContext, done: Callable[[], None] = lambda: None) -> Configuration:
     """Ask the quorum for the change. Returns the configuration after it."""
     quorum, change = a.view.quorum, a.decision.change
     assert quorum is not None and change is not None
     if a.view.own_server is None:
         look_again(a)  # a seed shows the former generation until it has proved its quorum, and a member of that must not join
     with step("reconfigure"):
-        return a.world.server.reconfigure(server_to_ask(a), password(a), change)
+        return a.world.server.reconfigure(server_to_ask(a), password(a), change, done)
 
 
 def server_to_ask(a: ActionContext) -> str:
@@ -128,7 +129,8 @@ def not_waiting(hook: str) -> str:
 
 def leave(a: ActionContext) -> str:
     """Leave the configuration and stop the server. The next turn lets the termination continue."""
-    after = change_members(a)
+    # A leader that has left keeps its clients waiting until its next tick. It would not even close zkboot's session before.
+    after = change_members(a, lambda: stop(a) if a.view.leads else None)
     stop(a)
     return with_voters(a, after)
 
