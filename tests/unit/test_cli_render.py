@@ -13,6 +13,7 @@ from zkboot.model import (
     DiskState,
     Group,
     Holds,
+    Origin,
     Process,
     Report,
     Unknown,
@@ -52,6 +53,11 @@ def test_status_warns_if_one_zone_has_the_majority() -> None:
     group = Group(4, INSTANCES | {"i-3": INSTANCES["i-3"]._replace(zone="eu-west-1a")}, True, 1000.0)
     crowded = TURN._replace(observation=SERVING._replace(record=record, group=group))
     assert "WARNING: 2 of 3 voters are in eu-west-1a, so the ensemble stops" in output.status(Status(crowded))
+
+
+def test_status_says_what_a_new_generation_may_lack() -> None:
+    turn = TURN._replace(observation=SERVING._replace(record=RECORD._replace(origin=Origin(0.0, 0x2A))))
+    assert "writes after transaction 0x2a may be missing" in output.status(Status(turn))
 
 
 def test_without_a_quorum_status_shows_what_the_members_report() -> None:

@@ -10,7 +10,7 @@ from zkboot.cli.status import Figures, Status
 from zkboot.loop.pause import Pause
 from zkboot.loop.turn import Turn
 from zkboot.model import Configuration, Decision, Disk, DiskState, Mode, Observation, Quorum, Report, Role, Server, Unknown
-from zkboot.policy import explain
+from zkboot.policy import explain, losses
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terms import tolerance
 from zkboot.text import span, table
@@ -77,6 +77,8 @@ def _cluster(view: ClusterView) -> Iterator[str]:
         record = seen.record
         state = f"generation {record.generation}, {record.state}; record revision {record.revision}"
         yield f"cluster {seen.cluster} ({record.cluster_id}): {state}"
+        if origin := losses.told(record):
+            yield origin
         if record.intent is not None:
             of = f" of {record.intent.source}" if record.intent.source else ""
             yield f"command: {record.intent.command}{of}, typed on {record.intent.instance_id}"

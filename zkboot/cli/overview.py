@@ -3,6 +3,8 @@
 import json
 from typing import Any
 
+from zkboot.cli.schema import plain
+from zkboot.policy import losses
 from zkboot.remote import verdict
 from zkboot.remote.clusters import Cluster
 from zkboot.remote.facts import Facts, Member
@@ -15,6 +17,8 @@ def status(facts: Facts) -> str:
         f"cluster {facts.cluster}: "
         + (f"generation {facts.record.generation}, {facts.record.state}" if facts.record else "no record yet")
     ]
+    if facts.record and facts.record.origin:
+        lines.append(losses.told(facts.record))
     if facts.members:
         keys = ("instance", "zone", "lifecycle", "server", "zkboot", "behind", "connections", "action")
         rows = [(*(_cell(one[key]) for key in keys), _age(one["age"])) for one in told["members"]]
@@ -45,6 +49,7 @@ def _status(facts: Facts) -> dict[str, Any]:
         "tolerance": _whole(ensemble.get("Tolerance")),
         "desired": facts.desired,
         "generation": facts.record.generation if facts.record else None,
+        "origin": plain(facts.record.origin) if facts.record else None,
         "backup_age": _whole(ensemble["BackupAge"]),
         "paused_for": round(facts.pause.left) if facts.pause else None,
         "changes": list(verdict.changes(facts)),

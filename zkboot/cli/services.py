@@ -5,9 +5,10 @@ from argparse import Namespace
 from typing import TYPE_CHECKING
 
 from zkboot.cli.command import Group, command, option
-from zkboot.cli.shared import loop, settings_of, speaker, stopped_by_signal
+from zkboot.cli.shared import loop, settings_of, speaker, stopped_by_signal, world
 from zkboot.errors import DONE, SettingsError
-from zkboot.loop.lock import wanted
+from zkboot.host.clock import NodeClock
+from zkboot.loop.lock import node_lock, wanted
 from zkboot.settings.keys import Settings
 from zkboot.settings.loading import load
 
@@ -133,4 +134,19 @@ def ship(options: Namespace) -> int:
     place = f"{os.environ.get('STATE_DIRECTORY') or settings.node.state_dir}/shipped.json"
     speak(f"sending the journal to {settings.aws.log_group}, as {instance}/UNIT")
     Shipper(LogGroup(settings.aws, settings.aws.log_group), f"{instance}/", place, speak, stop.is_set).run()
+    return DONE
+
+
+@command(Group.SYSTEMD, "zkboot shutdown")
+def shutdown(options: Namespace) -> int:
+    """Send a last report and the rest of the log, before the instance ends.
+
+    If EC2 stops or terminates this instance, it stops the server first. With the last reports of a majority, zkboot can prove
+    that nothing was lost. At any other time, also at a reboot, it does nothing.
+    """
+    from zkboot.loop.shutdown import shut_down
+
+    settings, speak = settings_of(options), speaker(options)
+    with node_lock(settings.node.state_dir, 10.0, speak, NodeClock()):
+        speak(shut_down(world(settings), settings))
     return DONE

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 JOURNAL = "/run/systemd/journal/socket"
 IDENTIFIER = "zkboot-metrics"
 NOTICED = 7  # the priority of a debugging message: `journalctl --priority=info` leaves it out
+NEW = 3600.0  # seconds for which a generation counts as new
 LATENCIES = ("readlatency", "updatelatency")
 # The sum of milliseconds, and the number of requests. Each has two names: from ZooKeeper's default metrics provider, and from
 # PrometheusMetricsProvider.
@@ -90,7 +91,7 @@ def to_journal(line: str, identifier: str, priority: int) -> None:
 
 def measure(settings: "Settings", verdict: Verdict, address: str) -> Iterator[tuple[str, float | None]]:
     """The value of each metric, for the node at `address`. An unknown value is None or left out."""
-    server = _ask_own(settings, address)
+    server, notes = _ask_own(settings, address), _read(f"{settings.node.state_dir}/state.json")
     mode = server.get("zk_server_state", "")
     serves = mode in SERVING
     # A leader may continue for a while although it can commit nothing. So if the turn got no session, a server that says that it
@@ -98,6 +99,7 @@ def measure(settings: "Settings", verdict: Verdict, address: str) -> Iterator[tu
     quorum = True if serves and verdict.quorum is not None else verdict.quorum
     yield "Quorum", None if quorum is None else int(quorum)
     yield "Halted", int(verdict.halted)
+    yield "NewGeneration", int(clock.NodeClock().now() - notes.get("went_back", 0) < NEW)
     yield "DiskUsed", _disk_used(settings)
     yield "BackupAge", _backup_age(settings)
     yield "CertificateDays", _certificate_days(settings)

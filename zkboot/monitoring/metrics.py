@@ -38,6 +38,7 @@ METRICS: Mapping[str, Metric] = {
         "Count", "days until this node's certificate expires, or until the CAs must be renewed; not sent without TLS"
     ),
     "Halted": Metric("None", "1 if zkboot has halted and an operator must decide, else 0"),
+    "NewGeneration": Metric("None", "1 for an hour after a reseed or restore that may have lost writes, else 0"),
     "ZxidLag": Metric("Count", "transactions by which this server is behind the leader", each=True),
     "Latency": Metric(
         "Milliseconds", "average time of a request since the last value; not sent if there was no request", each=True

@@ -1,0 +1,30 @@
+"""The metrics that follow from what earlier turns have noted."""
+
+import json
+import time
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from zkboot.monitoring import figures
+from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
+
+LEADER = {"zk_server_state": "leader", "zk_quorum_size": "3", "zk_synced_followers": "2"}
+
+
+@pytest.fixture
+def measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
+    def measure(notes: dict[str, Any], **answer: str) -> dict[str, Any]:
+        (tmp_path / "state.json").write_text(json.dumps(notes))
+        monkeypatch.setattr(figures, "_ask_own", lambda *_: LEADER | answer)
+        node = Node(**dict.fromkeys(("conf_dir", "data_dir", "state_dir", "run_dir"), str(tmp_path)))
+        settings = Settings("orders", Aws("orders"), node=node, zookeeper=Zookeeper(heap="1g"))
+        return dict(figures.measure(settings, figures.HEALTHY, "127.0.0.1"))
+
+    return measure
+
+
+def test_a_generation_that_may_lack_writes_is_new_for_an_hour(measured: Any) -> None:
+    notes = ({}, {"went_back": time.time() - 60}, {"went_back": time.time() - 3700})
+    assert [measured(each)["NewGeneration"] for each in notes] == [0, 1, 0]
