@@ -28,3 +28,14 @@ def measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
 def test_a_generation_that_may_lack_writes_is_new_for_an_hour(measured: Any) -> None:
     notes = ({}, {"went_back": time.time() - 60}, {"went_back": time.time() - 3700})
     assert [measured(each)["NewGeneration"] for each in notes] == [0, 1, 0]
+
+
+def test_only_a_server_through_which_a_write_comes_back_counts(measured: Any) -> None:
+    assert measured({"pulse": {"seconds": 0.004}}).items() >= {"Quorum": 1, "Tolerance": 1, "Pulse": 4, "Impaired": 0}.items()
+    stuck = {"pulse": {"seconds": None}, "stalled": True, "impaired": "answers no write"}
+    assert measured(stuck).items() >= {"Quorum": 0, "Pulse": 5000, "Impaired": 1}.items()
+    assert measured({"mute": 1})["Tolerance"] == 0
+
+
+def test_a_million_small_znodes_fill_much_of_a_small_heap(measured: Any) -> None:
+    assert 40 < measured({}, zk_znode_count="1000000", zk_approximate_data_size="100000000")["HeapUsed"] < 45

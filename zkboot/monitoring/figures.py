@@ -20,6 +20,7 @@ from zkboot.errors import UnknownFact
 from zkboot.host import clock
 from zkboot.model import SERVING, Mode
 from zkboot.monitoring import metrics
+from zkboot.settings import sizing
 from zkboot.stream import sent
 from zkboot.zookeeper import configuration, fourletter
 from zkboot.zookeeper import tls_folder as certificates
@@ -32,6 +33,7 @@ JOURNAL = "/run/systemd/journal/socket"
 IDENTIFIER = "zkboot-metrics"
 NOTICED = 7  # the priority of a debugging message: `journalctl --priority=info` leaves it out
 NEW = 3600.0  # seconds for which a generation counts as new
+ZNODE = 350  # bytes of the heap for a znode, without its path and data
 LATENCIES = ("readlatency", "updatelatency")
 # The sum of milliseconds, and the number of requests. Each has two names: from ZooKeeper's default metrics provider, and from
 # PrometheusMetricsProvider.
@@ -97,29 +99,43 @@ def measure(settings: "Settings", verdict: Verdict, address: str) -> Iterator[tu
     # A leader may continue for a while although it can commit nothing. So if the turn got no session, a server that says that it
     # serves does not prove a quorum.
     quorum = True if serves and verdict.quorum is not None else verdict.quorum
-    yield "Quorum", None if quorum is None else int(quorum)
+    yield "Quorum", None if quorum is None else int(quorum and not (serves and notes.get("stalled")))
     yield "Halted", int(verdict.halted)
     yield "NewGeneration", int(clock.NodeClock().now() - notes.get("went_back", 0) < NEW)
+    yield "Impaired", int(bool(notes.get("impaired")))
     yield "DiskUsed", _disk_used(settings)
     yield "BackupAge", _backup_age(settings)
     yield "CertificateDays", _certificate_days(settings)
     if serves:
         yield "Znodes", number(server, "zk_znode_count")
+        yield "HeapUsed", _heap_used(settings, server)
+        if pulse := notes.get("pulse"):
+            yield "Pulse", round(1000 * (settings.timing.client_timeout / 3 if pulse["seconds"] is None else pulse["seconds"]), 1)
         yield "Connections", number(server, "zk_num_alive_connections")
         yield "ZxidLag", 0 if mode == Mode.LEADER else _lag(settings, address)
         yield from _since_before(settings, server)
         yield from _stream(settings)  # without a leader there is nothing to send, and `Quorum` tells of that
     if mode == Mode.LEADER:
-        yield from _of_the_leader(server)
+        yield from _of_the_leader(server, notes)
 
 
-def _of_the_leader(server: Mapping[str, str]) -> Iterator[tuple[str, float | None]]:
+def _of_the_leader(server: Mapping[str, str], notes: Mapping[str, Any]) -> Iterator[tuple[str, float | None]]:
     voters, followers = number(server, "zk_quorum_size"), number(server, "zk_synced_followers")
     strangers = number(server, "zk_synced_non_voting_followers")
     yield "Voters", voters
     if voters is not None and followers is not None:
-        yield "Tolerance", followers - (strangers or 0) + 1 - (voters // 2 + 1)
+        working = min(followers - (strangers or 0) + 1, voters - notes.get("mute", 0))  # a dead voter may be in both counts
+        yield "Tolerance", working - (voters // 2 + 1)
     yield "Spares", number(server, "zk_synced_observers")
+    if "crowded" in notes:
+        yield "ZoneMajority", int(notes["crowded"])
+
+
+def _heap_used(settings: "Settings", server: Mapping[str, str]) -> float | None:
+    """The JVM's own number would count garbage too."""
+    data, znodes = number(server, "zk_approximate_data_size"), number(server, "zk_znode_count")
+    heap = sizing.bytes_of(settings.zookeeper.heap or sizing.heap(sizing.memory_of_machine()))
+    return None if data is None or znodes is None else round(100 * (data + ZNODE * znodes) / heap, 1)
 
 
 def _ask_own(settings: "Settings", address: str) -> Mapping[str, str]:

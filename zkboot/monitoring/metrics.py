@@ -19,7 +19,7 @@ class Metric(NamedTuple):
 
 
 METRICS: Mapping[str, Metric] = {
-    "Quorum": Metric("None", "1 if this node sees a leader that serves, else 0"),
+    "Quorum": Metric("None", "1 if this node sees a leader that serves and writes do not stall, else 0"),
     "Voters": Metric("Count", "voters in the configuration (sent by the leader)"),
     "Tolerance": Metric("Count", "how many more voters may fail before the quorum is lost (sent by the leader)"),
     "Spares": Metric("Count", "observers with all data: spares, and the observers' group (sent by the leader)"),
@@ -39,6 +39,10 @@ METRICS: Mapping[str, Metric] = {
     ),
     "Halted": Metric("None", "1 if zkboot has halted and an operator must decide, else 0"),
     "NewGeneration": Metric("None", "1 for an hour after a reseed or restore that may have lost writes, else 0"),
+    "ZoneMajority": Metric("None", "1 if one zone's failure would end the quorum, although the subnets allow better, else 0"),
+    "HeapUsed": Metric("Percent", "the share of the heap that the tree needs, estimated from its znodes and their data"),
+    "Pulse": Metric("Milliseconds", "time of a test write through this server; its time limit if it did not return", each=True),
+    "Impaired": Metric("None", "1 if this server is stuck, was just restarted for that, or its tree differs, else 0", each=True),
     "ZxidLag": Metric("Count", "transactions by which this server is behind the leader", each=True),
     "Latency": Metric(
         "Milliseconds", "average time of a request since the last value; not sent if there was no request", each=True
