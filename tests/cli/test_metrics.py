@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from zkboot.monitoring import figures
-from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
+from zkboot.settings.keys import Aws, Node, Settings, Timing, Zookeeper
 
 LEADER = {"zk_server_state": "leader", "zk_quorum_size": "3", "zk_synced_followers": "2"}
 
@@ -33,7 +33,7 @@ def test_a_generation_that_may_lack_writes_is_new_for_an_hour(measured: Any) -> 
 def test_only_a_server_through_which_a_write_comes_back_counts(measured: Any) -> None:
     assert measured({"pulse": {"seconds": 0.004}}).items() >= {"Quorum": 1, "Tolerance": 1, "Pulse": 4, "Impaired": 0}.items()
     stuck = {"pulse": {"seconds": None}, "stalled": True, "impaired": "answers no write"}
-    assert measured(stuck).items() >= {"Quorum": 0, "Pulse": 5000, "Impaired": 1}.items()
+    assert measured(stuck).items() >= {"Quorum": 0, "Pulse": round(1000 * Timing().client_timeout / 3, 1), "Impaired": 1}.items()
     assert measured({"mute": 1})["Tolerance"] == 0
 
 
