@@ -3,6 +3,7 @@
 README.md lists the same sentences.
 """
 
+import json
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from itertools import chain
@@ -14,6 +15,7 @@ from tests.aws_check.errors import CheckError
 from tests.aws_check.leftovers import Item
 from tests.aws_check.scene import Scene
 from zkboot.monitoring import metrics
+from zkboot.record.store import report_key
 
 METADATA = "http://169.254.169.254/latest"
 TARGET_STATE = (
@@ -128,6 +130,19 @@ def figures(scene: Scene) -> tuple[str, bool]:
     return f"{count} values of Quorum", count > 0
 
 
+def last_reports(scene: Scene) -> tuple[str, bool]:
+    """The new members may have deleted these reports already. The bucket keeps their versions, the newest first."""
+
+    def is_last(instance: str) -> bool:
+        key = report_key(scene.stack.name, instance)
+        newest = scene.s3.list_object_versions(Bucket=scene.bucket, Prefix=key).get("Versions", [])[:1]
+        reports = (scene.s3.get_object(Bucket=scene.bucket, Key=key, VersionId=version["VersionId"]) for version in newest)
+        return any(json.load(report["Body"]).get("last") for report in reports)
+
+    sent = sum(map(is_last, scene.terminated))
+    return f"{sent} of {len(scene.terminated)} sent it", sent == len(scene.terminated)
+
+
 def successor_first(scene: Scene) -> tuple[str, bool]:
     return f"never fewer than {scene.fewest} of 3 in service", scene.fewest >= 3
 
@@ -156,6 +171,13 @@ AT_THE_END = (
     Assumption("figures", "CloudWatch extracts the metrics from the journals.", figures),
 )
 AFTER = {  # the story of this name
+    "restore": (
+        Assumption(
+            "last-report",
+            "While EC2 terminates a member, time, network and credentials last until it has sent its last report.",
+            last_reports,
+        ),
+    ),
     "change": (
         Assumption("successor-first", "An instance refresh takes no member before its successor serves.", successor_first),
         Assumption("zones", "After an instance refresh, three members are still in three zones.", spread),

@@ -67,6 +67,7 @@ class Scene:
         self.logs, self.cloudwatch = session.client("logs"), session.client("cloudwatch")
         self.shell = Shell(session.client("ssm"))
         self.fewest = 0  # in service at the same time, since the story began
+        self.terminated: list[str] = []  # the instances that a story has terminated last
         self._moves = moves
 
     # The client

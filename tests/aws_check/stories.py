@@ -119,7 +119,8 @@ def scale(scene: Scene, size: int) -> None:
 
 
 def end(scene: Scene, instances: list[Instance]) -> None:
-    scene.ec2.terminate_instances(InstanceIds=ids(instances))
+    scene.terminated = ids(instances)
+    scene.ec2.terminate_instances(InstanceIds=scene.terminated)
 
 
 def ids(instances: list[Instance]) -> list[str]:

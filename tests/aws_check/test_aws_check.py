@@ -262,6 +262,17 @@ def test_a_refused_call_of_a_member_that_has_left_is_found(aws: None) -> None:
     assert assumptions.rights(here) == (said, False)
 
 
+def test_a_last_report_is_found_also_after_it_was_deleted(aws: None) -> None:
+    s3 = boto3.client("s3", region_name="us-east-1")
+    s3.create_bucket(Bucket="check")
+    s3.put_bucket_versioning(Bucket="check", VersioningConfiguration={"Status": "Enabled"})
+    for instance, report in (("i-0", "{}"), ("i-1", "{}"), ("i-0", '{"last": true}')):
+        s3.put_object(Bucket="check", Key=f"control/{NAME}/reports/{instance}.json", Body=report)
+    s3.delete_object(Bucket="check", Key=f"control/{NAME}/reports/i-0.json")
+    here = SimpleNamespace(s3=s3, bucket="check", stack=SimpleNamespace(name=NAME), terminated=["i-0", "i-1", "i-2"])
+    assert assumptions.last_reports(cast(Scene, here)) == ("1 of 3 sent it", False)
+
+
 # What is left
 
 
