@@ -197,6 +197,7 @@ resource "aws_autoscaling_group" "this" {
     aws_s3_bucket_policy.this,
     aws_s3_bucket_server_side_encryption_configuration.this,
     aws_s3_bucket_versioning.this,
+    aws_ssm_parameter.stack, # an instance may create a parameter, but not change one
     aws_vpc_endpoint.interface,
     aws_vpc_endpoint.s3,
     aws_vpc_security_group_egress_rule.aws,

@@ -9,27 +9,29 @@ locals {
   more_backup_buckets = distinct(compact([try(var.settings.backup.bucket, ""), try(var.settings.backup.copy_bucket, "")]))
   role_name           = local.own_role ? aws_iam_role.node[0].name : var.role.name
 
+  # The keys that encrypt these buckets now, or did so earlier. They can be used only through S3, for objects of these buckets, and only if
+  # the key's own policy allows it.
+  keys_statement = {
+    Sid      = "KeysOfTheBuckets"
+    Effect   = "Allow"
+    Action   = ["kms:Decrypt", "kms:GenerateDataKey"]
+    Resource = "arn:${local.partition}:kms:*:*:key/*"
+    Condition = {
+      StringLike = {
+        # AWS does not document which of the two suffixes KMS uses in China.
+        "kms:ViaService" = distinct(["s3.*.amazonaws.com", "s3.*.${data.aws_partition.current.dns_suffix}"])
+        "kms:EncryptionContext:aws:s3:arn" = flatten([
+          for name in concat([local.bucket_name], local.more_backup_buckets) :
+          ["arn:${local.partition}:s3:::${name}", "arn:${local.partition}:s3:::${name}/*"]
+        ])
+      }
+    }
+  }
+
   # More statements, which depend on the variables. They are in the same policy as the template's: the number of policies must not depend
   # on a value that is unknown before the apply, such as the name of a new bucket.
   more_statements = concat(
-    # The keys that encrypt these buckets now, or did so earlier. They can be used only through S3, for objects of these buckets, and only if
-    # the key's own policy allows it.
-    [{
-      Sid      = "KeysOfTheBuckets"
-      Effect   = "Allow"
-      Action   = ["kms:Decrypt", "kms:GenerateDataKey"]
-      Resource = "arn:${local.partition}:kms:*:*:key/*"
-      Condition = {
-        StringLike = {
-          # AWS does not document which of the two suffixes KMS uses in China.
-          "kms:ViaService" = distinct(["s3.*.amazonaws.com", "s3.*.${data.aws_partition.current.dns_suffix}"])
-          "kms:EncryptionContext:aws:s3:arn" = flatten([
-            for name in concat([local.bucket_name], local.more_backup_buckets) :
-            ["arn:${local.partition}:s3:::${name}", "arn:${local.partition}:s3:::${name}/*"]
-          ])
-        }
-      }
-    }],
+    [local.keys_statement],
     # Other buckets for backups: backup.bucket and backup.copy_bucket. If a bucket belongs to another account, its policy must allow this
     # role too, or settings.backup.copy_profile must name credentials of that account.
     length(local.more_backup_buckets) == 0 ? [] : [
@@ -52,7 +54,7 @@ locals {
     ],
   )
 
-  node_policy = jsondecode(templatefile("${path.module}/policies/node.json.tftpl", {
+  policy_words = {
     partition = local.partition
     region    = local.region
     account   = local.account
@@ -61,7 +63,8 @@ locals {
     group     = local.name
     backups   = local.backup_prefix
     streams   = local.stream_prefix
-  }))
+  }
+  node_policy = jsondecode(templatefile("${path.module}/policies/node.json.tftpl", local.policy_words))
 
   node_policies = merge(
     { node = jsonencode(merge(local.node_policy, { Statement = concat(local.node_policy.Statement, local.more_statements) })) },

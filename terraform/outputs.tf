@@ -33,6 +33,11 @@ output "node_policies" {
   value       = local.node_policies
 }
 
+output "policies" {
+  description = "IAM policies for those who type `zkboot --cluster`: `viewer`, `operator` and `rescuer`. policies/README.md says what each allows."
+  value       = local.role_policies
+}
+
 output "client_policy" {
   description = "What a client's role must be allowed, to fetch its certificate (`commands.client_certificate`). null where settings.zookeeper.tls is off."
   value = local.chosen["zookeeper.tls"] == "off" ? null : templatefile("${path.module}/policies/client.json.tftpl", {

@@ -34,7 +34,7 @@ run "with_nothing_said" {
   }
 
   assert {
-    condition     = keys(aws_iam_role_policy.node) == ["node"]
+    condition     = keys(aws_iam_role_policy.node) == ["node"] && length(aws_ssm_document.commands) == 0
     error_message = "the role has the node's policy alone"
   }
 
@@ -222,6 +222,11 @@ run "with_everything_asked_for" {
       strcontains(base64decode(yamldecode(local.user_data).write_files[0].content), "metrics_port = 7070")
     )
     error_message = "Prometheus reaches the port that the members open"
+  }
+
+  assert {
+    condition     = [for level, document in aws_ssm_document.commands : strcontains(document.content, "answer ${level} ") && strcontains(output.policies.operator, "document/${document.name}")] == [true, true, false]
+    error_message = "an operator may look and operate, but not rescue"
   }
 
   assert {
@@ -443,6 +448,11 @@ run "buckets_under_keys_of_their_own" {
         ["kms:Decrypt", "kms:GenerateDataKey"], ["arn:aws:s3:::ours", "arn:aws:s3:::ours/*", "arn:aws:s3:::copies", "arn:aws:s3:::copies/*"]
     ]]
     error_message = "the role may read and write under whatever key its buckets have"
+  }
+
+  assert {
+    condition     = [for role, policy in output.policies : role if can(regex("(ours|copies)/(backups|streams)/orders/[*]\"", policy))] == ["rescuer"] && strcontains(output.policies.viewer, "copies/backups/orders/*.json")
+    error_message = "only a rescuer reads data, in either bucket"
   }
 }
 

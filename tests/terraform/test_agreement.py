@@ -5,9 +5,11 @@ Each is written in one place, and the tests compare the others with it.
 
 import base64
 import json
+import os
 import re
 import subprocess
 import sys
+from operator import attrgetter
 from pathlib import Path
 from string import Template
 from typing import Any
@@ -25,6 +27,7 @@ from tests.terraform.module import CHECKOUT, MODULE, as_text, blocks, local_valu
 from zkboot.aws.imds import GROUP_TAG, OBSERVERS
 from zkboot.monitoring import metrics
 from zkboot.record import store
+from zkboot.remote import discovery
 from zkboot.settings import loading
 from zkboot.settings.forms import NAME
 from zkboot.settings.keys import KEYS, Ensemble, Settings
@@ -73,6 +76,15 @@ def test_zkboot_takes_the_settings_as_they_are_meant(planned: dict[str, dict[str
     assert on_the_node.ensemble == Ensemble(max_voters=3, auto_restore=3600.5)
     assert on_the_node.zookeeper.jvm_flags == ("-Dodd=\"%'",)
     assert on_the_node.zookeeper.extra == {"preAllocSize": 2000, "ssl.quorum.hostnameVerification": False}
+
+
+def test_an_operators_machine_gets_the_settings_of_the_nodes(planned: dict[str, dict[str, Any]], on_the_node: Settings) -> None:
+    stack = json.loads(planned["aws_ssm_parameter.stack"]["value"])
+    given = {name: stack[section].get(key) for name in discovery.SHARED for section, key in [name.split(".")]}
+    assert [name for name, value in given.items() if value is None and not name.startswith("backup.")] == []
+    remote = loading.load(os.devnull, {"cluster": CLUSTER} | {name: str(value) for name, value in given.items() if value})
+    assert attrgetter(*discovery.SHARED)(remote) == attrgetter(*discovery.SHARED)(on_the_node)
+    assert "preAllocSize" not in str(stack)
 
 
 def test_what_nobody_set_is_zkboots_default(on_the_node: Settings) -> None:
@@ -149,8 +161,7 @@ def test_terraform_and_the_lab_fill_the_same_words_into_the_policy() -> None:
     words = set(re.findall(r"\$\{(\w+)\}", POLICY))
     assert words == WORDS.keys()
     assert "%{" not in POLICY
-    (written,) = re.findall(r"node\.json\.tftpl\", \{([^}]*)\}", LOCALS["node_policy"])
-    assert set(re.findall(r"(\w+) =", written)) == words
+    assert LOCALS["policy_words"].keys() == words
     assert region.POLICY == MODULE / "policies/node.json.tftpl"
 
 

@@ -1,0 +1,52 @@
+# What `zkboot --cluster` needs on an operator's machine: the settings, a way to send commands to a member, and permissions.
+
+resource "aws_ssm_parameter" "stack" {
+  # checkov:skip=CKV2_AWS_34:it holds no secret
+  # checkov:skip=CKV_AWS_337:it holds no secret
+  name        = "/zkboot/${local.cluster}/stack"
+  description = "ZooKeeper ${local.cluster}: the settings for `zkboot --cluster`"
+  type        = "String"
+  tags        = local.tags
+  # Not all settings: zookeeper.extra and jvm_flags may contain passwords.
+  value = jsonencode({
+    cluster   = local.cluster
+    aws       = { bucket = local.bucket_name, log_group = aws_cloudwatch_log_group.this.name }
+    backup    = try(var.settings.backup, {})
+    zookeeper = { for key in ["tls", "jute_maxbuffer"] : key => local.chosen["zookeeper.${key}"] }
+    timing    = { recover_interval = local.recover_interval }
+  })
+}
+
+# IAM can limit Run Command by document, but not by a parameter. So each level of permission has its own document.
+resource "aws_ssm_document" "commands" {
+  for_each = toset(var.session_manager ? ["look", "operate", "rescue"] : [])
+
+  name          = "${local.name}-${each.key}"
+  document_type = "Command"
+  target_type   = "/AWS::EC2::Instance"
+  content       = templatefile("${path.module}/document.json.tftpl", { level = each.key })
+  tags          = local.tags
+}
+
+locals {
+  # Each role has the statements of those before it, too.
+  roles           = ["viewer", "operator", "rescuer"]
+  role_statements = [for role in local.roles : jsondecode(templatefile("${path.module}/policies/${role}.json.tftpl", local.policy_words)).Statement]
+
+  role_policies = {
+    for index, role in local.roles : role => jsonencode({
+      Version = "2012-10-17"
+      Statement = flatten([
+        slice(local.role_statements, 0, index + 1),
+        local.keys_statement,
+        [for name in local.more_backup_buckets : {
+          Effect = "Allow"
+          Action = ["s3:ListBucket", "s3:GetObject"]
+          Resource = formatlist("arn:${local.partition}:s3:::${name}%s", (
+            role == "rescuer" ? ["", "/${local.backup_prefix}*", "/${local.stream_prefix}*"] : ["", "/${local.backup_prefix}*.json"]
+          ))
+        }],
+      ])
+    })
+  }
+}
