@@ -5,6 +5,9 @@ locals {
   namespace = "zkboot"
   copies    = try(length(var.settings.backup.copy_bucket), 0) > 0
 
+  emails     = var.alarms == null ? [] : var.alarms.emails
+  topic_arns = var.alarms == null ? [] : concat(var.alarms.topic_arns, aws_sns_topic.alarms[*].arn)
+
   # Seconds. A member writes its metrics once in each recover interval.
   period = 60 * ceil(local.recover_interval / 60)
 
@@ -73,6 +76,22 @@ locals {
   )
 }
 
+resource "aws_sns_topic" "alarms" {
+  # checkov:skip=CKV_AWS_26:CloudWatch cannot publish to a topic that is encrypted with AWS's own key, and alarms contain no secret
+  count = length(local.emails) == 0 ? 0 : 1
+
+  name = "${local.name}-alarms"
+  tags = local.tags
+}
+
+resource "aws_sns_topic_subscription" "emails" {
+  for_each = toset(local.emails)
+
+  topic_arn = aws_sns_topic.alarms[0].arn
+  protocol  = "email"
+  endpoint  = each.value
+}
+
 resource "aws_cloudwatch_metric_alarm" "ensemble" {
   for_each = local.alarms
 
@@ -87,8 +106,8 @@ resource "aws_cloudwatch_metric_alarm" "ensemble" {
   period              = local.period
   evaluation_periods  = max(2, ceil(60 * each.value.minutes / local.period)) # a turn may come late
   treat_missing_data  = try(each.value.missing, "breaching")
-  alarm_actions       = var.alarms.topic_arns
-  ok_actions          = var.alarms.topic_arns
+  alarm_actions       = local.topic_arns
+  ok_actions          = local.topic_arns
   tags                = local.tags
 }
 
@@ -102,8 +121,8 @@ resource "aws_cloudwatch_metric_alarm" "no_tolerance" {
   threshold           = 1
   evaluation_periods  = max(2, ceil(60 * 10 / local.period))
   treat_missing_data  = "breaching"
-  alarm_actions       = var.alarms.topic_arns
-  ok_actions          = var.alarms.topic_arns
+  alarm_actions       = local.topic_arns
+  ok_actions          = local.topic_arns
   tags                = local.tags
 
   metric_query {
@@ -148,8 +167,8 @@ resource "aws_cloudwatch_metric_alarm" "boot_failed" {
   threshold           = 0
   evaluation_periods  = ceil(local.bootstrap_timeout / 60)
   treat_missing_data  = "breaching"
-  alarm_actions       = var.alarms.topic_arns
-  ok_actions          = var.alarms.topic_arns
+  alarm_actions       = local.topic_arns
+  ok_actions          = local.topic_arns
   tags                = local.tags
 
   metric_query {
@@ -194,7 +213,7 @@ resource "aws_cloudwatch_metric_alarm" "cannot_leave" {
   period              = 60
   evaluation_periods  = ceil(var.termination_timeout / 60) + 15
   treat_missing_data  = "notBreaching" # boot-failed fires if the group's metrics are missing
-  alarm_actions       = var.alarms.topic_arns
-  ok_actions          = var.alarms.topic_arns
+  alarm_actions       = local.topic_arns
+  ok_actions          = local.topic_arns
   tags                = local.tags
 }

@@ -557,13 +557,19 @@ variable "log_retention_days" {
 }
 
 variable "alarms" {
-  description = "The alarms, and the SNS topics that they notify. `backup_age`: seconds after which the last verified backup is too old. `disk_percent`: how full a disk may be. null creates no alarms."
+  description = "The alarms, and whom they notify: SNS topics, and `emails`. Each address must confirm AWS's first mail. `backup_age`: seconds after which the last verified backup is too old. `disk_percent`: how full a disk may be. null creates no alarms."
   type = object({
+    emails       = optional(list(string), [])
     topic_arns   = optional(list(string), [])
     backup_age   = optional(number, 180000)
     disk_percent = optional(number, 80)
   })
   default = {}
+
+  validation {
+    condition     = var.alarms == null ? true : alltrue([for address in var.alarms.emails : can(regex("^[^@ ,]+@[^@ ,]+$", address))])
+    error_message = "alarms.emails must be a list of addresses, such as [\"ops@example.com\"]."
+  }
 
   validation {
     condition     = var.alarms == null ? true : var.alarms.disk_percent > 0 && var.alarms.disk_percent < 100
@@ -610,6 +616,12 @@ variable "prometheus" {
     condition     = var.prometheus == null ? true : length(setintersection(["metricsProvider.className", "metricsProvider.httpHost", "metricsProvider.httpPort"], keys(local.extra))) == 0
     error_message = "prometheus: zkboot then writes metricsProvider.className, httpHost and httpPort itself: remove them from settings.zookeeper.extra."
   }
+}
+
+variable "advice" {
+  description = "Whether the plan warns if the ensemble has no lasting name, no alarm that reaches somebody, no way to answer a halt, or no pinned image. Turn it off for a test ensemble."
+  type        = bool
+  default     = true
 }
 
 variable "tags" {

@@ -5,6 +5,7 @@ mock_provider "aws" {
 }
 
 variables {
+  advice     = false
   cluster    = "orders"
   subnet_ids = ["subnet-a", "subnet-b", "subnet-c"]
 }

@@ -5,6 +5,7 @@ mock_provider "aws" {
 }
 
 variables {
+  advice     = false
   cluster    = "orders"
   subnet_ids = ["subnet-a", "subnet-b", "subnet-c"]
   observers  = { size = 4, subnet_ids = ["subnet-d"], instance_type = "r7i.large", spot = true }

@@ -5,12 +5,19 @@ mock_provider "aws" {
 }
 
 variables {
+  advice     = false
   cluster    = "orders"
   subnet_ids = ["subnet-a", "subnet-b", "subnet-c"]
 }
 
 run "with_nothing_said" {
   command = plan
+
+  variables {
+    advice = true
+  }
+
+  expect_failures = [check.lasting_name, check.alarms_reach_somebody, check.way_to_answer_a_halt, check.pinned_image]
 
   assert {
     condition = (
@@ -20,6 +27,7 @@ run "with_nothing_said" {
       length(aws_vpc_security_group_ingress_rule.client_groups) == 0 && length(aws_vpc_security_group_ingress_rule.client_ranges) == 0 &&
       length(aws_vpc_security_group_ingress_rule.prometheus_ranges) == 0 && length(aws_vpc_security_group_ingress_rule.prometheus_groups) == 0 &&
       length(aws_vpc_security_group_egress_rule.proxy) == 0 && length(aws_cloudwatch_dashboard.this) == 0 &&
+      length(aws_sns_topic.alarms) == 0 && length(aws_sns_topic_subscription.emails) == 0 &&
       length(aws_autoscaling_group.observers) == 0 && length(aws_autoscaling_lifecycle_hook.observers) == 0
     )
     error_message = "no option that was not asked for"
@@ -548,6 +556,12 @@ run "with_a_name_for_clients" {
     settings      = { zookeeper = { client_port = 12181 } }
     dns           = { name = "zk.orders.internal", create_zone = true }
     vpc_endpoints = { route_table_ids = ["rtb-1"] }
+    alarms        = { emails = ["ops@example.com"] }
+  }
+
+  assert {
+    condition     = one(aws_cloudwatch_metric_alarm.ensemble["halted"].alarm_actions) == aws_sns_topic.alarms[0].arn && aws_sns_topic_subscription.emails["ops@example.com"].topic_arn == aws_sns_topic.alarms[0].arn
+    error_message = "alarms reach the address"
   }
 
   assert {

@@ -6,6 +6,7 @@ mock_provider "aws" {
 }
 
 variables {
+  advice     = false
   cluster    = "orders"
   subnet_ids = ["subnet-a", "subnet-b", "subnet-c"]
 }
@@ -235,11 +236,12 @@ run "a_proxy_and_endpoints" {
   command = plan
 
   variables {
+    alarms        = { emails = ["ops"] }
     http_proxy    = { url = "http://proxy.example.com:3128", cidrs = ["10.0.8.0/24"] }
     vpc_endpoints = { route_table_ids = ["rtb-1"] }
   }
 
-  expect_failures = [var.http_proxy]
+  expect_failures = [var.alarms, var.http_proxy]
 }
 
 run "a_proxy_and_session_manager" {

@@ -210,7 +210,7 @@ def test_instances_show_the_tag_that_names_their_group(planned: dict[str, dict[s
 def test_the_first_apply_of_the_readme_lets_clients_and_operators_in() -> None:
     first = (MODULE / "README.md").read_text().partition("terraform.tfvars`:")[2].partition("Then:")[0]
     given = set(re.findall(r"^    (\w+) +=", first, re.MULTILINE))
-    assert {"clients", "session_manager"} < given <= dict(blocks("variable")).keys()
+    assert {"alarms", "ami", "clients", "dns", "session_manager"} < given <= dict(blocks("variable")).keys()
 
 
 @pytest.mark.parametrize("pages", ["README.md", "*/README.md", "docs/*.md"])

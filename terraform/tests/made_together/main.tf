@@ -16,6 +16,7 @@ resource "aws_s3_bucket" "copies" {}
 module "zookeeper" {
   source = "../.."
 
+  advice        = false
   cluster       = "orders"
   subnet_ids    = ["subnet-a", "subnet-b", "subnet-c"]
   kms_key_arn   = aws_kms_key.this.arn

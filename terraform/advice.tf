@@ -1,0 +1,29 @@
+# Warnings about what an ensemble in production needs. They stop no apply.
+
+check "lasting_name" {
+  assert {
+    condition     = !var.advice || var.load_balancer || var.dns != null
+    error_message = "Clients have no lasting name for the ensemble, and each new image changes all its addresses. Set dns = { name = \"zk.${var.cluster}.internal\", create_zone = true }, or load_balancer = true."
+  }
+}
+
+check "alarms_reach_somebody" {
+  assert {
+    condition     = !var.advice || var.prometheus != null || (var.alarms == null ? false : length(var.alarms.topic_arns) + length(var.alarms.emails) > 0)
+    error_message = "No alarm reaches anybody. Set alarms = { emails = [\"you@example.com\"] }, or alarms.topic_arns."
+  }
+}
+
+check "way_to_answer_a_halt" {
+  assert {
+    condition     = !var.advice || var.session_manager || var.key_name != null
+    error_message = "If zkboot halts, nobody can give it a command. Set session_manager = true, with AWS's agent in the image, or key_name."
+  }
+}
+
+check "pinned_image" {
+  assert {
+    condition     = !var.advice || var.ami.id != null || var.ami.manifest != null || length(regexall("[*?]", var.ami.name)) == 0
+    error_message = "The image is not pinned: after anybody has built a newer one, the next apply replaces all members. Set ami = { id = \"${data.aws_ami.this.id}\" }."
+  }
+}
