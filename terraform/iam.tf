@@ -64,10 +64,11 @@ locals {
     backups   = local.backup_prefix
     streams   = local.stream_prefix
   }
-  node_policy = jsondecode(templatefile("${path.module}/policies/node.json.tftpl", local.policy_words))
+  node_policy     = jsondecode(templatefile("${path.module}/policies/node.json.tftpl", local.policy_words))
+  node_statements = [for one in local.node_policy.Statement : one if one.Sid != "OwnReplacement" || local.chosen["ensemble.replace_after"] > 0]
 
   node_policies = merge(
-    { node = jsonencode(merge(local.node_policy, { Statement = concat(local.node_policy.Statement, local.more_statements) })) },
+    { node = jsonencode(merge(local.node_policy, { Statement = concat(local.node_statements, local.more_statements) })) },
     local.names_policy,
     # The calls of AWS's managed policy for Session Manager, but without its permission to read every parameter of the account.
     # The resource is `*`, because the ssmmessages calls have none, and because an instance's id is unknown before its launch.

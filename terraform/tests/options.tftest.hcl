@@ -427,11 +427,16 @@ run "two_voters_have_no_tolerance_to_lose" {
   }
 }
 
-run "without_backups" {
+run "without_backups_and_replacements" {
   command = plan
 
   variables {
-    settings = { backup = { interval = 0 } }
+    settings = { backup = { interval = 0 }, ensemble = { replace_after = 0 } }
+  }
+
+  assert {
+    condition     = !strcontains(output.node_policies.node, "SetInstanceHealth")
+    error_message = "no right that is not used"
   }
 
   assert {

@@ -216,7 +216,9 @@ def test_the_first_apply_of_the_readme_lets_clients_and_operators_in() -> None:
 @pytest.mark.parametrize("pages", ["README.md", "*/README.md", "docs/*.md"])
 def test_what_is_typed_on_an_instance_is_typed_as_root(pages: str) -> None:
     for page in CHECKOUT.glob(pages):
-        assert re.findall(r"^ {4,}(?:zkboot|journalctl) (?!clusters|completion|.*--cluster).*", page.read_text(), re.MULTILINE) == [], page
+        assert (
+            re.findall(r"^ {4,}(?:zkboot|journalctl) (?!clusters|completion|.*--cluster).*", page.read_text(), re.MULTILINE) == []
+        ), page
 
 
 @pytest.mark.filterwarnings("ignore:deprecated string literal")  # `terraform output` would escape the quotes of the newer form

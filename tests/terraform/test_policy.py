@@ -130,6 +130,11 @@ def completes_its_hooks(found: Node) -> None:
     found.autoscaling.complete("zkboot-launch")
 
 
+def sets_its_health(found: Node) -> None:
+    """Healthy, because the other tests need this instance."""
+    found.client("autoscaling").set_instance_health(InstanceId=found.machine.instance_id, HealthStatus="Healthy")
+
+
 def writes_its_log_and_reads_it(found: Node) -> None:
     stream = f"{found.machine.instance_id}/{time.monotonic_ns()}"
     group, now = LogGroup(found.settings.aws, LOG_GROUP), int(time.time() * 1000)
@@ -154,6 +159,7 @@ DONE: dict[str, Callable[[Node], None]] = {
     "ParametersAreWrittenOnce": cannot_overwrite_its_secret,
     "SeeGroupAndInstances": sees_the_group,
     "OwnLifecycleHooks": completes_its_hooks,
+    "OwnReplacement": sets_its_health,
     "OwnLogs": writes_its_log_and_reads_it,
 }
 
