@@ -96,6 +96,7 @@ def test_a_reboot_needs_no_metadata_service_and_runs_no_first_boot_again(zk: Gro
             zk.region.metadata_back(machine)
         zk.wait_serving(3)
     assert "zkboot" not in machine.file("/var/log/cloud-init-output.log").removeprefix(told)
+    assert not machine.volume or "e2fsck: zookeeper: clean" in machine.run("journalctl", "--boot", "--unit=zkboot-volume").stdout
 
 
 def test_the_rename_of_a_configuration_outlives_a_power_cut(zk: Group) -> None:

@@ -21,7 +21,7 @@ echo '{"key": "node.log_volume", "value": "'"$log_volume"'"}'
 [ "$1" = start ] || exit 0
 place=$(sed -n s/^Where=//p "/etc/systemd/system/$2")
 mkdir -p "$place"
-mountpoint --quiet "$place" || mount "$(sed -n s/^What=//p "/etc/systemd/system/$2")" "$place"
+findmnt --types ext4 "$place" >/dev/null || mount "$(sed -n s/^What=//p "/etc/systemd/system/$2")" "$place"
 """,
     "chown": "# there is no user zookeeper here",
     "python": f'exec {sys.executable} "$@"',
@@ -42,6 +42,7 @@ mount --move /mnt /dev
 mount -t tmpfs tmpfs /etc/systemd/system
 mount -t tmpfs tmpfs /var/lib
 mkdir /var/lib/zookeeper /var/lib/zkboot
+mount --bind /var/lib/zookeeper /var/lib/zookeeper # as ReadWritePaths= does
 eval "$3"
 """
 SIZE = 32 << 20  # bytes
@@ -154,7 +155,7 @@ def test_a_file_system_with_a_small_error_is_repaired(instance: Callable[[str, s
 def test_a_file_system_that_lost_a_file_waits_for_a_person(instance: Callable[[str, str], list[str]], disk: str) -> None:
     instance("vol0a", f"$volume; echo kept >{KEPT}")
     damage(disk, "unlink kept")
-    refused = instance("vol0a", "! $volume 2>&1; ! mountpoint --quiet /var/lib/zookeeper")[-1]
+    refused = instance("vol0a", "! $volume 2>&1; ! findmnt --types ext4 /var/lib/zookeeper")[-1]
     assert "did not pass its check" in refused
     assert "is mounted" in instance("vol0a", f"{refused.partition('then run ')[2]} -y || true; $volume")[-1]
 
