@@ -62,8 +62,10 @@ def stack(full_region: FullRegion, tmp_path: Path) -> Callable[[str], Applied]:
 
     def copied(cluster: str) -> Applied:
         try:
-            return Applied(full_region, tmp_path, cluster)
+            applied = Applied(full_region, tmp_path, cluster)
         except NotPossibleHere as error:
             pytest.skip(f"SKIPPED, NOT PROVED: {error}")
+        applied.change(dns=None, session_manager=False)  # `make lab` plays the example with both
+        return applied
 
     return copied
