@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 from urllib.parse import parse_qs, unquote
 
 from moto.autoscaling.models import autoscaling_backends
+from moto.ec2.models import ec2_backends
 from moto.iam.access_control import CreateAccessKeyFailure, create_access_key
 from moto.iam.models import Policy
 
@@ -120,6 +121,12 @@ def _route53(environ: Mapping[str, Any], body: bytes) -> tuple[str, tuple[str, .
 
 def _resources(service: str, action: str, region: str, fields: Mapping[str, Any]) -> tuple[tuple[str, ...], dict[str, str]]:
     here = f"{region}:{ACCOUNT}"
+    if (service, action) == ("ssm", "SendCommand"):  # conditions see the tags of the first instance
+        ids = fields.get("InstanceIds", [])
+        tags = ec2_backends[ACCOUNT][region].tags.get(ids[0], {}) if ids else {}
+        document = f"arn:{PARTITION}:ssm:{here}:document/{fields['DocumentName']}"
+        instances = (f"arn:{PARTITION}:ec2:{here}:instance/{instance_id}" for instance_id in ids)
+        return (document, *instances), {f"ssm:resourceTag/{key}": value for key, value in tags.items()}
     if service == "ssm":
         names = [fields["Name"]] if "Name" in fields else fields.get("Names", [])
         context = {"ssm:Overwrite": str(fields["Overwrite"]).lower()} if "Overwrite" in fields else {}
