@@ -64,6 +64,12 @@ def test_with_required_tls_and_the_prometheus_provider(tmp_path: Path) -> None:
         assert "ERROR" not in one.log()
         tls_folder.write(str(one.conf), tls_folder.Held(Level.ALONE, ends=1))
         assert take(one).seconds is not None, "a server whose certificate has expired would not come back from a restart"
+        stranger = authority.sign(authority.make("members", "other", time.time()), "member", [], time.time(), 1)
+        (one.conf / "tls").rename(one.conf / "watched")
+        tls_folder.write(
+            str(one.conf), tls_folder.Held(Level.ALONE, own.ends), tls_folder.Contents(stranger.pem, stranger.pem, "")
+        )
+        assert one.server.pulse(one.address) is None, "a refusal is no sign of a stuck server"
 
 
 def test_a_server_that_ran_out_of_memory_is_known_by_that(tmp_path: Path) -> None:

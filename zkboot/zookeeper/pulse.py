@@ -21,11 +21,12 @@ CONNECT = struct.pack(">iqiqi16s?", 0, 0, 30_000, 0, 16, b"", False)  # a new se
 WRITE = struct.pack(f">iii{len(PATH)}sii", 1, 5, len(PATH), PATH, 0, -1)  # setData
 CLOSE = struct.pack(">ii", 2, -11)
 COUNTERS = "updatelatency", "sync_processor_queue_flush_time_ms"  # summaries in `mntr`
+LONGEST = 5.0  # seconds; after 10, a stuck server closes the connection as if it refused it
 LISTENING = "0A"  # a socket's state in /proc/net/tcp
 
 
 def take(settings: Settings, address: str) -> Pulse | None:
-    """The pulse of a member; None if it does not say that it serves. Raises OSError if this node's own files cannot be read."""
+    """The pulse of a member; None if it does not say that it serves, or refuses the connection. Raises OSError."""
     endpoint = address, settings.zookeeper.client_port
 
     def said(word: bytes) -> str:
@@ -33,7 +34,10 @@ def take(settings: Settings, address: str) -> Pulse | None:
 
     if fourletter.parse_srvr(said(b"srvr")).mode is Mode.NONE:
         return None
-    seconds = _write(settings, endpoint)
+    try:
+        seconds = _write(settings, endpoint)
+    except OSError:  # too many connections, a wrong certificate or an election: that server is not stuck
+        return None
     peer, values = fourletter.parse_srvr(said(b"srvr")), fourletter.parse_mntr(said(b"mntr"))
     if peer.mode is Mode.NONE:
         return None
@@ -47,9 +51,9 @@ def take(settings: Settings, address: str) -> Pulse | None:
 
 
 def _write(settings: Settings, endpoint: fourletter.Endpoint) -> float | None:
-    """The seconds until a new session's write was answered; None if it was not within `timing.client_timeout`."""
+    """The seconds until a new session's write was answered; None if it was not in time. Raises OSError for a refusal."""
     conf_dir, began, seconds = settings.node.conf_dir, time.monotonic(), None
-    deadline, context = began + settings.timing.client_timeout, None
+    deadline, context = began + min(settings.timing.client_timeout / 3, LONGEST), None
     if (
         settings.zookeeper.tls == "required"
         and (held := tls_folder.read(conf_dir))
@@ -61,9 +65,9 @@ def _write(settings: Settings, endpoint: fourletter.Endpoint) -> float | None:
         context = ssl.create_default_context(cafile=f"{tls_folder.place(conf_dir)}/members.pem")
         context.load_cert_chain(f"{tls_folder.place(conf_dir)}/node.pem")
     # Without a valid certificate, a server that requires one still opens the session, which is a transaction too.
-    with suppress(OSError), ExitStack() as opened:
+    with suppress(TimeoutError), ExitStack() as opened:
         connection = opened.enter_context(socket.socket(socket.AF_INET6 if ":" in endpoint[0] else socket.AF_INET))
-        connection.settimeout(settings.timing.client_timeout)
+        connection.settimeout(deadline - began)
         fourletter.come_apart(connection, endpoint)
         connection.connect(endpoint)
         if context is not None:
@@ -71,7 +75,8 @@ def _write(settings: Settings, endpoint: fourletter.Endpoint) -> float | None:
         _ask(connection, CONNECT, deadline)
         _ask(connection, WRITE, deadline)
         seconds = time.monotonic() - began
-        _ask(connection, CLOSE, deadline)
+        with suppress(OSError):
+            _ask(connection, CLOSE, deadline)
     return seconds
 
 
