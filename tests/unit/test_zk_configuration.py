@@ -140,7 +140,7 @@ def test_zoo_cfg() -> None:
     assert values["maxSessionTimeout"] == "60000" and "minSessionTimeout" not in values
     assert values["a.b"] == "true" and values["c"] == "5"
     assert values["DigestAuthenticationProvider.superDigest"] == "super:abc="
-    assert values["4lw.commands.whitelist"] == "srvr, mntr"
+    assert values["4lw.commands.whitelist"] == "srvr, mntr, cons"
     assert "dynamicConfigFile" not in zoo_cfg.render(settings, 12, "super:abc=", None)
 
 

@@ -50,7 +50,7 @@ def render(settings: Settings, init_limit: int, digest: str, dynamic_file: str |
         data_dir=settings.node.data_dir,
         data_log_dir=settings.node.data_log_dir,
         init_limit=settings.zookeeper.init_limit or init_limit,
-        words=_words(settings.zookeeper.extra),
+        words=_words(settings.zookeeper),
         extra={**passed_on(settings.zookeeper), **_tls(settings), **metrics_properties.lines(settings.zookeeper.metrics_port)},
         digest=digest,
         dynamic_file=dynamic_file,
@@ -133,10 +133,12 @@ def passed_on(zookeeper: Zookeeper) -> dict[str, str]:
     return passed
 
 
-def _words(extra: Mapping[str, str | int | bool]) -> str:
+def _words(zookeeper: Zookeeper) -> str:
     """The four-letter words that the server answers: the words that zkboot needs, and those from `[zookeeper.extra]`."""
     own = WHITELIST.partition("=")[2].split(", ")
-    given = str(extra.get(properties.FOUR_LETTER_WORDS, "")).replace(" ", "").split(",")
+    if zookeeper.tls != "required":  # a server answers these words also without a certificate, and this one shows session ids
+        own.append("cons")  # for `zkboot top`
+    given = str(zookeeper.extra.get(properties.FOUR_LETTER_WORDS, "")).replace(" ", "").split(",")
     return ", ".join(dict.fromkeys([*own, *filter(None, given)]))
 
 
