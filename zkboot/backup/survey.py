@@ -4,6 +4,7 @@ Each log is cut after its last whole record. A server may write, delete old file
 readable even after the server deletes it, and `archive` verifies each file again while it packs the file.
 """
 
+import fcntl
 import io
 import os
 import time
@@ -120,6 +121,7 @@ def _newest_snapshot(source: Source, sequence: Sequence, passed_over: Mapping[in
     damage, lost = None, list[int]()
     for zxid, path in reversed(_named(source.snapshots, formats.SNAPSHOT)):
         descriptor = _open(path, opened)
+        fcntl.flock(descriptor, fcntl.LOCK_SH)  # `stream.purge` then leaves it, and the logs after it
         size = os.fstat(descriptor).st_size
         try:
             if zxid in passed_over:

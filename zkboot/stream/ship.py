@@ -198,9 +198,9 @@ def run(settings: Settings, buckets: Sequence[Bucket], tell: Tell, stop: Event) 
         except UnknownFact as error:
             tell(f"nothing is sent: {error}")
             served, unknown = None, True
-        shipped = [shipper.ship(served) for shipper in shippers] if served else [False]
-        if all(shipped):
+        shipped = [shipper.ship(served) for shipper in shippers] if served else []
+        if served and all(shipped):
             with suppress(OSError):
-                sent.write(settings.node.run_dir)
+                sent.write(settings.node.run_dir, served.zxid)
         if stopping:
             return

@@ -1,0 +1,83 @@
+"""What is deleted when a server's disk fills."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.unit import zk_data
+from zkboot.backup import survey
+from zkboot.settings.keys import Aws, Node, Settings
+from zkboot.stream import purge, sent
+from zkboot.stream.tail import Tail
+from zkboot.zookeeper import contents, formats
+
+E1 = 1 << 32
+
+
+class Disk:
+    """A server's files, on a disk that they fill by 1 % each."""
+
+    def __init__(self, root: Path) -> None:
+        self.folder, self.last, self.others = root / "version-2", E1, 0.0
+        self.settings = Settings("test", Aws("b"), Node(data_dir=str(root), data_log_dir=str(root), run_dir=f"{root}/run"))
+
+    def write(self, snapshots: int) -> None:
+        for _ in range(snapshots):
+            zk_data.write_log(self.folder, range(self.last + 1, self.last + 11))
+            zk_data.write_snapshot(self.folder, self.last + 8)
+            self.last += 10
+
+    def used(self, folder: str = "") -> float:
+        return self.others + len(list(self.folder.iterdir())) / 100
+
+    def purge(self, shipped: int) -> str:
+        sent.write(self.settings.node.run_dir, shipped)
+        said, node = purge.purge(self.settings), self.settings.node
+        found = contents.Reader(node.data_dir, node.log_dir, 1000).read()
+        assert (found.zxid, found.damage) == (self.last, "")
+        return said
+
+    def has(self, kind: str) -> list[int]:
+        return [zxid - E1 for zxid, _ in formats.named(str(self.folder), kind)]
+
+
+@pytest.fixture
+def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Disk:
+    made = Disk(tmp_path)
+    monkeypatch.setattr(purge, "used", made.used)
+    return made
+
+
+def test_unsent_logs_stay_while_there_is_room(disk: Disk) -> None:
+    disk.write(8)
+    assert not disk.purge(disk.last)
+    disk.others = 0.5
+    assert "not sent" not in disk.purge(E1 + 25)
+    assert disk.has("snapshot") == [58, 68, 78] and disk.has("log")[0] == 21
+    disk.others = 0.635
+    assert "had not sent 1 of them" in disk.purge(E1 + 25)
+    disk.others = 0.9
+    disk.purge(E1 + 25)
+    assert disk.has("snapshot") == [58, 68, 78] and disk.has("log") == [51, 61, 71]
+
+
+def test_what_a_backup_reads_stays(disk: Disk) -> None:
+    disk.others = 0.8
+    disk.write(2)
+    with survey.survey(survey.Source(str(disk.folder), str(disk.folder), 1000), 0):
+        disk.write(5)
+        disk.purge(disk.last)
+        assert disk.has("snapshot") == [18, 48, 58, 68] and disk.has("log")[0] == 11
+    disk.purge(disk.last)
+    assert disk.has("snapshot") == [48, 58, 68]
+
+
+def test_proposals_that_were_never_committed_are_not_sent_after_a_purge(disk: Disk) -> None:
+    disk.others = 0.55
+    disk.write(1)
+    disk.last = 2 * E1
+    zk_data.write_snapshot(disk.folder, disk.last)  # from the next leader
+    disk.write(5)
+    assert disk.purge(E1 + 5)
+    batch = Tail(str(disk.folder), str(disk.folder), E1 + 5, 1000).read(disk.last)
+    assert batch and (batch.after, batch.last) == (2 * E1, disk.last)
