@@ -15,7 +15,7 @@ from zkboot.operator.commands import Refused
 from zkboot.restore import moment, restore_path, subtree
 from zkboot.restore.difference import Change, Plan
 from zkboot.restore.restore_path import Living, Past, checked
-from zkboot.zookeeper import formats, membership, txnlog
+from zkboot.zookeeper import blocks, formats, membership, transactions, txnlog
 from zkboot.zookeeper.transactions import CONTAINER, TTL, Acl
 from zkboot.zookeeper.znodes import Stat, Subtree, Znode
 
@@ -102,6 +102,17 @@ def test_a_deleted_subtree_is_back_as_it_was_and_nothing_else_changed(server: Ma
         assert [app.get(f"/configs/app/{name}")[0] for name in ("null", "job-0000000009", "ttl")] == [None, None, b""]
         assert app.create("/configs/app/job-", sequence=True) > last, "a new job comes after the former ones"
         assert not compare(server, then, "/configs/app").changes
+    expect_same_in_blocks(server)
+
+
+def expect_same_in_blocks(server: Machine) -> None:
+    """The quick reader finds the same changes as the thorough one, for every kind of znode."""
+    (log,) = formats.named(f"{server.data}/version-2", formats.LOG)
+    with open(log.path, "rb") as file:
+        found = list(blocks.of_log(file, log.path, 1 << 20))
+    changes = [one for block in found for record in block.records() for one in transactions.effect_of(record, "").changes]
+    steps = [(path.decode(), max(size, 0), *rest) for block in found for _, _, path, size, *rest in block.steps() if path]
+    assert steps == [(c.path, len(c.data), c.version * c.creates, c.owner > 0) for c in changes if c.kind != transactions.SET_ACL]
 
 
 def test_what_came_later_stays_or_goes_and_changed_data_and_acls_are_back(server: Machine) -> None:

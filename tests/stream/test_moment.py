@@ -1,6 +1,7 @@
 """The tree at any moment, from a backup and the stream, compared with what a real server had."""
 
 import random
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
@@ -13,14 +14,17 @@ from tests.backup.ensemble import client
 from tests.integration.servers import IDENTITY, Machine, machines
 from tests.stream.bucket import BACKUPS, STREAMS, Bucket, back_up, records, ship
 from tests.stream.life import ROOT, Life
+from zkboot import files
 from zkboot.backup.manifest import Manifest
-from zkboot.restore import history, moment
+from zkboot.errors import Halted, UsageError
+from zkboot.restore import export, history, moment, top, unpack, unpacked
 from zkboot.restore.unpack import NodeBackups
 from zkboot.settings.keys import Backup
 from zkboot.settings.loading import Settings
 from zkboot.stream import segments
 from zkboot.stream.replay import DamagedStream
-from zkboot.zookeeper.znodes import Znode
+from zkboot.zookeeper import contents
+from zkboot.zookeeper.znodes import Depth, Znode
 
 
 class Kept(NamedTuple):
@@ -146,3 +150,50 @@ def test_a_damaged_stream_is_given_up_once_and_its_backup_stays_good(kept: Kept,
     assert again and again.name == newest.name and kept.second.last < again.zxid < lost
     backups.unpack(BACKUPS + again.source, "restore", IDENTITY, 1, lambda text: None, lambda: None)
     assert [archive.zxid for archive in machine.disk.read().archives] == [again.zxid]
+
+
+def test_show_and_history_keep_only_their_answer(kept: Kept) -> None:
+    end = moment.find(kept.bucket, kept.settings, moment.END, IDENTITY.cluster_id)
+    for path in ("/", ROOT):
+        whole, names = (moment.znodes_at(kept.bucket, kept.settings, end, path, depth) for depth in (Depth.ALL, Depth.NAMES))
+        assert names.pop(path) == whole.pop(path) and not any(znode.data for znode in names.values())
+        assert set(names) == {name for name in whole if name.rpartition("/")[0] == path.rstrip("/")}
+    ever = history.read(kept.bucket, kept.settings, IDENTITY.cluster_id, ROOT, True).events
+    for backup in (kept.first, kept.second):
+        told = history.read(kept.bucket, kept.settings, IDENTITY.cluster_id, ROOT, True, moment.point_of(hex(backup.last + 9)))
+        assert told.whole.manifest == backup and told.events == tuple(event for event in ever if event.zxid >= backup.last + 9)
+
+
+def test_top_counts_what_the_client_wrote(kept: Kept) -> None:
+    writes = kept.life.writes[1000:]
+    told = top.read(kept.bucket, kept.settings, IDENTITY.cluster_id, moment.point_of(hex(writes[0].zxid)))
+    count = len(writes) + sum(write.data is None for write in writes) + 3  # with `own`, and `session` that came and went
+    assert told.paths[0][:2] == (ROOT, count)
+    assert [line[:2] for line in told.sessions] == [(hex(kept.end[f"{ROOT}/session"][1].ephemeralOwner), count + 4)]
+
+
+def test_a_moment_is_written_into_a_folder(kept: Kept, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(unpacked, "LOG", 10_000)
+    asked = kept.bucket, kept.settings, IDENTITY.cluster_id, None, moment.point_of(hex(kept.last - 9)), str(tmp_path), print
+    export.write(*asked)
+    with pytest.raises(UsageError, match="is not empty"):
+        export.write(*asked)
+    found = contents.Reader(str(tmp_path), str(tmp_path), 1 << 20).read()
+    assert (found.zxid, found.damage) == (kept.last - 10, "") and len(list(tmp_path.glob("*/log.*"))) > 4
+
+
+def test_a_restore_that_cannot_fit_halts_with_its_true_size(kept: Kept, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    bucket, machine, room = Bucket(), Machine(tmp_path, 1), kept.second.bytes + 30_000
+    bucket.objects, bucket.written = kept.bucket.objects, kept.bucket.written
+    backups = NodeBackups(bucket, machine.settings._replace(backup=kept.settings.backup), print)
+    asked = f"{BACKUPS}{kept.second.name}@{kept.last:#x}", "restore", IDENTITY, 1, print, lambda: None
+    monkeypatch.setattr(unpack, "SPARE", 0)
+    monkeypatch.setattr(files, "room", lambda folder: room)
+    with pytest.raises(Halted) as halted:
+        backups.unpack(*asked)
+    room = int(float(re.findall(r"it needs ([0-9.]+) KiB", str(halted.value))[0]) * 1024) - 100
+    with monkeypatch.context() as patched, pytest.raises(Halted):
+        patched.setattr(bucket, "read", lambda key: pytest.fail("it is downloaded again"))
+        backups.unpack(*asked)
+    room += 200
+    backups.unpack(*asked)

@@ -1,4 +1,4 @@
-"""The output of `zkboot history` and `zkboot show`, as text and as JSON.
+"""The output of `zkboot history`, `zkboot show` and `zkboot top`, as text and as JSON.
 
 Clients wrote the paths and the data. So in text, characters that would control a terminal are shown as escapes.
 """
@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 from zkboot.restore.history import Event, History
 from zkboot.restore.moment import Moment
-from zkboot.text import instant_in_ms, readable, span
+from zkboot.restore.top import Top
+from zkboot.text import instant_in_ms, mib, readable, span, table
 from zkboot.zookeeper.znodes import Znode
 
 KEPT = "\n\t"  # in data
@@ -40,9 +41,7 @@ def history(told: History, below: bool) -> str:
         return f"No change of {path} is known since {told.since.text} (read from backup {backup} on). {until}"
     if not told.events:
         return f"{path} did not exist since backup {backup}. {until}"
-    rows = [_cells(event, below) for event in told.events]
-    widths = [max(len(row[column]) for row in rows) for column in range(len(rows[0]))]
-    lines = ["  ".join(f"{cell:{width}}" for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows]
+    lines = table(_cells(event, below) for event in told.events)
     last = told.events[-1]
     if any(event.session is None for event in told.events):
         lines.append(f"From before backup {backup}, only the first and the last change of each znode are known.")
@@ -124,5 +123,45 @@ def show_json(told: Seen) -> str:
             "created": f"0x{znode.stat.czxid:x}" if znode else None,
             "changed": f"0x{znode.stat.mzxid:x}" if znode else None,
             "version": znode.stat.version if znode else None,
+        }
+    )
+
+
+def top(told: Top) -> str:
+    end, gap = told.end, f" Nothing later is known, because {told.end.gap}." if told.end.gap else ""
+    lines = [
+        f"About {told.whole.number:,} znodes, {mib(told.whole.size)}, {span(end.age)} ago (transaction 0x{end.last:x}).{gap}"
+    ]
+    if told.period:
+        began, ended = told.period
+        lines.append(f"Growth and writes are those of the {span(ended - began)} since {instant_in_ms(began)}.")
+    for heading, found in (
+        (("znodes", "size", "largest subtrees", ""), told.largest),
+        (("znodes", "size", "fastest-growing subtrees", ""), told.growing),
+        (("writes", "size", "subtrees that are written most", ""), told.paths),
+        (("writes", "size", "sessions that write most", ""), told.sessions),
+    ):
+        rows = [(f"{number:,}", mib(size), readable(name), told.addresses.get(name, "")) for name, number, size in found]
+        lines += ["", *table([heading, *rows])] if rows else []
+    return "\n".join(lines)
+
+
+def top_json(told: Top) -> str:
+    since, until = map(instant_in_ms, told.period) if told.period else (None, None)
+    return json.dumps(
+        {
+            "zxid": f"0x{told.end.last:x}",
+            "gap": told.end.gap,
+            "since": since,
+            "until": until,
+            "znodes": told.whole.number,
+            "size": told.whole.size,
+            "largest": [{"path": path, "znodes": number, "size": size} for path, number, size in told.largest],
+            "growing": [{"path": path, "znodes": number, "size": size} for path, number, size in told.growing],
+            "written": [{"path": path, "writes": number, "size": size} for path, number, size in told.paths],
+            "sessions": [
+                {"session": name, "writes": number, "size": size, "address": told.addresses.get(name)}
+                for name, number, size in told.sessions
+            ],
         }
     )

@@ -1,0 +1,27 @@
+"""The counts of `zkboot top` stay right for large subtrees, in bounded memory."""
+
+import io
+import struct
+
+import pytest
+
+from tests.unit import zk_data
+from zkboot.restore import top
+from zkboot.zookeeper import blocks
+from zkboot.zookeeper.transactions import DELETE, SET_DATA
+
+
+def test_many_small_parents_and_one_large_znode(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(top, "MOST", 40)
+    topics = [f"/brokers/topics/{number}{below}" for number in range(500) for below in ("", "/partitions", "/partitions/0")]
+    znodes = [*map(zk_data.znode, ["", "/brokers", "/brokers/topics", *topics, "/small"]), zk_data.znode("/blob", bytes(900_000))]
+    counts = top.Counts()
+    counts.load(io.BytesIO(struct.pack(">4siq", b"ZKSN", 2, -1) + zk_data.tree(*znodes)), "snapshot")
+    assert len(counts.paths) <= 40
+    _, blob, many = counts.subtrees(lambda tally: (tally.znodes, tally.size), 3)
+    assert (blob.name, blob.size, many.name, many.number) == ("/blob", 900_000, "/brokers/topics", 1500)
+    counts.begin()
+    grow = zk_data.text("/small") + zk_data.text("x" * 50_000) + bytes(4)
+    log = zk_data.record(1, zk_data.text("/blob"), DELETE) + zk_data.record(2, grow, SET_DATA) + zk_data.record(3, grow, SET_DATA)
+    counts.follow(blocks.split(log, 0)[0][0])
+    assert counts.subtrees(lambda tally: (0, tally.size - tally.size_before), 3) == [("/small", 0, 50_000)]
