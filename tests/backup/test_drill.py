@@ -19,7 +19,7 @@ from tests.integration.aws import Node, node
 from tests.integration.servers import Machine, machines, wait_for
 from tests.lab.settings import SMALL_JVM
 from zkboot import steps
-from zkboot.backup import archive, survey
+from zkboot.backup import age_file, archive, survey
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import ARCHIVE, DRILLED, MANIFEST, Manifest
 from zkboot.errors import UnknownFact, ZkbootError
@@ -211,6 +211,9 @@ def test_a_server_that_does_not_start_is_told_and_marks_nothing(place: Place, se
     place.settings = place.settings._replace(node=place.settings.node._replace(java="false"))
     with pytest.raises(ZkbootError, match="the scratch server ended while it started from the backup: it said nothing"):
         drilled(place)
+    place.scheduled()
+    known = age_file.read(place.settings.node.state_dir)
+    assert known and known.drill and "it said nothing" in drill.failure(place.settings, 0.0)
     entry = place.listed().latest
     assert entry and not entry.damaged and not entry.drilled
 

@@ -5,13 +5,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.backup.ensemble import Place, client
+from tests.backup.ensemble import Place, client, prove
 from tests.integration.aws import BUCKET, CLUSTER, Node, node
 from tests.integration.servers import IDENTITY, machines
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from zkboot.aws.backups import of_second_bucket
 from zkboot.aws.segments import Segments
 from zkboot.stream import segments, ship
+from zkboot.upkeep import schedule
 from zkboot.zookeeper import formats, txnlog
 
 PREFIX = segments.prefix_of(f"backups/{CLUSTER}/")
@@ -100,6 +101,22 @@ def test_while_s3_is_away_the_log_keeps_the_transactions(aws: Node, place: Place
         f"the stream to {BUCKET} is interrupted, and the server's log keeps the transactions: s3:PutObject"
     )
     assert again.startswith(f"the stream to {BUCKET} goes on, after ")
+
+
+@pytest.mark.slow
+def test_a_long_stream_makes_a_backup_due(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(schedule, "LONG_STREAM", 1_000_000)
+    shipper = ship.Shipper(Segments(place.settings), place.settings, place.said.append)
+    prove(place.machine)
+    place.typed()
+    with client(place.machine) as zk:
+        for backups in (1, 2, 2):
+            zk.set("/", bytes(600_000))
+            turn(place, shipper)
+            place.scheduled()
+            assert len(place.listed().entries) == backups, place.said
+            assert place.newest().by_volume == (backups == 2)
+    place.remove_all()
 
 
 def test_a_second_bucket_gets_the_same(aws: Node, place: Place, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -5,6 +5,7 @@ import itertools
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from zkboot.backup import retention
 from zkboot.backup.catalogue import Entry
 from zkboot.backup.manifest import name_of
 from zkboot.backup.retention import DAY, Rules, kept
@@ -117,3 +118,13 @@ def test_the_newest_that_a_drill_found_good_is_kept_while_later_ones_differ() ->
     later = [entry(24 * day)._replace(differs=NOW) for day in range(38, 0, -1)]
     why = kept((*good, *later), Rules(newest=7), NOW)
     assert why[good[1].name] == "the newest backup that passed a drill" and good[0].name not in why and later[0].name not in why
+
+
+def test_backups_that_were_due_by_volume_are_thinned_out() -> None:
+    day = retention.DAY
+    now = 20_000 * day
+    entries = [Entry(name_of(now - 1200 * number), now, None, None) for number in range(72 * 4, 0, -1)]
+    typed = entries[5]
+    left = retention.thinned(entries, {entry.name for entry in entries} - {typed.name}, now, 2 * day, day)
+    assert [sum(days * day < now - entry.began <= (days + 1) * day for entry in left) for days in range(4)] == [72, 24, 1, 2]
+    assert typed in left

@@ -129,6 +129,8 @@ def test_of_two_drills_the_later_one_holds_and_either_was_one(drilled: float, di
     (entry,) = found.entries
     assert (entry.drilled is None, entry.differs is None) == (drilled < differs, drilled > differs) and not entry.damaged
     assert schedule.drill_due(found, DAY) == 1 - DAY
+    assert bool(schedule.drill_trouble(found, DAY)) == (drilled < differs)
+    assert schedule.drill_trouble(found._replace(date=BEGAN + 2 * DAY), DAY), "also if the next one cannot run"
 
 
 def test_the_first_drill_is_due_at_once_and_for_the_others_when_it_is_late() -> None:

@@ -23,6 +23,7 @@ class NewestBackup(NamedTuple):
     as_of: float  # the time up to which the backup is known to hold all data
     seen: float  # when zkboot last looked
     gap: str | None = None  # why the stream does not go on from the backup; "" if it does, None if that is unknown
+    drill: str | None = None  # why the last drill failed or could not run; "" if it passed, None if that is unknown
 
 
 def path(state_dir: str) -> str:
@@ -38,7 +39,11 @@ def read(state_dir: str) -> NewestBackup | None:
             return None
         name = document["name"]
         return NewestBackup(
-            None if name is None else str(name), float(document["as_of"]), float(document["seen"]), document.get("gap")
+            None if name is None else str(name),
+            float(document["as_of"]),
+            float(document["seen"]),
+            document.get("gap"),
+            document.get("drill"),
         )
     except (ValueError, LookupError, TypeError):
         return None

@@ -75,6 +75,7 @@ class Manifest(NamedTuple):
     files: tuple[File, ...]  # in the archive's order: the snapshot, then the logs
     zkboot: str  # zkboot's version
     zookeeper: str  # ZooKeeper's version, "" if it is unknown
+    by_volume: bool = False  # it was due only because the stream had grown long; such backups are thinned out
 
     @property
     def bytes(self) -> int:
@@ -138,11 +139,11 @@ def of_json(body: bytes, key: str) -> Manifest:
 
 def _manifest(document: Field) -> Manifest:
     """Unknown fields are ignored: a later version may have written them."""
-    fields = document.fields(*Manifest._fields)
+    fields = {"by_volume": Field("", False)} | document.fields(*(name for name in Manifest._fields if name != "by_volume"))
     readers: dict[tuple[str, ...], Callable[[Field], Any]] = {
         ("cluster", "cluster_id", "instance_id", "mode", "zkboot", "zookeeper"): Field.text_or_empty,
         ("generation", "server_id", "epoch", "largest", "size"): Field.whole,
-        ("had_quorum", "extended_types"): Field.truth,
+        ("had_quorum", "extended_types", "by_volume"): Field.truth,
         ("first", "last"): Field.zxid,
     }
     found = Manifest(

@@ -6,12 +6,13 @@ backups, the newest backup that passed a drill, and the newest that failed none.
 """
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
 from zkboot.backup.catalogue import Entry
 
 DAY = 86_400.0  # seconds
+HOUR = 3600.0  # seconds
 PERIODS = (("day", "%Y-%m-%d"), ("week", "%G-%V"), ("month", "%Y-%m"))  # in UTC; weeks as in ISO 8601
 
 
@@ -39,6 +40,23 @@ class Rules(NamedTuple):
     daily: int = 0
     weekly: int = 0
     monthly: int = 0
+
+
+def thinned(entries: Sequence[Entry], by_volume: Collection[str], date: float, streamed: float, interval: float) -> list[Entry]:
+    """The backups without those that were made `by_volume` and are too dense now. `kept` decides about the others.
+
+    All of the last day stay, then one an hour for the `streamed` seconds in which any moment can be restored, and then one for
+    each `interval`, as in a quiet cluster.
+    """
+    periods = min(HOUR, interval), interval
+    last = {(period, entry.began // period): entry.name for period in periods for entry in entries if entry.good}
+
+    def stays(entry: Entry) -> bool:
+        age = date - entry.as_of
+        period = periods[age > streamed]
+        return age <= DAY or entry.name >= last.get((period, entry.began // period), "")
+
+    return [entry for entry in entries if entry.name not in by_volume or entry.drilled or stays(entry)]
 
 
 def kept(entries: Sequence[Entry], rules: Rules, date: float) -> dict[str, str]:

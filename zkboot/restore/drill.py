@@ -16,16 +16,18 @@ from zkboot.backup.manifest import ARCHIVE, DIFFERS, DRILLED, VERIFIED, Manifest
 from zkboot.backup.sequence import expect_fit
 from zkboot.backup.store import Store
 from zkboot.backup.verify import Tell, figures, mark, mark_damaged
-from zkboot.errors import Damaged, ZkbootError
+from zkboot.errors import Damaged, UnknownFact, ZkbootError
 from zkboot.restore import moment
 from zkboot.restore.moment import Moment
-from zkboot.restore.scratch import scratch
+from zkboot.restore.scratch import TooSmall, scratch
 from zkboot.restore.unpacked import Files, Folders
 from zkboot.restore.verify import NO_STREAM, verify_stream
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.text import span
 from zkboot.zookeeper import formats, tree
+
+FAILED = "drill-failed"  # a file in node.state_dir: not every failure is the fault of the backup, and gives it a mark
 
 
 class Took(NamedTuple):
@@ -47,12 +49,35 @@ def drill(store: Store, settings: Settings, manifest: Manifest, by: str, tell: T
     Raises Damaged if the archive is damaged, Unfit, UnknownFact if memory or disk space are short, and ZkbootError if the server
     does not start or has other data. This may be the fault of this machine, so the backup stays valid.
     """
+    note = f"{settings.node.state_dir}/{FAILED}"
+    try:
+        _with_stream(store, settings, manifest, by, tell)
+    except UnknownFact:
+        raise
+    except ZkbootError as error:
+        with suppress(OSError, UnknownFact):
+            files.write(note, f"{catalogue.read(store, settings.backup.prefix).date} {error}")
+        raise
+    with suppress(OSError):
+        files.remove(note)
+
+
+def failure(settings: Settings, passed: float) -> str:
+    """Why this node's last drill failed, unless one has `passed` since (by the store's clock); else "". Raises OSError."""
+    when, _, why = (files.read_text(f"{settings.node.state_dir}/{FAILED}") or "0").partition(" ")
+    return why if float(when) >= passed else ""
+
+
+def _with_stream(store: Store, settings: Settings, manifest: Manifest, by: str, tell: Tell) -> None:
     expect_fit(manifest, settings)
     stream = _after(store, settings, manifest)
     if stream is None:
         return _drill(store, settings, manifest, by, tell)
     try:
         _drill(store, settings, manifest, by, tell, stream)
+    except TooSmall as short:
+        tell(f"the backup is drilled without the stream, and a restore takes longer than this drill; with it, {short.problem}")
+        _drill(store, settings, manifest, by, tell)
     except OtherData as difference:
         tell(f"{difference}; the backup is drilled again without the stream")
         _drill(store, settings, manifest, by, tell)

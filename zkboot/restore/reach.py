@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from zkboot.backup import catalogue
 from zkboot.backup.catalogue import Catalogue
+from zkboot.backup.manifest import Manifest
 from zkboot.backup.store import Store
 from zkboot.errors import Damaged
 from zkboot.model import Identity
@@ -14,6 +15,7 @@ from zkboot.stream import segments
 from zkboot.stream.segments import Segment
 from zkboot.text import span
 
+SAMPLES = 8  # segments that are read to estimate the size of many
 SILENT = 600.0  # seconds: all members send at least an empty segment each minute
 
 
@@ -56,7 +58,13 @@ def of_backups(store: Store, settings: Settings, listed: Catalogue) -> Reach | N
 
 
 def look(store: Store, prefix: str, ensemble: Identity, begin: int) -> Reach:
-    """How far the stream of this generation goes on from transaction `begin`. Raises UnknownFact.
+    """How far the stream of this generation goes on from transaction `begin`. Raises UnknownFact."""
+    found, now = _after(store, prefix, ensemble, begin)
+    return reach(found, begin, now)
+
+
+def _after(store: Store, prefix: str, ensemble: Identity, begin: int) -> tuple[list[Segment], float]:
+    """The segments of this generation from transaction `begin` on, and the time of the store's clock.
 
     There may be many segments before that, so only those shortly before it are listed. All are, if none of these leads on.
     """
@@ -66,7 +74,7 @@ def look(store: Store, prefix: str, ensemble: Identity, begin: int) -> Reach:
         found = list(segments.listed(listing.objects.items(), prefix, ensemble.cluster_id))
         if any(segment.after <= begin <= segment.last for segment in found):
             break
-    return reach(found, begin, listing.date)
+    return found, listing.date
 
 
 def reach(found: Sequence[Segment], begin: int, now: float) -> Reach:
@@ -76,3 +84,11 @@ def reach(found: Sequence[Segment], begin: int, now: float) -> Reach:
     still = segments.still_at(found, last)
     beyond = [segment.after for segment in found if segment.after > last and now - segment.written > SETTLED]
     return Reach(last, None if still is None else max(now - still, 0.0), min(beyond, default=None))
+
+
+def volume(store: Store, settings: Settings, backup: Manifest) -> int:
+    """About how many bytes of log a restore makes of the stream after a backup. Raises Damaged, UnknownFact."""
+    prefix, ensemble = segments.prefix_of(settings.backup.prefix), Identity(backup.cluster_id, backup.generation)
+    chain = segments.chain(_after(store, prefix, ensemble, backup.last)[0], backup.last)
+    some = chain[:: max(len(chain) // SAMPLES, 1)]
+    return sum(len(segments.inflated(store.get(one.key) or b"", one.key)) for one in some) * len(chain) // max(len(some), 1)

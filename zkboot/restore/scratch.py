@@ -43,6 +43,10 @@ preAllocSize=64
 """
 
 
+class TooSmall(UnknownFact):
+    """This machine has too little memory or disk space for the drill now."""
+
+
 class Scratch:
     """A scratch server. `folder` belongs to it alone, and is removed with all files in it."""
 
@@ -156,13 +160,13 @@ def expect_room(settings: Settings, manifest: Manifest, heap: int, stream: int =
     with files.unknown_on_error():
         available, free = sizing.available_memory(), shutil.disk_usage(settings.node.state_dir).free
     if available < heap + BESIDE_THE_HEAP:
-        raise UnknownFact(
+        raise TooSmall(
             f"no drill here: the scratch server needs {mib(heap + BESIDE_THE_HEAP)} of memory, {mib(available)} are available;"
             f" try another node, or zkboot verify {manifest.name} without --drill"
         )
     needed = 2 * manifest.bytes + stream + BESIDE_THE_FILES
     if free < needed:
-        raise UnknownFact(
+        raise TooSmall(
             f"no drill here: it needs {mib(needed)} of disk, {settings.node.state_dir} has {mib(free)} free;"
             f" try another node, or --set node.state_dir=... of a larger one"
         )

@@ -24,7 +24,7 @@ from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.text import mib
 from zkboot.upkeep import cold, lease
-from zkboot.upkeep.node import Node, read_node
+from zkboot.upkeep.node import Node, expect_same_tree, read_node
 from zkboot.world import World
 from zkboot.zookeeper import contents, zoo_cfg
 from zkboot.zookeeper.generation import Generation
@@ -51,6 +51,7 @@ def make(world: World, store: Store, settings: Settings, node: Node, held: lease
 
     Raises Stale if the lease was lost, Damaged, UnknownFact. A failed copy leaves no objects.
     """
+    expect_same_tree(world, settings, node)
     if held.upload and store.abort_unfinished(held.upload):
         tell("aborted the unfinished upload of an interrupted backup")
     if settings.backup.mode == COLD and world.server.process().running:
@@ -85,10 +86,10 @@ def stopped(world: World, store: Store, settings: Settings, node: Node, held: le
         if already_backed_up(store, settings, node, begun, found, tell):
             return None
     with (
-        cold.stopped(world, settings, lambda: read_node(world, settings), tell) as node,
+        cold.stopped(world, settings, lambda: read_node(world, settings), tell) as then,
         survey(source(settings), found.last) as whole,
     ):
-        return copy(store, settings, node, whole, begun, held, tell)
+        return copy(store, settings, then._replace(by_volume=node.by_volume), whole, begun, held, tell)
 
 
 def begin(store: Store, settings: Settings) -> Begun:
@@ -165,6 +166,7 @@ def copy(store: Store, settings: Settings, node: Node, found: Survey, begun: Beg
         instance_id=node.me.instance_id,
         mode=settings.backup.mode,
         had_quorum=node.has_all,
+        by_volume=node.by_volume,
         epoch=max(begun.epoch, written.last >> 32),
         extended_types=extended_types(settings),
         seconds=round(time.monotonic() - begun.monotonic, 3),

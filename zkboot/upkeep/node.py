@@ -9,7 +9,7 @@ from zkboot.model import Configuration, Data, Disk, DiskState, Identity, Me, Quo
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.world import World
-from zkboot.zookeeper import configuration, contents
+from zkboot.zookeeper import configuration, contents, fourletter
 from zkboot.zookeeper.generation import Generation
 
 
@@ -26,6 +26,7 @@ class Node(NamedTuple):
     quorum: Quorum | None
     wanted: int
     alone: bool
+    by_volume: bool = False  # the backup is due only because the stream has grown long
 
     @property
     def has_all(self) -> bool:
@@ -56,6 +57,35 @@ def read_node(world: World, settings: Settings) -> Node:
     wanted = reached(world, quorum) if quorum is not None else contents.NOTHING
     alone = is_alone(generation.identity, generation.server_id, record, committed)
     return Node(me, generation.identity, generation.server_id, quorum, wanted, alone)
+
+
+def expect_same_tree(world: World, settings: Settings, node: Node) -> None:
+    """Raises UnknownFact if this server's tree differs from the leader's, or if it leads and most other members differ from it.
+
+    A server counts each transaction after which its digest is not the leader's. One old mismatch says nothing about now.
+    """
+    if node.quorum is None:
+        return
+    serving = {(s.address, s.client_port): s.id for s in node.quorum.configuration.servers if s.id in node.quorum.serving}
+
+    def mismatches() -> dict[int, float]:
+        answers = fourletter.send_word(b"mntr", serving, settings.timing.ask_timeout).items()
+        return {
+            serving[at]: fourletter.number(fourletter.parse_mntr(text), fourletter.MISMATCHES) or 0
+            for at, text in answers
+            if text
+        }
+
+    if not any((before := mismatches()).values()):
+        return
+    world.server.view(next((address for (address, _), one in serving.items() if one == node.server_id), node.me.address))
+    differing = {one for one, count in mismatches().items() if count > before.get(one, count)}  # that session was a transaction
+    if node.server_id in differing or (node.server_id == node.quorum.leader and 2 * len(differing) > len(serving)):
+        names = ", ".join(map(str, sorted(differing)))
+        raise UnknownFact(
+            f"this node makes no backup: the tree of server {names} differs from that of the leader, server {node.quorum.leader}",
+            'find the wrong member: see "A drill failed, or a tree differs" in the manual',
+        )
 
 
 def is_alone(identity: Identity, server_id: int | None, record: Record | None, committed: Configuration | None) -> bool:

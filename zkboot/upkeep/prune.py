@@ -55,9 +55,13 @@ def plan(world: World, store: Store, settings: Settings, first: Listed | None = 
     kept = {entry.name: why for entry, manifest in whole if (why := foreign(manifest, settings.cluster, here))}
     own = [(entry, manifest) for entry, manifest in whole if entry.name not in kept]
     own_ids = {manifest.cluster_id for _, manifest in own}
+    by_volume = {entry.name for entry, manifest in own if manifest.by_volume and any(rules(settings))}
+    streamed, interval = (settings.backup.stream_days + 1) * retention.DAY, settings.backup.interval or retention.DAY
     for cluster_id in own_ids:
         of_cluster = [entry for entry, manifest in own if manifest.cluster_id == cluster_id]
-        kept |= retention.kept(of_cluster, rules(settings), listed.date)
+        kept |= retention.kept(
+            retention.thinned(of_cluster, by_volume, listed.date, streamed, interval), rules(settings), listed.date
+        )
     found = records.read(world.store, settings.cluster)
     needed = restored(found[0]) if found else ()
     kept |= {entry.name: "a restore needs it" for entry, _ in whole if prefix + entry.name in needed}

@@ -2,12 +2,16 @@
 
 from zkboot.backup.catalogue import Catalogue
 from zkboot.model import Quorum
+from zkboot.text import span
 
 # The longest time between two runs of the backup timer, with its random delay (zkboot-backup.timer).
 TIMER_PERIOD = 1200.0  # seconds
 
 # The time between two backups when only they hold the newest data: the stream has a gap, or AWS will terminate the last instance.
 KEPT_INTERVAL = 3600.0  # seconds
+
+LONG_STREAM = 256 << 20  # bytes that a restore replays in some seconds
+LATE_DRILL = 6 * 3600.0  # seconds: by then each member has had its turn
 
 
 def order(quorum: Quorum) -> tuple[int, ...]:
@@ -31,6 +35,21 @@ def due(catalogue: Catalogue, interval: float) -> float:
 def due_after_gap(catalogue: Catalogue) -> float:
     """The same as `due`, if the stream does not go on from the newest backup: then a new one is made each hour."""
     return catalogue.date - catalogue.newest.as_of - KEPT_INTERVAL if catalogue.newest else 0.0
+
+
+def due_by_volume(age: float, stream: int, snapshot: int) -> float:
+    """The same as `due`, if `stream` bytes were written in the `age` seconds since a backup: more than two snapshots are due."""
+    return max(age, 1.0) * (1 - max(LONG_STREAM, 2 * snapshot) / max(stream, 1))
+
+
+def drill_trouble(catalogue: Catalogue, interval: float) -> str:
+    """Why no drill vouches for the backups; "" if the last one passed and the next is not late."""
+    last = max(catalogue.entries, key=lambda entry: entry.drilled or entry.differs or 0.0, default=None)
+    if last is not None and last.differs:
+        return f"backup {last.name} differed in its drill"
+    if interval and (late := drill_due(catalogue, interval)) > LATE_DRILL:
+        return f"no member has finished the drill that was due {span(late)} ago"
+    return ""
 
 
 def unverified(catalogue: Catalogue) -> bool:

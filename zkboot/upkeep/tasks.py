@@ -9,6 +9,7 @@ from zkboot.backup import age_file, catalogue
 from zkboot.backup.catalogue import Catalogue, Entry
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.store import Store
+from zkboot.backup.survey import following
 from zkboot.backup.verify import Tell, load, verify
 from zkboot.errors import Stale, UnknownFact, ZkbootError
 from zkboot.restore import drill, reach, scratch
@@ -22,6 +23,7 @@ from zkboot.upkeep.making import make
 from zkboot.upkeep.node import Node, read_node
 from zkboot.upkeep.table import Listed
 from zkboot.world import World
+from zkboot.zookeeper import formats
 from zkboot.zookeeper.generation import Generation
 
 T = TypeVar("T")
@@ -43,7 +45,7 @@ def scheduled(world: World, store: Store, settings: Settings, tell: Tell, second
     listed = own_backups(store, settings)
     copied = copies_of(listed, second, settings, tell)
     gap = gap_in_any(store, second, settings, listed, copied, tell)
-    remember(settings, copied, gap)
+    remember(settings, copied, gap, listed)
     attempt(
         "archives of earlier data are not deleted",
         lambda: old_archives.delete_outdated(world, store, settings, listed, tell),
@@ -55,6 +57,10 @@ def scheduled(world: World, store: Store, settings: Settings, tell: Tell, second
     if gap and (after_gap := schedule.due_after_gap(listed)) > overdue:
         overdue = after_gap
         tell(f"{gap}: a new backup goes on from there")
+    grown = attempt("the stream's size is unknown", lambda: due_by_volume(store, settings, listed), tell) if overdue < 0 else None
+    if grown is not None:
+        overdue = grown
+        tell("a backup is due, because the stream after the last one has grown long")
     if overdue < 0 and not schedule.unverified(listed) and not copy_is_late(listed, copied):
         tell(f"no backup is due: the next one in {span(-overdue)}")
         return
@@ -71,7 +77,7 @@ def scheduled(world: World, store: Store, settings: Settings, tell: Tell, second
     made = None
     with lease.held(world.store, settings.cluster, node.me.instance_id) as (held, _):
         if overdue >= 0:
-            made = make(world, store, settings, node, held, tell)
+            made = make(world, store, settings, node._replace(by_volume=grown is not None), held, tell)
         elif schedule.unverified(listed) and listed.newest is not None:
             newest = load(store, settings, listed.newest.name, node.me.instance_id)
             verify(store, settings, newest, node.me.instance_id, tell)
@@ -83,7 +89,7 @@ def scheduled(world: World, store: Store, settings: Settings, tell: Tell, second
                 lambda: delete_old(world, second, settings, held, tell, table.read(store, settings.backup.prefix)),
                 tell,
             )
-    remember(settings, copies_of(own_backups(store, settings), second, settings, tell), "" if made else gap)
+    remember(settings, copies_of(own_backups(store, settings), second, settings, tell), "" if made else gap, listed)
 
 
 def is_kept(world: World, settings: Settings, date: float) -> bool:
@@ -111,6 +117,20 @@ def due(store: Store, settings: Settings, listed: Catalogue, interval: float) ->
             known = age_file.read(settings.node.state_dir)
         return max(listed.date - known.as_of, 0.0) if known else found
     return max(found, 0.0) if superseded(store, settings, listed) else found
+
+
+def due_by_volume(store: Store, settings: Settings, listed: Catalogue) -> float | None:
+    """For how many seconds a backup has been due because a restore would replay too much; None if it is not."""
+    newest = listed.newest_verified
+    if newest is None or settings.backup.stream == "off":
+        return None
+    manifest = catalogue.load(store, settings.backup.prefix, newest.name)
+    with files.unknown_on_error():
+        logs = following(manifest.last, formats.named(f"{settings.node.log_dir}/version-2", formats.LOG))
+        if logs and logs[0].zxid <= manifest.last + 1 and sum(os.stat(log.path).st_size for log in logs) < schedule.LONG_STREAM:
+            return None  # this disk has all that was written since, and it is little: a quiet cluster asks nothing more
+    late = schedule.due_by_volume(listed.date - newest.as_of, reach.volume(store, settings, manifest), manifest.files[0].size)
+    return late if late >= 0 else None
 
 
 def was_verified(entry: Entry) -> bool:
@@ -172,7 +192,7 @@ def make_now(world: World, store: Store, settings: Settings, tell: Tell, second:
         copy_over(store, second, settings, node, held, tell)
     listed = own_backups(store, settings)
     copied = copies_of(listed, second, settings, tell)
-    remember(settings, copied, "" if made else gap_in_any(store, second, settings, listed, copied, tell))
+    remember(settings, copied, "" if made else gap_in_any(store, second, settings, listed, copied, tell), listed)
 
 
 def drill_scheduled(world: World, store: Store, settings: Settings, tell: Tell) -> None:
@@ -291,10 +311,11 @@ def gap_after(store: Store, settings: Settings, listed: Catalogue, tell: Tell) -
     return found.gap if found else None
 
 
-def remember(settings: Settings, listed: Catalogue | None, gap: str | None) -> None:
+def remember(settings: Settings, listed: Catalogue | None, gap: str | None, drilled: Catalogue | None = None) -> None:
     """Store the age of the newest verified backup on this node, because the store is not asked each minute.
 
     If the backups are unknown, the earlier value stays, and its age grows. `gap` is that of the stream after the backup.
+    `drilled` are the backups in the first bucket, which has the results of the drills.
     """
     if listed is None:
         return
@@ -302,4 +323,10 @@ def remember(settings: Settings, listed: Catalogue | None, gap: str | None) -> N
     as_of = newest.as_of if newest else listed.date
     found = age_file.NewestBackup(newest.name if newest else None, as_of, listed.date, gap)
     with files.unknown_on_error():
-        age_file.write(settings.node.state_dir, found)
+        age_file.write(settings.node.state_dir, found._replace(drill=drill_trouble(settings, drilled) if drilled else None))
+
+
+def drill_trouble(settings: Settings, listed: Catalogue) -> str:
+    """Why the last drill failed or could not run; "" if it passed. Raises OSError."""
+    own = drill.failure(settings, max((entry.drilled or 0.0 for entry in listed.entries), default=0.0))
+    return schedule.drill_trouble(listed, settings.backup.drill_interval) or own
