@@ -74,6 +74,14 @@ def test_every_transaction_is_there_once_and_an_idle_server_says_so(aws: Node, p
         turn(place, again)
         assert shipped(aws) == logged(place), "another process goes on from what the bucket has"
         assert len(stored(aws)) == 4
+        again.patience = ship.QUIET
+        for _ in range(2):
+            place.machine.server.view(place.machine.address)
+            turn(place, again)
+        assert len(stored(aws)) == 4, "sessions alone cost no request"
+        zk.set("/a", b"4")
+        turn(place, again)
+        assert shipped(aws) == logged(place) and len(stored(aws)) == 5
     assert place.said == [] and not aws.region.gateway.refused
 
 

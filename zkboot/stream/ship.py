@@ -92,6 +92,8 @@ class Shipper:
         self._unsent: Batch | None = None
         self._last_put = 0.0
         self._failed_since = 0.0
+        self._idle: Batch | None = None
+        self.patience = 0.0  # seconds for which transactions that change no znode wait for the next segment
 
     def ship(self, served: Served) -> bool:
         """Send everything that is committed and not in the bucket yet. If that fails, the next turn goes on there: False."""
@@ -112,7 +114,7 @@ class Shipper:
     def _ship(self, served: Served) -> None:
         if self._tail is None or served.identity != self._identity:
             self._tail = self._begin(served.identity)
-            self._identity, self._unsent = served.identity, None
+            self._identity, self._unsent, self._idle = served.identity, None, None
         tail = self._tail
         began = reached = tail.reached
         while batch := self._unsent or tail.read(served.zxid):
@@ -121,12 +123,29 @@ class Shipper:
                 missing = f"the transactions after 0x{reached:x}, up to 0x{batch.after:x}"
                 self._tell(f"this server got {missing}, in a snapshot: other members send them, or the next backup has them")
             reached = batch.last
-            self._put(served, batch.after, batch.last, map(formats.pack_record, batch.payloads))
+            self._send(served, batch)
             self._unsent = None
+        if self._idle and time.monotonic() - self._last_put >= self.patience:
+            self._flush(served, self._idle)
         if tail.damage and tail.reached == began < served.zxid:
             raise UnknownFact(tail.damage)
         if time.monotonic() - self._last_put >= QUIET and (served.zxid <= tail.reached or served.zxid & 0xFFFFFFFF == 0):
             self._put(served, tail.reached, tail.reached, ())
+
+    def _send(self, served: Served, batch: Batch) -> None:
+        """Sessions and refused writes wait: each member's pulse makes them, and an idle cluster would pay for each."""
+        if (idle := self._idle) and idle.last == batch.after and len(idle.payloads) + len(batch.payloads) <= segments.MOST:
+            batch = Batch(idle.after, batch.last, idle.payloads + batch.payloads)
+        elif idle:
+            self._flush(served, idle)
+        if self.patience and batch.after >> 32 == batch.last >> 32 and not batch.changes:
+            self._idle = batch
+        else:
+            self._flush(served, batch)
+
+    def _flush(self, served: Served, batch: Batch) -> None:
+        self._put(served, batch.after, batch.last, map(formats.pack_record, batch.payloads))
+        self._idle = None
 
     def _put(self, served: Served, after: int, last: int, records: Iterable[bytes]) -> None:
         key = segments.key_of(self._prefix, served.identity, after, last, served.server_id)
@@ -198,6 +217,8 @@ def run(settings: Settings, buckets: Sequence[Bucket], tell: Tell, stop: Event) 
         except UnknownFact as error:
             tell(f"nothing is sent: {error}")
             served, unknown = None, True
+        for shipper in shippers:
+            shipper.patience = 0.0 if stopping else min(QUIET, settings.timing.recover_interval)
         shipped = [shipper.ship(served) for shipper in shippers] if served else []
         if served and all(shipped):
             with suppress(OSError):

@@ -28,6 +28,11 @@ class Batch(NamedTuple):
     last: int
     payloads: tuple[bytes, ...]
 
+    @property
+    def changes(self) -> bool:
+        """Whether one of them may change a znode."""
+        return any(map(formats._changes, self.payloads))
+
 
 class Tail:
     """The committed records after the transaction `reached`, which grows as they are read.
