@@ -329,7 +329,7 @@ class AutoScaling:
         if state.lifecycle_state == "Terminating:Wait" and not waits:
             state.lifecycle_state = "Terminating:Proceed"
         if state.lifecycle_state in ("Terminating", "Terminating:Proceed"):
-            if state.instance.state in RUNS:
+            if state.instance.state in (*RUNS, "stopped"):
                 state.instance.terminate()
             elif state.instance.state == "terminated":
                 state.auto_scaling_group.instance_states.remove(state)
@@ -475,6 +475,20 @@ class AutoScaling:
                 self.tell(f"{instance.id} is terminated")
             self.poke()
 
+        self._in_background(end)
+
+    def stop(self, instance: Instance, shut_down: Callable[[], None]) -> None:
+        """Handle StopInstances: shut the instance down in order. It keeps its disks until the group terminates it."""
+        set_state(instance, "stopping")
+
+        def end() -> None:
+            shut_down()
+            set_state(instance, "stopped")
+            self.tell(f"{instance.id} is stopped")
+
+        self._in_background(end)
+
+    def _in_background(self, end: Callable[[], None]) -> None:
         ending = threading.Thread(target=end, daemon=True)
         self._endings.append(ending)
         ending.start()

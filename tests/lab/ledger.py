@@ -48,7 +48,10 @@ class Ledger:
     list.
     """
 
-    def __init__(self, group: Group, file: Path | None = None, earlier: "list[Ledger] | None" = None) -> None:
+    def __init__(
+        self, group: Group, file: Path | None = None, earlier: "list[Ledger] | None" = None, pause: float = PAUSE
+    ) -> None:
+        self._pause = pause
         self.name = f"{time.time_ns():x}"
         self.report: Report | None = None
         self.kept: set[int] = set()  # the numbers of the writes that the last check found
@@ -141,7 +144,7 @@ class Ledger:
         try:
             with self._client() as client, open(self._file, "a", encoding="ascii") as file:
                 number = 0
-                while not self._ended.wait(PAUSE):
+                while not self._ended.wait(self._pause if client.connected else PAUSE):
                     self._follow(client)
                     if not client.connected:
                         continue

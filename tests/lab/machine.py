@@ -6,7 +6,7 @@ another configuration. It also runs `backup --scheduled`, as often as the image'
 always runs, and ends before the server.
 All processes of the machine are descendants of this process.
 The region holds the standard input: when it closes, the region has ended, and the machine loses its power.
-TERM is an orderly shutdown, USR1 a power cut.
+TERM is an orderly shutdown, which ends with `zkboot shutdown` unless the machine reboots. USR1 is a power cut.
 """
 
 import contextlib
@@ -22,10 +22,11 @@ from collections.abc import Collection
 from datetime import UTC, datetime
 from pathlib import Path
 
-from tests.lab import forked, processes
+from tests.lab import forked, node, processes
 
 PR_SET_CHILD_SUBREAPER = 36  # prctl(2)
 STOP_SECONDS = 20.0  # seconds between TERM and KILL in an orderly shutdown
+REBOOTS = "reboots"  # this file is in the root folder during the shutdown of a reboot
 RESTART = 5.0  # seconds between two starts of `stream`, at least
 LOOK_EVERY = 0.1  # seconds; SIGCHLD reports the end of a process at once
 
@@ -200,15 +201,21 @@ class Init:
         self.say("shutting down")
         self.end([pid for pid, what in self.running.items() if what == "stream"])
         self.end(processes.of_machine(os.getpid(), str(self.root)))
+        if self.spec["command"][-1] == node.__name__ and not (self.root / REBOOTS).exists():
+            self.start_zkboot(["shutdown"], "shutdown")
+            self.wait_for([pid for pid, what in self.running.items() if what == "shutdown"])
         processes.kill_all(os.getpid(), str(self.root))
         self.say("power off")
 
     def end(self, left: Collection[int]) -> None:
-        """Send TERM to these processes, and wait until they have ended, but no longer than a service manager waits."""
         processes.send(left, signal.SIGCONT)
         processes.send(left, signal.SIGTERM)
+        self.wait_for(left)
+
+    def wait_for(self, left: Collection[int]) -> None:
+        """Wait until these processes have ended, but no longer than a service manager waits."""
         deadline = time.monotonic() + STOP_SECONDS
-        while processes.of_machine(os.getpid(), str(self.root)) & set(left) and time.monotonic() < deadline:
+        while any(map(processes.alive, left)) and time.monotonic() < deadline:
             self.reap()
             time.sleep(0.02)
 

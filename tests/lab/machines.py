@@ -16,12 +16,13 @@ from typing import Any, BinaryIO, NamedTuple
 from tests.lab import ensemble, forked, processes
 from tests.lab.errors import LabError, NotPossibleHere
 from tests.lab.inits import inits
+from tests.lab.machine import REBOOTS
 from tests.lab.network import Network
 from tests.lab.user_data import runcmd, zkboot_toml
 from zkboot.settings.keys import Backup
 
 CHECKOUT = Path(__file__).resolve().parents[2]
-LOGS = ("cloud-init-output.log", "recover.log", "backup.log", "stream.log", "machine.log")
+LOGS = ("cloud-init-output.log", "recover.log", "backup.log", "stream.log", "shutdown.log", "machine.log")
 MARKER = ".zkboot-volume"
 
 
@@ -152,7 +153,9 @@ class Machine:
         self._init.stdin.close()
 
     def reboot(self) -> None:
+        (self.root / REBOOTS).touch()
         self.shut_down()
+        (self.root / REBOOTS).unlink()
         self.power_on()
 
     # The server and zkboot

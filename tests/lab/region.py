@@ -271,6 +271,10 @@ class Region:
         """Terminate an instance by EC2's TerminateInstances, without Auto Scaling. No lifecycle hook runs before it."""
         self._instance(machine).terminate()
 
+    def stop(self, machine: Machine) -> None:
+        """Stop an instance by EC2's StopInstances. Its group terminates it when the termination hook's time is over."""
+        self.autoscaling.stop(self._instance(machine), machine.shut_down)
+
     def lose(self, machine: Machine) -> None:
         """Lose the instance's host: the power fails at once, then EC2 says `terminated`."""
         machine.power_cut()

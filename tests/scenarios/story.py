@@ -10,7 +10,7 @@ from typing import Any
 
 from tests.lab import ensemble, processes
 from tests.lab.group import DEADLINE, Group
-from tests.lab.ledger import Ledger
+from tests.lab.ledger import PAUSE, Ledger
 from tests.lab.machines import MARKER, Machine
 from tests.lab.region import BUCKET, Region
 from zkboot.host.clock import NodeClock
@@ -24,12 +24,12 @@ LONG = 400.0  # seconds: the deadline of steps that take several generations or 
 
 
 @contextmanager
-def every_write_kept(zk: Group) -> Iterator[Ledger]:
+def every_write_kept(zk: Group, pause: float = PAUSE) -> Iterator[Ledger]:
     """Write during the whole block, and check at its end that every acknowledged write can be read.
 
     The block starts when writes are acknowledged.
     """
-    with Ledger(zk) as ledger:
+    with Ledger(zk, pause=pause) as ledger:
         ledger.wait_writing(LONG)
         yield ledger
     assert ledger.report is not None
