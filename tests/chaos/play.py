@@ -5,9 +5,10 @@ import re
 import time
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from datetime import datetime
 
+from tests.apps.lab import applications_stay_correct
 from tests.backup.bucket import VERIFIED, names
 from tests.chaos.cells import GONE, Cell
 from tests.chaos.faults import STRIKES
@@ -112,7 +113,8 @@ class Play:
         if self.cell.fault == ROOMY:
             make_room(self.zk)
         before = whose(self.zk)
-        with suppress(NobodyLeft), self.ledger:
+        applications = nullcontext() if self.cell.moment == "idle" else applications_stay_correct(self.zk)
+        with suppress(NobodyLeft), applications, self.ledger:
             self.more_writes()
             if self.cell.only_bucket:
                 self.wait_for_the_bucket()

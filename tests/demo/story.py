@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import NamedTuple
 
+from tests.apps.lab import hosted, judged
 from tests.backup.bucket import VERIFIED, names
 from tests.demo import interrupts
 from tests.demo.narrator import SHORT, Narrator
@@ -25,11 +26,11 @@ from zkboot.settings.keys import Timing, Zookeeper
 from zkboot.stream import segments
 
 DEADLINE = 300.0  # seconds until each state must be reached; an idle machine needs a few
-CHAPTERS = 10
+CHAPTERS = 11
 BACKUPS = (10.0, 20.0)  # seconds from a boot to the first check whether a backup is due, and between checks
 MAY_BE_LOST = 10.0  # seconds of writes, if all disks are lost at once
 MISTAKE = "/configs/limits"  # is deleted by mistake
-ALL_LOST = "all are terminated, disks and all"
+ALL_LOST = "all lose power and their disks"
 LOOK_EVERY = 0.2  # seconds between two looks while the region is only watched
 WHAT_IS_FASTER = {
     "tick_time": "ZooKeeper's tick is {} ms ({})",
@@ -86,13 +87,14 @@ class Story:
     def run(self, keep: bool) -> bool:
         self.introduce()
         self.begin("Three empty machines become an ensemble")
-        zk = self.zk = self.region.group(size=3, forked=False, settings=WITH_TLS, backups=BACKUPS)
+        settings = {**WITH_TLS, "dns": hosted(self.region)}
+        zk = self.zk = self.region.group(size=3, forked=False, settings=settings, backups=BACKUPS)
         self.ledger = Ledger(zk, file=self.region.path / "ledger")
         with self.event("3 empty machines become an ensemble"):
             self.until_serving(3)
-        self.reached(f"one ensemble, led by {zk.leader().instance_id}")
-        with self.ledger:
-            self.begin("A client writes from here on, and remembers every acknowledged write")
+        self.reached(f"one ensemble with mTLS between its members, led by {zk.leader().instance_id}")
+        with judged(zk) as judge, self.ledger:
+            self.begin("From here on a client writes, and two applications take locks, elect a leader and watch")
             self.ledger.wait_writing()
             self.narrator.reached(f"{self.ledger.acknowledged} writes acknowledged so far")
             self.kill_the_leader(zk)
@@ -100,10 +102,12 @@ class Story:
             self.scale(zk, 5)
             self.scale(zk, 3)
             self.cut_the_power_of_two(zk)
+            self.terminate_all(zk)
             self.lose_all(zk)
             self.bring_one_back(zk)
             self.begin("Every acknowledged write is read back")
-        whole = self.account(self.report)
+        (self.narrator.failed if judge.verdict.faults else self.narrator.reached)(f"applications: {judge.verdict.line()}")
+        whole = self.account(self.report) and not judge.verdict.faults
         if keep:
             self.look_around(zk)
         return whole
@@ -118,7 +122,7 @@ class Story:
     def introduce(self) -> None:
         self.narrator.plain(
             "A region of AWS on this machine: real ZooKeeper, real zkboot; the hardware and the AWS API are emulated. "
-            "“What zkboot says” is quoted from the machines' logs, with instance ids shortened."
+            "“Log messages” of zkboot are quoted, with instance ids shortened."
         )
         production = {**Zookeeper()._asdict(), **Timing()._asdict()}
         lab = {key: value for table in FASTER.values() for key, value in table.items()}
@@ -167,10 +171,19 @@ class Story:
             self.until_serving(3)
         self.reached(f"the same three, with their data: {self.members(zk)}")
 
+    def terminate_all(self, zk: Group) -> None:
+        self.until(lambda: names(zk, VERIFIED), "a backup is verified")
+        self.begin("All three are terminated at once")
+        with self.event("all are terminated"):
+            self.at_once(list(zk.living), self.region.terminate)
+            self.narrator.does("EC2 shuts them down in order, and deletes their disks")
+            self.until_serving(3)
+        self.reached(f"three new machines, with every write: {self.members(zk)}")
+
     def lose_all(self, zk: Group) -> None:
-        self.begin("All three are terminated at once, and their disks are gone")
         written = zk.leader().answer().zxid
-        self.until(lambda: names(zk, VERIFIED) and reached(zk) >= written, "a backup is verified, and the stream goes on from it")
+        self.until(lambda: reached(zk) >= written, "the new machines send their transactions")
+        self.begin("All three lose power at once, and their disks are gone")
         with self.event(ALL_LOST):
             self.at_once(list(zk.living), self.region.lose)
             self.disks_lost = self.ledger.seconds
@@ -179,7 +192,7 @@ class Story:
         self.reached(f"three new machines, with the data from the bucket: {self.members(zk)}")
 
     def bring_one_back(self, zk: Group) -> None:
-        self.begin("Somebody deletes the wrong znode, and gets it back")
+        self.begin("Point-in-time recovery: somebody deletes the wrong znode, and gets it back")
         typing = zk.followers()[0]
         with ensemble.client(zk.leader().address, **zk.client_options) as session:
             session.create(MISTAKE, b"100 per second", makepath=True)
@@ -211,7 +224,9 @@ class Story:
             self.narrator.reached(f"{there} of {report.acknowledged} acknowledged writes are there")
         if with_disks:
             seconds = self.disks_lost - self.ledger.when(with_disks[0])
-            self.narrator.happens("", f"{len(with_disks)} of the last {seconds:.1f} s were only on the lost disks", quoted=False)
+            self.narrator.happens(
+                "", f"RPO: {len(with_disks)} writes of the last {seconds:.1f} s were only on the lost disks", quoted=False
+            )
         gaps = {event.name: event.longest_gap for event in report.events}
         numbers = [int(line) for line in (self.region.path / "ledger").read_text().split()]
         ends = [later.first for later in self.healed[1:]] + [len(numbers)]
@@ -221,7 +236,7 @@ class Story:
             gap = f"{gaps[row.name]:.1f} s" if row.first else "-"
             rows.append((row.name, f"{row.seconds:.1f} s", gap, str(lost) if row.first else "-"))
         self.narrator.table(
-            "What happened, and how long it was felt",
+            "What happened, and what the client noticed",
             ("event", "time to heal", "longest write gap", "writes lost"),
             rows,
             (

@@ -27,6 +27,7 @@ EVENTS = (
     "the group goes from 3 to 5",
     "the group goes from 5 to 3",
     "2 of 3 lose power and return",
+    "all are terminated",
     "a deleted znode comes back",
 )
 
@@ -113,16 +114,16 @@ def test_every_state_is_reached_and_no_write_is_lost(tmp_path: Path) -> None:
         for event in EVENTS[1:]:
             healed, gap, lost = row(text, event)
             assert healed.endswith(" s") and gap.endswith(" s") and lost == "0", text
-        healed, _, lost = row(text, "all are terminated, disks and all")
+        healed, _, lost = row(text, "all lose power and their disks")
         assert healed.endswith(" s") and "limits says “100 per second” again" in text
         (there, acknowledged) = re.search(r"(\d+) of (\d+) acknowledged writes are there", text).groups()  # type: ignore[union-attr]
         assert int(acknowledged) - int(there) == int(lost) < int(there)
-        assert "“joined as server" in text and "replacing" in text
+        assert "“joined as server" in text and "replacing" in text and "never two holders" in text
         assert "\x1b" not in text
         assert running.left() == set() and list(running.home.iterdir()) == []
 
 
-@pytest.mark.parametrize("moment", ["launched at", "KILL to the server"])
+@pytest.mark.parametrize("moment", ["launched at", pytest.param("KILL to the server", marks=pytest.mark.long)])
 def test_an_interrupt_stops_all_that_was_started_and_leaves_nothing(tmp_path: Path, moment: str) -> None:
     with demo(tmp_path) as running:
         running.until(moment, lambda: moment in running.text or running.process.poll() is not None)
@@ -137,6 +138,6 @@ def test_an_interrupt_stops_all_that_was_started_and_leaves_nothing(tmp_path: Pa
         assert running.text.splitlines()[-1].startswith("stopped: ")
         assert "Traceback" not in running.text
         assert running.left() == set()
-        assert not [machine for machine in machines if machine.exists()]  # the folder itself may already belong to another region
+        assert not [machine for machine in machines if machine.exists()]
         assert list(running.home.iterdir()) == []
         assert {path for pid in servers for path in Path("/tmp").glob(f"hsperfdata_*/{pid}")} <= before

@@ -6,6 +6,7 @@ machines with less data, one by one, while writes are acknowledged.
 
 import pytest
 
+from tests.apps.lab import applications_stay_correct
 from tests.crash.damage import damage
 from tests.lab.group import Group
 from tests.lab.machines import Machine
@@ -30,7 +31,7 @@ def test_a_majority_is_terminated(zk: Group) -> None:
     survivor, *gone = zk.living
     generation = record(zk)["generation"]
     zk.wait_until(lambda: all_reported(zk, zk.living), "each has reported its data")
-    with every_write_kept(zk) as ledger, ledger.event("majority terminated"):
+    with applications_stay_correct(zk), every_write_kept(zk) as ledger, ledger.event("majority terminated"):
         only_on(ledger, zk.region, gone)
         with says(zk.region, RESEEDS, survivor):
             end(zk.region, gone)
@@ -39,6 +40,20 @@ def test_a_majority_is_terminated(zk: Group) -> None:
     told = reseed_told(survivor, zk.region)
     assert told.others.keys() == {machine.instance_id for machine in gone}, "the sentence names who is lost"
     assert all(how.startswith("is terminated, last reported 0x") for how in told.others.values()), told
+
+
+@pytest.mark.slow
+def test_applications_are_told_that_the_survivor_lacks_writes(zk: Group) -> None:
+    generation, behind = record(zk)["generation"], zk.followers()[0]
+    gone = [machine for machine in zk.living if machine is not behind]
+    with applications_stay_correct(zk) as judge:
+        judge.wait_working(4)
+        behind.power_cut()
+        with zk.region.aws_outage(*gone):  # so the stream lacks these writes too
+            judge.wait_working(8)
+            end(zk.region, gone)
+        behind.power_on()
+        replaced(zk, 3, generation + 1)
 
 
 @pytest.mark.long

@@ -6,13 +6,10 @@ import re
 import select
 import subprocess
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import Any
 
 import pytest
-from kazoo.client import KazooClient
 
+from tests.apps.lab import applications_stay_correct
 from tests.backup.bucket import ARCHIVE, MANIFEST, VERIFIED, prefix, remove, spoil
 from tests.lab.errors import NotPossibleHere
 from tests.lab.group import Group
@@ -22,51 +19,25 @@ from tests.scenarios.story import LONG, created_once, every_write_kept, nobody_s
 from tests.scenarios.survivors import archived, ensemble_of, written
 
 
-@contextmanager
-def connected(zk: Group) -> Iterator[KazooClient]:
-    """Keep one client connected, whatever happens to the ensemble."""
-    client = KazooClient(hosts=",".join(zk.hosts), timeout=4.0)
-    client.start(30)
-    try:
-        yield client
-    finally:
-        client.stop()
-        client.close()
-
-
-def test_a_backup_replaces_what_serves_and_its_clients_are_not_refused(zk: Group) -> None:
+def test_a_backup_replaces_what_serves_and_applications_stay_correct(zk: Group) -> None:
     generation = record(zk)["generation"]
-    name, held = backed_up(zk)
-    later, typing = given_up(zk, held), zk.followers()[0]
-    live = typing.zkboot("restore", *CONFIRM)
-    assert live.returncode == 1 and "--replace-live" in live.stdout
-    unnamed = typing.zkboot("restore", "--replace-live")
-    assert unnamed.returncode == 2 and "--confirm zk" in unnamed.stdout
-    with connected(zk) as client:
-        before = client.set("/ledger", b"seen").mzxid
+    with applications_stay_correct(zk) as judge:
+        name, held = backed_up(zk)
+        later, typing = given_up(zk, held), zk.followers()[0]
+        live = typing.zkboot("restore", *CONFIRM)
+        assert live.returncode == 1 and "--replace-live" in live.stdout
+        unnamed = typing.zkboot("restore", "--replace-live")
+        assert unnamed.returncode == 2 and "--confirm zk" in unnamed.stdout
+        judge.wait_working()
         done = typing.zkboot("restore", name, "--replace-live", *CONFIRM, timeout=LONG)
         assert done.returncode == 0, done.stdout
         assert re.search(r"it stays in their archives", done.stdout), done.stdout
         assert re.search(r"restored at 0x[0-9a-f]+ from backup \w+ \(", done.stdout.splitlines()[-1]), done.stdout
         with every_write_kept(zk):
             zk.wait_serving(3, LONG)
-
-        def answered() -> bool:
-            return client.connected and client.set("/ledger", b"again").mzxid > before
-
-        zk.wait_until(lambda: tried(answered), "the client of before goes on, at higher zxids", LONG)
     created_once(zk, generation + 1)
     assert held <= written(zk) and not later & written(zk)
     assert all(archived(machine) for machine in zk.living)
-
-
-def tried(answered: Any) -> bool:
-    from kazoo.exceptions import KazooException
-
-    try:
-        return bool(answered())
-    except KazooException:
-        return False
 
 
 @pytest.mark.long

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from tests.apps.lab import applications_stay_correct
 from tests.backup.bucket import ARCHIVE, names, newest
 from tests.lab.group import Group
 from tests.lab.machines import Machine
@@ -18,19 +19,20 @@ SLOW_MIB = 12  # a slow bucket sends an eighth of a MiB a second
 
 
 @pytest.mark.parametrize("loss", [pytest.param("disks", marks=pytest.mark.long), "machines"])
-def test_all_is_lost_and_a_backup_is_restored_unasked(region: Region, loss: str) -> None:
-    zk = ensemble_of(region, 3)
-    _, held = backed_up(zk)
-    if loss == "disks":
-        lose_all_disks(zk)
-    else:
-        for machine in zk.living:
-            region.lose(machine)
-    with every_write_kept(zk):
-        zk.wait_serving(3, LONG)
-    created_once(zk, 2)
+def test_all_is_lost_and_a_backup_is_restored_unasked(zk: Group, loss: str) -> None:
+    generation, refused = record(zk)["generation"], list(zk.region.gateway.refused)
+    with applications_stay_correct(zk):
+        _, held = backed_up(zk)
+        if loss == "disks":
+            lose_all_disks(zk)
+        else:
+            for machine in zk.living:
+                zk.region.lose(machine)
+        with every_write_kept(zk):
+            zk.wait_serving(3, LONG)
+    created_once(zk, generation + 1)
     assert held <= written(zk)
-    assert region.gateway.refused == []
+    assert zk.region.gateway.refused == refused
 
 
 @pytest.mark.long

@@ -8,10 +8,11 @@ from contextlib import ExitStack
 
 import pytest
 
+from tests.apps.lab import applications_stay_correct
 from tests.lab.autoscaling import LONGEST_WAIT
 from tests.lab.group import Group
 from tests.scenarios.restores import back_up
-from tests.scenarios.story import LONG, count_said, created_once, every_write_kept, record
+from tests.scenarios.story import LONG, created_once, every_write_kept, record
 
 RUNS = 50
 WRITERS = 4  # each writes as fast as the ensemble answers
@@ -50,7 +51,7 @@ def all_stopped(zk: Group) -> None:
 def test_nothing_is_lost(zk: Group, ending: Callable[[Group], None], run: int) -> None:
     generation = record(zk)["generation"]
     back_up(zk, zk.leader())
-    with ExitStack() as writing:
+    with applications_stay_correct(zk), ExitStack() as writing:
         ledgers = [writing.enter_context(every_write_kept(zk, pause=0)) for _ in range(WRITERS)]
         zk.wait_until(lambda: all(ledger.acknowledged > BEFORE for ledger in ledgers), "all clients write")
         ending(zk)
