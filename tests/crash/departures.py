@@ -81,6 +81,15 @@ def a_spare_dies_and_is_not_replaced(scene: Scene) -> None:
     scene.region.no_capacity()
 
 
+def one_is_terminated_directly(scene: Scene) -> None:
+    """A shutdown is not repeated, so each order takes one instance."""
+    for _ in scene.orders:
+        gone = scene.zk.followers()[0]
+        scene.arm(gone)
+        scene.region.terminate(gone)
+        scene.until_serving(3)
+
+
 def the_group_takes_one(scene: Scene) -> None:
     taken = scene.zk.followers()[0]
     scene.arm(taken)
