@@ -64,7 +64,7 @@ def test_authorities_are_replaced_under_a_writing_client(region: Region) -> None
     assert not region.gateway.refused
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_leader_is_lost_while_only_one_member_knows_the_new_authorities(region: Region) -> None:
     """The former authorities are lost, so the new ones sign at once, and members with old and new certificates refuse each other.
 

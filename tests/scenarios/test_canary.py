@@ -57,7 +57,7 @@ def test_a_canary_without_zkboot_is_given_up_by_hand(region: Region) -> None:
         assert zk.living == old
 
 
-@pytest.mark.slow
+@pytest.mark.long  # the stories of DNS and TLS replace all members too
 def test_a_good_change_replaces_all_under_writes(region: Region) -> None:
     zk = region.group(3)
     zk.wait_serving(3)

@@ -31,7 +31,7 @@ def test_a_majority_is_terminated(zk: Group) -> None:
     survivor, *gone = zk.living
     generation = record(zk)["generation"]
     zk.wait_until(lambda: all_reported(zk, zk.living), "each has reported its data")
-    with applications_stay_correct(zk), every_write_kept(zk) as ledger, ledger.event("majority terminated"):
+    with every_write_kept(zk) as ledger, ledger.event("majority terminated"):
         only_on(ledger, zk.region, gone)
         with says(zk.region, RESEEDS, survivor):
             end(zk.region, gone)

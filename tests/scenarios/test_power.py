@@ -59,7 +59,7 @@ def test_all_lose_power_and_return(zk: Group, order: tuple[int, int, int]) -> No
     created_once(zk, generation)
 
 
-@pytest.mark.slow
+@pytest.mark.long  # tests/crash tears a log too
 def test_all_lose_power_after_a_full_disk_tore_their_logs(zk: Group) -> None:
     """No server can load the torn logs. After the repair they hold every write, and no member counts as lost."""
     generation = record(zk)["generation"]

@@ -45,10 +45,16 @@ def all_stopped(zk: Group) -> None:
         zk.region.autoscaling.let_pass(machine.instance_id, LONGEST_WAIT)
 
 
+CASES = [
+    pytest.param(ending, id=f"{ending.__name__}-{run}", marks=pytest.mark.long)
+    for run in range(RUNS)
+    for ending in (all_terminated, majority_terminated, all_stopped)
+]
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("ending", [all_terminated, majority_terminated, pytest.param(all_stopped, marks=pytest.mark.long)])
-@pytest.mark.parametrize("run", [0, *(pytest.param(run, marks=pytest.mark.long) for run in range(1, RUNS + 1))])
-def test_nothing_is_lost(zk: Group, ending: Callable[[Group], None], run: int) -> None:
+@pytest.mark.parametrize("ending", [majority_terminated, *CASES])  # the demo terminates all
+def test_nothing_is_lost(zk: Group, ending: Callable[[Group], None]) -> None:
     generation = record(zk)["generation"]
     back_up(zk, zk.leader())
     with applications_stay_correct(zk), ExitStack() as writing:

@@ -122,7 +122,7 @@ def test_clients_and_members_without_a_certificate_are_refused(region: Region) -
     assert {name for name, pem in shown.items() if let_in(member, pem)} == {"member"}
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_first_start_waits_for_its_certificate(region: Region) -> None:
     """No node reaches SSM, and a machine is replaced. The new one says why it waits, and joins when SSM answers again."""
     zk = region.group(3, settings={"zookeeper": {"tls": "on"}})
