@@ -30,6 +30,7 @@ COPIES = {
     "zookeeper-localhost.service": "etc/systemd/system/zookeeper-localhost.service",
     "zkboot-recover.service": "etc/systemd/system/zkboot-recover.service",
     "zkboot-ended.service": "etc/systemd/system/zkboot-ended.service",
+    "zkboot-shutdown.service": "etc/systemd/system/zkboot-shutdown.service",
     "zkboot-backup.service": "etc/systemd/system/zkboot-backup.service",
     "zkboot-backup.timer": "etc/systemd/system/zkboot-backup.timer",
     "zkboot-drill.service": "etc/systemd/system/zkboot-drill.service",

@@ -22,13 +22,14 @@ from tests.lab import processes
 from tests.lab.full import cgroups, loop
 
 REBOOT = 133  # systemd-nspawn's exit status if the container asks for a reboot
-SHUTDOWN_SECONDS = 25.0
+SHUTDOWN_SECONDS = 90.0  # the limits of the stream, the server and zkboot-shutdown.service together
 LOOK_EVERY = 0.5  # seconds; signals and ended processes wake the loop at once
 DISKS = "/dev/disk/by-id/nvme-Amazon_Elastic_Block_Store_"
 VOLUME = "volume.img"
 LOG_VOLUME = "log.img"
 LOG_DEVICE = "/dev/sdg"  # udev makes this link on a real instance
-FOLLOWED = {"zkboot-volume": "zkboot-volume.service", "zkboot": "zkboot-recover.service"}  # which program logs in which unit
+# Which program logs in which unit.
+FOLLOWED = {"zkboot-volume.service": "zkboot-volume", "zkboot-recover.service": "zkboot", "zkboot-shutdown.service": "zkboot"}
 # The container's process joins its cgroup. The kernel kills it when this process ends.
 SETTLE = 'echo $$ >"$1" && shift && exec setpriv --pdeathsig KILL -- "$@"'
 
@@ -114,7 +115,7 @@ class Hypervisor:
     def follow(self, init: int) -> "subprocess.Popen[bytes]":
         """Copy the log of zkboot's units in this boot into recover.log."""
         boot = Path(f"/proc/{init}/root/proc/sys/kernel/random/boot_id").read_text().strip().replace("-", "")
-        matches = [[f"_BOOT_ID={boot}", f"SYSLOG_IDENTIFIER={who}", f"_SYSTEMD_UNIT={unit}"] for who, unit in FOLLOWED.items()]
+        matches = [[f"_BOOT_ID={boot}", f"SYSLOG_IDENTIFIER={who}", f"_SYSTEMD_UNIT={unit}"] for unit, who in FOLLOWED.items()]
         words = [word for match in matches for word in (*match, "+")][:-1]
         journal = ["journalctl", "--follow", "--no-tail", "--quiet", "--output=cat", *words]
         with open(self.root / "recover.log", "ab") as log:

@@ -36,7 +36,7 @@ class FullMachine(Machine):
     of EBS volumes.
     """
 
-    SHUTDOWN_SECONDS = 40.0
+    SHUTDOWN_SECONDS = hypervisor.SHUTDOWN_SECONDS + 15
 
     def __init__(self, site: Site, hostname: str, layers: Iterable[Path], volume: str, log_volume: str = "") -> None:
         self.hostname = hostname

@@ -1,10 +1,12 @@
-"""The stories that `make lab` plays. They are the same functions that tests/scenarios runs."""
+"""The stories that `make lab` plays. Most are the same functions that tests/scenarios runs."""
 
 from collections.abc import Callable
 from typing import NamedTuple
 
 from tests.lab.group import Group
 from tests.scenarios import test_failures, test_lost_majority, test_partition, test_power, test_resize
+from tests.scenarios.story import LONG, created_once, every_write_kept, record
+from zkboot.errors import DONE
 
 
 class Story(NamedTuple):
@@ -13,6 +15,20 @@ class Story(NamedTuple):
     name: str
     title: str
     tell: Callable[[Group], None]
+
+
+def all_are_terminated(zk: Group) -> None:
+    """This needs the image's order of units: the server stops, then the end of its log is sent, then the volume goes."""
+    generation = record(zk)["generation"]
+    zk.wait_until(lambda: zk.leader().zkboot("backup").returncode == DONE, "a backup is made")
+    with every_write_kept(zk) as ledger:
+        ledger.wait_writing()
+        for machine in zk.living:
+            zk.region.terminate(machine)
+        zk.wait_until(lambda: record(zk)["generation"] > generation, "the next generation begins", LONG)
+        zk.wait_serving(3, LONG)
+    created_once(zk, generation + 1)
+    assert zk.machines[record(zk)["seed"]].said("nothing was lost")
 
 
 STORIES = (
@@ -31,4 +47,5 @@ STORIES = (
         test_resize.test_three_to_five_and_two_of_five_terminated_at_once_and_back_to_three,
     ),
     Story("majority", "A majority is terminated at once", test_lost_majority.test_a_majority_is_terminated),
+    Story("all", "All instances are terminated at once", all_are_terminated),
 )
