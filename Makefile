@@ -102,6 +102,10 @@ crash: venv zookeeper ## Kill zkboot and cut the power at every step (hours; con
 chaos: venv zookeeper ## Play every fault at every moment (hours; continues after a stop); report in build/chaos.html; ONLY="idle,backup/power" AGAIN=1
 	@$(RUN) tests.chaos $(if $(call on,AGAIN),--again) $(call option,--only,ONLY)
 
+.PHONY: apps
+apps: venv zookeeper ## Run Kafka, Solr, ClickHouse and the client libraries through five faults, and check their work; ONLY=kafka,restore
+	@$(RUN) tests.apps $(call option,--only,ONLY)
+
 .PHONY: scale
 scale: venv ## Measure zkboot with 3 to 255 members, and a bucket with up to 1,000 clusters; report in build/scale.html
 	@$(RUN) tests.scale

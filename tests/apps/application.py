@@ -35,6 +35,7 @@ class Application:
         self._next = itertools.cycle(LOCKS)
         self._session: int | None = None  # the newest
         self._resting, self._closed = threading.Event(), threading.Event()
+        self._in_round = threading.Lock()
         self._worker = threading.Thread(target=self._work, daemon=True)
         self._candidate = threading.Thread(target=self._run_for_leader, daemon=True)
         handler: Any = SequentialThreadingHandler()
@@ -51,10 +52,12 @@ class Application:
     def rest(self) -> bool:
         """Begin no more rounds, but keep locks and watches. Returns whether the last round has ended."""
         self._resting.set()
-        return not self._worker.is_alive()
+        return not self._in_round.locked()
+
+    def resume(self) -> None:
+        self._resting.clear()
 
     def close(self) -> None:
-        self._resting.set()
         self._closed.set()
         self.client.stop()
         self.client.close()
@@ -65,9 +68,9 @@ class Application:
         self._history.append(Connection(self.name, self._session if state == KazooState.CONNECTED else None))
 
     def _work(self) -> None:
-        while not self._resting.wait(PAUSE):
-            with suppress(KazooException):
-                if self.client.connected:
+        while not self._closed.wait(PAUSE):
+            with self._in_round, suppress(KazooException):
+                if self.client.connected and not self._resting.is_set():
                     self._round()
                     self.rounds += 1
 

@@ -51,21 +51,24 @@ class Judge:
         self._applications = [Application(name, self.root, self.history, self._held, options) for name in ("ann", "bob")]
 
     def __enter__(self) -> "Judge":
-        for application in self._applications:
-            application.start()
+        self.start()
         try:
             self.wait_working()
         except BaseException:
-            self._close()
+            self.close()
             raise
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         try:
             if kind is None:
-                self.verdict = self._judge()
+                self.verdict = self.look()
         finally:
-            self._close()
+            self.close()
+
+    def start(self) -> None:
+        for application in self._applications:
+            application.start()
 
     def wait_working(self, rounds: int = 1) -> None:
         """Wait until each application has done so many whole rounds of work from now on. Raises TimeoutError."""
@@ -76,7 +79,8 @@ class Judge:
         if away := self._lasting(lambda: [one.name for one in self._applications if not done(one)], DEADLINE):
             raise TimeoutError(f"clients that did not come back: {', '.join(away)}")
 
-    def _judge(self) -> Verdict:
+    def look(self) -> Verdict:
+        """Judge all work so far. The applications rest meanwhile."""
         try:
             self.wait_working()
             self._each(Application.rest)
@@ -84,6 +88,8 @@ class Judge:
         except TimeoutError as error:
             lasting = [str(error)]
         history = list(self.history)
+        for application in self._applications:
+            application.resume()
         sessions = {event for event in history if isinstance(event, Connection) and event.session is not None}
         locks, numbers = (sum(isinstance(event, kind) for event in history) for kind in (Took, Drew))
         return Verdict((*unsafe(history), *lasting), locks, numbers, len(sessions) - len(self._applications))
@@ -117,6 +123,6 @@ class Judge:
     def _held(self) -> list[str]:
         return [name for application in self._applications for name in list(application.held)]
 
-    def _close(self) -> None:
+    def close(self) -> None:
         for application in self._applications:
             application.close()

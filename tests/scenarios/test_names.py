@@ -12,26 +12,23 @@ import pytest
 from kazoo.client import KazooClient
 from kazoo.protocol.states import KazooState
 
+from tests.apps.lab import NAME, hosted, records
 from tests.lab.group import Group
 from tests.lab.region import Region
 from tests.lab.settings import zookeeper_home
 from tests.scenarios.story import every_write_kept, replace_all
 
-NAME = "zk.orders.internal"
 CHANGE = "route53:ChangeResourceRecordSets"
 
 
 def names(region: Region, zone: str) -> dict[str, set[str]]:
-    """Return the addresses of each name in the zone."""
-    found = region.client("route53").list_resource_record_sets(HostedZoneId=zone)["ResourceRecordSets"]
-    return {one["Name"].rstrip("."): {value["Value"] for value in one["ResourceRecords"]} for one in found if one["Type"] == "A"}
+    return records(region.client("route53"), zone)
 
 
 @pytest.fixture
 def zone(region: Region, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     """A hosted zone, which this process asks for the members' names."""
-    made = region.client("route53").create_hosted_zone(Name="orders.internal", CallerReference="one")["HostedZone"]["Id"]
-    zone = made.rpartition("/")[2]
+    zone = hosted(region)["zone_id"]
     usual = socket.getaddrinfo
 
     def resolve(host: Any, port: Any, *more: Any, **options: Any) -> Any:
@@ -90,7 +87,7 @@ def lead_to_the_members(found: dict[str, set[str]], zk: Group) -> bool:
     return found.get(NAME) == addresses == numbered
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_clients_that_know_one_name_outlive_the_replacement_of_all_members(region: Region, zone: str, tmp_path: Path) -> None:
     settings = {"dns": {"zone_id": zone, "name": NAME}, "zookeeper": {"max_session_timeout": 40_000}}  # as in production
     zk = region.group(3, settings=settings)

@@ -1,0 +1,17 @@
+<yandex>
+  <zookeeper>$nodes</zookeeper>
+  <path>./db/</path>
+  <listen_host>127.0.0.1</listen_host>
+  <http_port>$http</http_port>
+  <tcp_port>$tcp</tcp_port>
+  <interserver_http_host>127.0.0.1</interserver_http_host>
+  <interserver_http_port>$replicas</interserver_http_port>
+  <logger><console>1</console><level>warning</level></logger>
+  <timezone>UTC</timezone>
+  <mark_cache_size>16777216</mark_cache_size>
+  <users>
+    <default><networks><ip>127.0.0.1</ip></networks><password/><profile>default</profile><quota>default</quota></default>
+  </users>
+  <profiles><default/></profiles>
+  <quotas><default/></quotas>
+</yandex>
