@@ -55,9 +55,9 @@ release: venv ## Build wheel, source archive and bill of materials into dist/
 	@packer/release
 
 .PHONY: ami
-ami: venv ## Build the image in AWS; Packer gets ARGS, for example ARGS="-var region=eu-central-1" (packer/README.md)
+ami: venv ## Build the image in AWS with the variables in image.pkrvars.hcl; Packer also gets ARGS, for example ARGS="-var region=eu-central-1" (packer/README.md)
 	@$(call not_in_lab,ami-check)
-	@$(RUN) tests.aws_check.credentials packer/build $(ARGS)
+	@$(RUN) tests.aws_check.credentials packer/build $(addprefix -var-file=,$(wildcard image.pkrvars.hcl)) $(ARGS)
 
 .PHONY: ami-check
 ami-check: venv zookeeper ## Build this checkout's image in the lab, boot three, kill a leader, reboot one (root, Linux)

@@ -80,9 +80,10 @@ def test_make_ami_in_a_new_checkout_on_a_mac(mac: dict[str, str], tmp_path: Path
     python = f'case $2 in pip) ;; venv) mkdir -p "$3/bin"; cp "$0" "$3/bin/python";; *) exec {sys.executable} "$@";; esac'
     program(tmp_path / "bin/python3", python)
     program(tmp_path / "bin/packer", 'echo "Packer v1.15.1"; echo "$@" >packer.told')
+    (tmp_path / "image.pkrvars.hcl").write_text("session_manager = true\n")
     done = run("make", "ami", cwd=tmp_path, env=mac | {"AWS_REGION": "eu-west-1"})
     assert done.returncode == 0 and not re.search("not found|illegal", done.stdout), done.stdout
-    assert (tmp_path / "packer.told").read_text().startswith("build ")
+    assert re.match("build .* -var-file=image.pkrvars.hcl ", (tmp_path / "packer.told").read_text())
     assert run("make", "venv", cwd=tmp_path, env=mac).stdout == "", "the environment is made once"
 
 
