@@ -217,3 +217,23 @@ resource "aws_cloudwatch_metric_alarm" "cannot_leave" {
   ok_actions          = local.topic_arns
   tags                = local.tags
 }
+
+# EC2's health check does not see an impaired data or log volume (see health_check_type).
+resource "aws_cloudwatch_metric_alarm" "volume_impaired" {
+  count = var.alarms == null ? 0 : 1
+
+  alarm_name          = "${local.name}-volume-impaired"
+  alarm_description   = "An EBS volume of a member completes no I/O. `aws ec2 describe-instance-status` shows the instance. If all other members serve, terminate it. If several are impaired, wait: their volumes may come back with the data."
+  namespace           = "AWS/EC2"
+  metric_name         = "StatusCheckFailed_AttachedEBS"
+  dimensions          = { AutoScalingGroupName = aws_autoscaling_group.this.name }
+  statistic           = "Maximum"
+  comparison_operator = "GreaterThanThreshold"
+  threshold           = 0
+  period              = 60
+  evaluation_periods  = 5
+  treat_missing_data  = "notBreaching" # only instances of the Nitro system have this check
+  alarm_actions       = local.topic_arns
+  ok_actions          = local.topic_arns
+  tags                = local.tags
+}

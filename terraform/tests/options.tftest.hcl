@@ -96,7 +96,7 @@ run "with_nothing_said" {
   }
 
   assert {
-    condition     = toset(keys(aws_cloudwatch_metric_alarm.ensemble)) == toset(["certificates-expiring", "disk-filling", "halted", "no-fresh-backup", "no-quorum", "stream-interrupted"]) && length(aws_cloudwatch_metric_alarm.no_tolerance) == 1 && length(aws_cloudwatch_metric_alarm.boot_failed) == 1
+    condition     = toset(keys(aws_cloudwatch_metric_alarm.ensemble)) == toset(["certificates-expiring", "disk-filling", "halted", "no-fresh-backup", "no-quorum", "stream-interrupted"]) && length(aws_cloudwatch_metric_alarm.no_tolerance) == 1 && length(aws_cloudwatch_metric_alarm.boot_failed) == 1 && length(aws_cloudwatch_metric_alarm.volume_impaired) == 1
     error_message = "all alarms"
   }
 
@@ -109,8 +109,8 @@ run "with_nothing_said" {
   }
 
   assert {
-    condition     = toset([for alarm in concat(values(aws_cloudwatch_metric_alarm.ensemble), aws_cloudwatch_metric_alarm.no_tolerance, aws_cloudwatch_metric_alarm.boot_failed) : alarm.metric_name if alarm.treat_missing_data != "breaching"]) == toset(["CertificateDays", "StreamAge"])
-    error_message = "no data is no good news, but an ensemble may have no certificates and no stream"
+    condition     = toset([for alarm in concat(values(aws_cloudwatch_metric_alarm.ensemble), aws_cloudwatch_metric_alarm.no_tolerance, aws_cloudwatch_metric_alarm.boot_failed) : alarm.metric_name if alarm.treat_missing_data == "breaching" && alarm.metric_name != null]) == toset(["BackupAge", "DiskUsed", "Halted", "Quorum"])
+    error_message = "no data is no good news, for the metrics that every ensemble has"
   }
 
   assert {
@@ -375,7 +375,7 @@ run "with_what_is_there_already" {
   }
 
   assert {
-    condition     = length(aws_cloudwatch_metric_alarm.ensemble) + length(aws_cloudwatch_metric_alarm.no_tolerance) + length(aws_cloudwatch_metric_alarm.boot_failed) + length(aws_cloudwatch_metric_alarm.cannot_leave) == 0
+    condition     = length(aws_cloudwatch_metric_alarm.ensemble) + length(aws_cloudwatch_metric_alarm.no_tolerance) + length(aws_cloudwatch_metric_alarm.boot_failed) + length(aws_cloudwatch_metric_alarm.cannot_leave) + length(aws_cloudwatch_metric_alarm.volume_impaired) == 0
     error_message = "no alarms"
   }
 
