@@ -37,6 +37,16 @@ locals {
         minutes    = 2
         meaning    = "zkboot has halted on a member, because an operator must decide. `sudo zkboot plan` on that member shows the commands to choose from."
       }
+      # Members of an older image do not send the following metrics.
+      new-generation = {
+        metric     = "NewGeneration"
+        statistic  = "Maximum"
+        comparison = "GreaterThanThreshold"
+        threshold  = 0
+        minutes    = 2
+        missing    = "notBreaching"
+        meaning    = "The ensemble was reseeded or restored, and acknowledged writes may be lost. `zkboot status` says what may be missing. Your applications may need the steps in docs/after-lost-writes.md."
+      }
     },
     # Only members that use TLS send this metric, so it may be missing. An ensemble may still speak plain text.
     local.chosen["zookeeper.tls"] == "off" ? {} : {
