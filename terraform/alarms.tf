@@ -47,6 +47,42 @@ locals {
         missing    = "notBreaching"
         meaning    = "The ensemble was reseeded or restored, and acknowledged writes may be lost. `zkboot status` says what may be missing. Your applications may need the steps in docs/after-lost-writes.md."
       }
+      impaired = {
+        metric     = "Impaired"
+        statistic  = "Maximum"
+        comparison = "GreaterThanThreshold"
+        threshold  = 0
+        minutes    = 2
+        missing    = "notBreaching"
+        meaning    = "A member's server is stuck, was just restarted for that, or its tree differs from the others. `zkboot status` names the member."
+      }
+      drill-failed = {
+        metric     = "DrillFailed"
+        statistic  = "Maximum"
+        comparison = "GreaterThanThreshold"
+        threshold  = 0
+        minutes    = 5
+        missing    = "notBreaching"
+        meaning    = "The last test restore (drill) of a backup failed, or could not run. `zkboot backups`, and `sudo journalctl -u zkboot-drill` on the members, say why."
+      }
+      heap-filling = {
+        metric     = "HeapUsed"
+        statistic  = "Maximum"
+        comparison = "GreaterThanThreshold"
+        threshold  = 60
+        minutes    = 5
+        missing    = "notBreaching"
+        meaning    = "The znodes need more than 60 % of the heap. A full heap stops all servers together. `zkboot top` shows what grows. Delete znodes, or choose an instance_type with more memory."
+      }
+      zone-majority = {
+        metric     = "ZoneMajority"
+        statistic  = "Maximum"
+        comparison = "GreaterThanThreshold"
+        threshold  = 0
+        minutes    = 60
+        missing    = "notBreaching"
+        meaning    = "The ensemble loses its quorum if one zone fails, although the subnets allow better. `zkboot status` names the zone. Scale up by one and back to spread the members."
+      }
     },
     # Only members that use TLS send this metric, so it may be missing. An ensemble may still speak plain text.
     local.chosen["zookeeper.tls"] == "off" ? {} : {
