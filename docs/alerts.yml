@@ -34,6 +34,26 @@ groups:
         expr: min by (cluster) (zkboot_certificate_days) < 10
         for: 15m
         annotations: {summary: "a certificate of {{ $labels.cluster }} ends in {{ $value }} days"}
+      - alert: new-generation
+        expr: max by (cluster) (zkboot_new_generation) > 0
+        for: 2m
+        annotations: {summary: "{{ $labels.cluster }} may have lost acknowledged writes: type zkboot status"}
+      - alert: impaired
+        expr: zkboot_impaired > 0
+        for: 2m
+        annotations: {summary: "the server of {{ $labels.instance }} of {{ $labels.cluster }} is stuck, or its tree differs"}
+      - alert: drill-failed
+        expr: max by (cluster) (zkboot_drill_failed) > 0
+        for: 5m
+        annotations: {summary: "the last test restore of {{ $labels.cluster }} failed, or could not run"}
+      - alert: heap-filling
+        expr: zkboot_heap_used_percent > 60
+        for: 5m
+        annotations: {summary: "the znodes of {{ $labels.cluster }} need {{ $value }} % of the heap: type zkboot top"}
+      - alert: zone-majority
+        expr: max by (cluster) (zkboot_zone_majority) > 0
+        for: 1h
+        annotations: {summary: "{{ $labels.cluster }} loses its quorum if one zone is lost"}
       - alert: no-figures
         expr: time() - zkboot_figures_timestamp_seconds > 600
         annotations: {summary: "zkboot writes no metrics on {{ $labels.instance }} of {{ $labels.cluster }}: look at sudo journalctl -u zkboot-recover"}

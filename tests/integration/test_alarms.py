@@ -115,7 +115,12 @@ def test_while_all_is_well_none_rings(zk: Group, lines: Lines) -> None:
     for machine in zk.followers():
         zk.wait_until(lambda m=machine: tells(lines, m, figures), f"the figures of {machine}")
         assert not {"Voters", "Tolerance", "Spares"} & lines.newest[machine.instance_id].keys()
-    assert {name for told in lines.newest.values() for name in told} >= METRICS.keys() - {"Latency", "CertificateDays", "DrillFailed", "ZoneMajority"}
+    assert {name for told in lines.newest.values() for name in told} >= METRICS.keys() - {
+        "Latency",
+        "CertificateDays",
+        "DrillFailed",
+        "ZoneMajority",
+    }
 
 
 @pytest.mark.long
