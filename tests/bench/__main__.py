@@ -14,7 +14,7 @@ from typing import NamedTuple
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
-from tests.bench import backups, ensembles, machine, majority, month, production, stream, tls, turns
+from tests.bench import backups, busy, ensembles, machine, majority, month, production, stream, tls, turns
 from tests.bench.figures import Figure, Figures, Step, as_json, heading, row
 from tests.demo import interrupts
 from tests.lab.isolation import isolate
@@ -55,6 +55,8 @@ MEASUREMENTS = {
     "majority": Measurement("a majority terminated to the next acknowledged write", majority.majority, 2),
     "production": Measurement("the same at production's settings: minutes for each sample", production.production, 4),
     "stream": Measurement("the stream: what is lost with all disks, and what it costs", stream.stream, 5),
+    "busy": Measurement("a million znodes at 5,000 transactions a second: restore, show, history, top", busy.busy, 5),
+    "huge": Measurement("the same with ten million znodes, without a server (8 GB of disk)", busy.huge, 5),
     "tls": Measurement("what TLS costs: starts, writes, reads, connections, memory", tls.tls, 2),
     "turn": Measurement("what a light and a whole turn cost", turns.turn, 5),
     "month": Measurement("the calls to AWS of an idle ensemble in a month", month.month, 5),

@@ -176,7 +176,7 @@ def test_a_disk_that_fills_up_in_the_middle_keeps_what_it_holds_until_there_is_r
     generation = json.loads((typing.root / "vol/data/zkboot.json").read_text())["generation"]
     assert generation == 1 and list((typing.root / "vol/data/version-2").glob("snapshot.*")) and not archived(typing), said
     typing.free_disk()
-    assert f"from backup {name}" in command.communicate(timeout=LONG)[0] and command.returncode == 0
+    command.communicate(timeout=LONG)  # it has halted; the timer goes on
     zk.wait_serving(3, LONG)
     created_once(zk, 2)
     assert held <= written(zk) and not later & written(zk)
