@@ -7,14 +7,14 @@ from typing import NamedTuple
 from tests.lab.machines import Machine
 from tests.lab.region import Region
 
-LOGS = ("cloud-init-output.log", "recover.log")
+LOGS = ("cloud-init-output.log", "recover.log", "shutdown.log")
 STAMP = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ (.*)")
 
 # These sentences are left out: waiting is normal, and the demo itself looks for health and the timers. After a lost race, zkboot
 # tries again at once. A turn ends when its machine is shut down.
 LEFT_OUT = re.compile(
     r"waiting|healthy|recovery every|serving as|not serving|gave up|no ensemble to join was found|nobody leads yet"
-    r"|.*(looking|checking) again$|.*changed meanwhile$|zkboot: ended by"
+    r"|.*(looking|checking) again$|.*changed meanwhile$|zkboot: ended by|no last report"
 )
 OF_THE_REGION = re.compile(
     r"(?P<who>i-\w+):? (?P<what>launched at .*|is in service|is being terminated.*|is shutting down|is terminated)$"
