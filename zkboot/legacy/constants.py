@@ -2,14 +2,15 @@
 
 import re
 from collections import namedtuple
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from keyword import iskeyword
 
 from zkboot.backup.source import source_of
 from zkboot.restore import difference, subtree
 from zkboot.restore.moment import point_of
 from zkboot.settings.properties import REFUSED
-from zkboot.zookeeper import fourletter
+from zkboot.zookeeper import formats, fourletter
+from zkboot.zookeeper.formats import Record
 from zkboot.zookeeper.membership import Session
 
 LATER = ("pause", "resume")  # commands that version 0.1.0 did not have yet
@@ -22,7 +23,9 @@ UNBEARABLE = {name: refusal.why for name, refusal in REFUSED.items()}
 ZXID = re.compile(r"0x[0-9a-f]{1,16}")
 RECORDED = ("reseed", "restore", "create")
 JSON_KEYS = {"taken": "terminating", "held": "condition_ages", "noted": "conditions"}
-COUNTED = 1000
+COUNTED = MANY = 1000
+PIECE = 1 << 20
+Piece = namedtuple("Piece", "data transactions")
 Help = namedtuple("Help", "what more example")
 
 
@@ -55,3 +58,8 @@ def left(done: int, total: int) -> str:
 def count_on(session: Session, path: str, more: int) -> None:
     for part in difference.transactions(difference.counting([difference.Counter(path, more, 0)], "zkboot-counts"), 1 << 19):
         subtree.commit(session, part)
+
+
+def as_log(records: Iterable[Record]) -> Iterator[Piece]:
+    yield Piece(formats.LOG_BEGIN + bytes(8), 0)
+    yield from (Piece(formats.pack_record(record.payload), 1) for record in records)

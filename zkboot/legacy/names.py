@@ -155,6 +155,8 @@ settings_problems settings.properties DIGESTS LOGIN
 stream.history restore.history *
 stream.moment restore.moment *
 stream.reach restore.reach *
+stream.replay legacy.constants PIECE Piece as_log
+stream.verify legacy.constants MANY
 stream.verify restore.verify *
 systemd host.systemd *
 timers host.timers *
