@@ -6,8 +6,10 @@ import json
 import socket
 import tempfile
 import threading
+import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stderr, redirect_stdout
+from string import Template
 from typing import Any, NamedTuple
 
 import pytest
@@ -16,8 +18,8 @@ from moto.ssm.models import SimpleSystemManagerBackend
 
 from tests.lab.errors import LabError
 from tests.lab.group import Group
-from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
-from tests.lab.region import BUCKET, REGION, Region
+from tests.lab.iam import ACCOUNT, ADMIN_KEY, ADMIN_SECRET, PARTITION
+from tests.lab.region import BUCKET, POLICY, REGION, Region
 from tests.lab.user_data import user_data
 from zkboot.aws.session import clients
 from zkboot.cli import parser
@@ -25,6 +27,7 @@ from zkboot.monitoring.figures import IDENTIFIER
 from zkboot.remote import run_command, waiting
 
 CLUSTER = "orders"
+ROLES = ("viewer", "operator", "rescuer")  # each has the rights of those before it
 LOG_GROUP = f"/zkboot/{CLUSTER}"
 
 
@@ -52,6 +55,30 @@ class Account(Region):
         tag = {"ResourceId": name, "ResourceType": "auto-scaling-group", "Key": "zkboot:cluster", "Value": name}
         self.client("autoscaling").create_or_update_tags(Tags=[tag | {"PropagateAtLaunch": False}])
         return group
+
+    def _power_on(self, instance: Any, asg: Any) -> None:
+        instance.add_tag("zkboot:cluster", asg.name)
+        super()._power_on(instance, asg)
+
+    @contextmanager
+    def signed_in(self, role: str) -> Iterator[None]:
+        """Use today's stack with one of its policies, instead of an administrator's rights."""
+        stack = json.dumps({"aws": {"bucket": BUCKET}})
+        self.client("ssm").put_parameter(Name=f"/zkboot/{CLUSTER}/stack", Value=stack, Type="String", Overwrite=True)
+        iam, user = self.client("iam"), {"UserName": f"{role}-{uuid.uuid4()}"}
+        iam.create_user(**user)
+        words = {"partition": PARTITION, "account": ACCOUNT, "region": REGION, "bucket": BUCKET, "cluster": CLUSTER}
+        for name in ROLES[: ROLES.index(role) + 1]:
+            policy = Template(POLICY.with_name(f"{name}.json.tftpl").read_text())
+            text = policy.substitute(words, backups=f"backups/{CLUSTER}/", streams=f"streams/{CLUSTER}/")
+            iam.put_user_policy(**user, PolicyName=name, PolicyDocument=text)
+        key = iam.create_access_key(**user)["AccessKey"]
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("AWS_ACCESS_KEY_ID", key["AccessKeyId"])
+            patch.setenv("AWS_SECRET_ACCESS_KEY", key["SecretAccessKey"])
+            clients.cache_clear()
+            yield
+        clients.cache_clear()
 
 
 @contextmanager

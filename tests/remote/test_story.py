@@ -26,7 +26,8 @@ def zk() -> Iterator[Group]:
         waited = done("status", "--wait", "--timeout", "5m").out
         assert "launch" in waited and "healthy: 3 of 3 instances are known to serve; 1 more may fail" in waited
         assert zk.serving(3)
-        yield zk
+        with region.signed_in("rescuer"):
+            yield zk
 
 
 @pytest.fixture(autouse=True)
@@ -45,6 +46,7 @@ def client(zk: Group) -> Any:
     return ensemble.client(zk.leader().address, **zk.client_options)
 
 
+@pytest.mark.long
 def test_a_voter_that_is_down_fails_the_check(zk: Group, agents: Agents) -> None:
     (told,) = checked(done("status", "--check", "--json").out, "overview")
     leader = zk.leader().instance_id
@@ -57,6 +59,23 @@ def test_a_voter_that_is_down_fails_the_check(zk: Group, agents: Agents) -> None
     assert (live.code, checked(live.out, "status")[0]["tolerance"]) == (3, 0)
     done("resume")
     done("status", "--wait", "--timeout", "5m")
+
+
+@pytest.mark.parametrize(
+    ("role", "allowed", "denied"),
+    [
+        ("operator", ["backup", "plan", "pause", "resume"], ["restore --dry-run", "show /zookeeper"]),
+        ("viewer", ["status --wait", "backups", "logs"], ["pause", "plan", "backup", "history /zookeeper"]),
+    ],
+)
+def test_what_a_policy_allows(zk: Group, role: str, allowed: list[str], denied: list[str]) -> None:
+    with zk.region.signed_in(role):
+        zk.region.gateway.refused.clear()
+        for line in allowed:
+            done(*line.split())
+        assert zkboot("clusters", cluster="").code == 0 and zk.region.gateway.refused == []
+        for line in denied:
+            assert "your credentials need this permission" in zkboot(*line.split()).err, line
 
 
 def test_without_the_agent_it_says_what_to_type(agents: Agents) -> None:
