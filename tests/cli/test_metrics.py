@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from zkboot.backup import age_file
 from zkboot.monitoring import figures
 from zkboot.settings.keys import Aws, Node, Settings, Timing, Zookeeper
 
@@ -35,6 +36,12 @@ def test_only_a_server_through_which_a_write_comes_back_counts(measured: Any) ->
     stuck = {"pulse": {"seconds": None}, "stalled": True, "impaired": "answers no write"}
     assert measured(stuck).items() >= {"Quorum": 0, "Pulse": round(1000 * Timing().client_timeout / 3, 1), "Impaired": 1}.items()
     assert measured({"mute": 1})["Tolerance"] == 0
+
+
+@pytest.mark.parametrize(("drill", "value"), [(None, None), ("", 0), ("the tree differed", 1)])
+def test_a_failed_drill(drill: str | None, value: int | None, measured: Any, tmp_path: Path) -> None:
+    age_file.write(str(tmp_path), age_file.NewestBackup("20261122T104700Z", 1.0, 2.0, drill=drill))
+    assert measured({})["DrillFailed"] == value
 
 
 def test_a_million_small_znodes_fill_much_of_a_small_heap(measured: Any) -> None:

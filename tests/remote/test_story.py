@@ -92,8 +92,9 @@ def test_a_znode_comes_back_only_as_it_was_confirmed(zk: Group, monkeypatch: pyt
         session.delete(f"{ODD}/limit")
         assert checked(done("backups", "--json").out, "backup")
         assert checked(done("prune", "--dry-run", "--json").out, "retention")
-        assert checked(done("history", ODD, "--json").out, "event")
+        assert checked(done("history", ODD, "--since", "1h ago", "--json").out, "event")
         assert checked(done("show", ODD, "--before", after, "--json").out, "znode")[0]["children"] == ["limit"]
+        assert checked(done("top", "--since", "1h ago", "--json").out, "top")[0]["largest"]
         back = ("restore", "--path", ODD, "--before", after, "--delete-newer")
         unconfirmed = zkboot(*back, "--json")
         assert (unconfirmed.code, checked(unconfirmed.out, "difference")[0]["create"]) == (2, [f"{ODD}/limit"])

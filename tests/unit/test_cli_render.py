@@ -60,6 +60,11 @@ def test_status_says_what_a_new_generation_may_lack() -> None:
     assert "writes after transaction 0x2a may be missing" in output.status(Status(turn))
 
 
+def test_status_names_a_tree_that_differs_and_a_failed_drill() -> None:
+    shown = output.status(Status(TURN, FIGURES | {3: FIGURES[3]._replace(mismatches=2)}, drill_failure="the drill failed"))
+    assert "WARNING: the tree of server 3 differed" in shown and "WARNING: the drill failed" in shown
+
+
 def test_without_a_quorum_status_shows_what_the_members_report() -> None:
     reports = {
         "i-1": Report("i-1", "10.0.0.1", Holds.DATA, IDENTITY, 1, 17, DATA, ()),

@@ -30,6 +30,7 @@ SCHEDULED = option("--scheduled", "only if it is due and it is this node's turn 
 NAME = option("name NAME", "a backup, as `zkboot backups` lists it", nargs="?")
 LATEST = option("--latest", "the newest; this is the default")
 ZNODE = option("path PATH", "the znode, such as /configs/app")
+SINCE = option("--since TIME|ZXID", "only from that time or transaction on, such as '2h ago'")
 BEFORE = option("--before TIME|ZXID", "right before that time or transaction, such as 2026-11-22T10:47:00Z or 0x100000a31")
 
 
@@ -137,7 +138,13 @@ def prune(options: Namespace) -> int:
 
 
 @command(
-    Group.BACKUPS, "zkboot history /configs/app", ZNODE, option("--below", "also all znodes below it"), COPIES, *FROM_ANYWHERE
+    Group.BACKUPS,
+    "zkboot history /configs/app",
+    ZNODE,
+    option("--below", "also all znodes below it"),
+    SINCE,
+    COPIES,
+    *FROM_ANYWHERE,
 )
 def history(options: Namespace) -> int:
     """Tell when a znode was created, changed and deleted.
@@ -147,10 +154,11 @@ def history(options: Namespace) -> int:
     the znode never existed.
     """
     from zkboot.cli import past
-    from zkboot.restore import history
+    from zkboot.restore import history, moment
 
+    since = moment.point_of(options.since)
     settings, store, cluster_id = _past(options)
-    told = history.read(store, settings, cluster_id, options.path, options.below)
+    told = history.read(store, settings, cluster_id, options.path, options.below, since)
     print_as(options, told, lambda told: past.history(told, options.below), past.history_json)
     return DONE if told.events else FAILED
 
@@ -173,11 +181,12 @@ def show(options: Namespace) -> int:
     """
     from zkboot.cli import past
     from zkboot.restore import moment
+    from zkboot.zookeeper.znodes import Depth
 
     point = moment.point_of(options.before) if options.at is None else moment.up_to(options.at)
     settings, store, cluster_id = _past(options)
     found = moment.find(store, settings, point, cluster_id)
-    told = past.seen(options.path, found, moment.znodes_at(store, settings, found, options.path))
+    told = past.seen(options.path, found, moment.znodes_at(store, settings, found, options.path, Depth.NAMES))
     if not options.raw:
         print_as(options, told, past.show, past.show_json)
     elif told.znode is None:
@@ -187,12 +196,30 @@ def show(options: Namespace) -> int:
     return DONE if told.znode else FAILED
 
 
+@command(Group.LOOK, "zkboot top --since '30m ago'", SINCE, COPIES, *FROM_ANYWHERE)
+def top(options: Namespace) -> int:
+    """Show the largest and fastest-growing subtrees, and who writes most.
+
+    It reads the newest backup and the stream, so it works while the ensemble is down and costs the servers nothing. On a member
+    it adds the addresses of the sessions. Without --since, growth and writes are those of the last hour, as far as the newest
+    backup reaches back. Sizes are estimates.
+    """
+    from zkboot.cli import past
+    from zkboot.restore import moment, top
+
+    since = moment.point_of(options.since)
+    settings, store, cluster_id = _past(options)
+    print_as(options, top.read(store, settings, cluster_id, since), past.top, past.top_json)
+    return DONE
+
+
 def _past(options: Namespace) -> tuple[Settings, Store, str]:
     """The settings, the bucket, and the id of the cluster whose past is asked for."""
     from zkboot.restore.whole import whose
     from zkboot.zookeeper.znodes import path_of
 
-    options.path = path_of(options.path)
+    if getattr(options, "path", None) is not None:
+        options.path = path_of(options.path)
     show_progress(options)
     settings = _of_bucket(options)
     store = bucket_of(settings)

@@ -29,6 +29,7 @@ def status(told: Status) -> str:
         _pause(told.pause),
         _members(seen, told.servers),
         _crowded_zone(seen),
+        _doubts(told),
         _refusals(seen, told.servers),
         told.tls.lines() if told.tls else (),
         _reports(seen),
@@ -139,6 +140,16 @@ def _crowded_zone(view: ClusterView) -> Iterator[str]:
                 f"WARNING: {count} of {len(voters)} voters are in {zone}, so the ensemble stops if that zone fails. To spread"
                 " them, give the group subnets in three zones, then scale up by one and back"
             )
+
+
+def _doubts(told: Status) -> Iterator[str]:
+    """Signs that data is wrong."""
+    see = "see docs/backup-and-recovery.md#a-drill-failed-or-a-tree-differs"
+    for server_id, own in sorted(told.servers.items()):
+        if own.mismatches:
+            yield f"WARNING: the tree of server {server_id} differed from the leader's after {own.mismatches} transactions; {see}"
+    if told.drill_failure:
+        yield f"WARNING: {told.drill_failure}; {see}"
 
 
 def _refusals(view: ClusterView, figures: Mapping[int, Figures]) -> Iterator[str]:

@@ -13,12 +13,13 @@ from zkboot.loop.pause import Pause
 from zkboot.tls.status import TlsStatus
 
 KEYS: Mapping[type, str] = {
-    Status: "tolerance decision=turn.decision servers refused_connections pause tls next stream observation=turn.observation",
+    Status: "tolerance decision=turn.decision servers refused_connections pause tls next stream drill_failure"
+    " observation=turn.observation",
     model.Unknown: "unknown=why",
     model.Decision: "row row_name=name action reason choices change aside back_up conditions noted=conditions",
     model.Change: "joining leaving version",
     model.Server: "id address role client_port quorum_port election_port",
-    Figures: "version behind connections uptime refused",
+    Figures: "version behind connections uptime refused mismatches",
     Pause: "until left by",
     TlsStatus: "levels wish certificate_days why_off",
     Next: "backup drill audit",

@@ -39,6 +39,7 @@ class Figures(NamedTuple):
     connections: int | None = None
     uptime: float | None = None  # seconds
     refused: int = 0  # connections refused since its start, because one address had too many
+    mismatches: int = 0  # transactions since its start after which the digest of its tree was not the leader's
 
 
 class Next(NamedTuple):
@@ -72,6 +73,7 @@ class Status(NamedTuple):
     next: Next | None = None
     stream: Stream | None = None  # None if it is off
     pause: Pause | None | Unknown = None
+    drill_failure: str | None = None  # why the last drill failed or could not run; "" if it passed, None if that is unknown
 
     @property
     def tolerance(self) -> int | None:
@@ -102,7 +104,7 @@ def gather(world: World, settings: Settings, store: Store) -> Status:
     claims = seen.record.members if seen and isinstance(seen.record, Record) else {}
     with files.unknown_on_error():
         days = tls_folder.days(settings.node.conf_dir, NodeClock().now())
-        stream = streamed(settings)
+        stream, backup = streamed(settings), age_file.read(settings.node.state_dir)
     levels = {server.id: claims[server.id].tls for server in servers if server.id in claims}
     return Status(
         turn,
@@ -113,6 +115,7 @@ def gather(world: World, settings: Settings, store: Store) -> Status:
         pause=learn(lambda: pause.read(world.store, settings.cluster)),
         next=coming(world, settings, store, seen.server.mode if seen else Mode.NONE),
         stream=stream,
+        drill_failure=backup.drill if backup else None,
     )
 
 
@@ -141,6 +144,7 @@ def ask(servers: Iterable[Server], timeout: float) -> dict[int, Figures]:
             connections=None if connections is None else int(connections),
             uptime=None if uptime is None else uptime / 1000,
             refused=int(fourletter.number(values, fourletter.REJECTED) or 0),
+            mismatches=int(fourletter.number(values, fourletter.MISMATCHES) or 0),
         )
     return found
 

@@ -104,7 +104,7 @@ def measure(settings: "Settings", verdict: Verdict, address: str) -> Iterator[tu
     yield "NewGeneration", int(clock.NodeClock().now() - notes.get("went_back", 0) < NEW)
     yield "Impaired", int(bool(notes.get("impaired")))
     yield "DiskUsed", _disk_used(settings)
-    yield "BackupAge", _backup_age(settings)
+    yield from _backups(settings)
     yield "CertificateDays", _certificate_days(settings)
     if serves:
         yield "Znodes", number(server, "zk_znode_count")
@@ -195,16 +195,18 @@ def _disk_used(settings: "Settings") -> float | None:
     return round(max(used), 1) if used else None
 
 
-def _backup_age(settings: "Settings") -> float | None:
-    """Seconds since the newest verified backup was known to hold all data.
+def _backups(settings: "Settings") -> Iterator[tuple[str, float | None]]:
+    """Seconds since the newest verified backup was known to hold all data, and how the last drill ended.
 
     Without a verified backup, these are the seconds since zkboot has known that there is none.
     """
     try:
         known = age_file.read(settings.node.state_dir)
     except OSError:
-        return None
-    return None if known is None else round(max(clock.NodeClock().now() - known.as_of, 0))
+        return
+    if known is not None:
+        yield "BackupAge", round(max(clock.NodeClock().now() - known.as_of, 0))
+        yield "DrillFailed", None if known.drill is None else int(bool(known.drill))
 
 
 def _stream(settings: "Settings") -> Iterator[tuple[str, float | None]]:

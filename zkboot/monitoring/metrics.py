@@ -27,6 +27,7 @@ METRICS: Mapping[str, Metric] = {
     "BackupAge": Metric(
         "Seconds", "age of the last verified backup, or of its copy if there is a second bucket; not sent if it is unknown"
     ),
+    "DrillFailed": Metric("None", "1 if the last drill failed or could not run, else 0; not sent if it is unknown"),
     "StreamAge": Metric(
         "Seconds",
         "since this member last sent all its transactions to the bucket; only if the stream is on and the server serves",
