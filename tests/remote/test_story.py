@@ -1,6 +1,7 @@
 """An operator runs an ensemble of real servers without opening a shell."""
 
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -84,7 +85,7 @@ def test_without_the_agent_it_says_what_to_type(agents: Agents) -> None:
     assert typed.code == 1 and typed.err.endswith("and type: sudo zkboot restore --path '/a b' --before 0x5\n")
 
 
-def test_a_znode_comes_back_only_as_it_was_confirmed(zk: Group, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_znode_comes_back_only_as_it_was_confirmed(zk: Group, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with client(zk) as session:
         session.create(f"{ODD}/limit", b"100", makepath=True)
         assert checked(done("backup", "--json").out, "message")
@@ -95,6 +96,8 @@ def test_a_znode_comes_back_only_as_it_was_confirmed(zk: Group, monkeypatch: pyt
         assert checked(done("history", ODD, "--since", "1h ago", "--json").out, "event")
         assert checked(done("show", ODD, "--before", after, "--json").out, "znode")[0]["children"] == ["limit"]
         assert checked(done("top", "--since", "1h ago", "--json").out, "top")[0]["largest"]
+        done("restore", "--before", after, "--to", f"{tmp_path}/data")
+        assert any(tmp_path.glob("data/version-2/snapshot.*"))
         back = ("restore", "--path", ODD, "--before", after, "--delete-newer")
         unconfirmed = zkboot(*back, "--json")
         assert (unconfirmed.code, checked(unconfirmed.out, "difference")[0]["create"]) == (2, [f"{ODD}/limit"])

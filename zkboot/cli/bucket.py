@@ -235,10 +235,12 @@ def _past(options: Namespace) -> tuple[Settings, Store, str]:
     option("--delete-newer", "with --path: delete the znodes that came later"),
     option("--reuse-numbers", "with --path: do not let parents count on; quicker, but sequence numbers are given out again"),
     option("--dry-run", "show the effect; change nothing"),
+    option("--to FOLDER", "write that moment into a new folder, as the dataDir of a local server; the cluster stays as it is"),
     *NEW_GENERATION,
     on_member=OnMember(
         Document.RESCUE,
         "--latest --before --adopt-cluster-id --path --delete-newer --reuse-numbers --dry-run --confirm --replace-live --abort",
+        when=lambda options: options.to is None,
     ),
 )
 def restore(options: Namespace) -> int:
@@ -259,6 +261,8 @@ def restore(options: Namespace) -> int:
     from zkboot.restore import whole
     from zkboot.restore.moment import point_of
 
+    if options.to is not None:
+        return _restore_to(options)
     settings = settings_of(options)
     show_progress(options)
     if options.path is not None:
@@ -279,6 +283,18 @@ def restore(options: Namespace) -> int:
         options, settings, chosen.effect, f"{chosen.manifest.cluster_id} {chosen.last}", None if options.name else chosen.last
     )
     return loop(options, lambda w, s, tell: whole.restore(w, s, tell, chosen, options.replace_live))
+
+
+def _restore_to(options: Namespace) -> int:
+    from zkboot.restore import export, moment
+
+    others = ("path", "delete_newer", "reuse_numbers", "dry_run", "abort", "replace_live", "instance")
+    if not options.to or any(getattr(options, name) for name in others):
+        raise UsageError("--to needs a folder, and works only with a backup's name, --latest or --before")
+    point = moment.point_of(options.before)
+    settings, store, cluster_id = _past(options)
+    export.write(store, settings, cluster_id, options.name, point, options.to, speaker(options))
+    return DONE
 
 
 def _restore_path(options: Namespace, settings: Settings) -> int:
@@ -308,7 +324,7 @@ def _of_bucket(options: Namespace) -> Settings:
     from zkboot.aws.backups import of_second_bucket
 
     settings = settings_of(options)
-    if not options.copies:
+    if not getattr(options, "copies", False):
         return settings
     if not settings.backup.copy_bucket:
         raise UsageError("there is no second bucket: backup.copy_bucket is not set")
