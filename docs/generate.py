@@ -23,7 +23,7 @@ HERE = Path(__file__).resolve().parent
 NOTE = "<!-- Written by docs/generate.py: change it there, then run `make docs`. -->"
 
 PARTS = {
-    "mend_log": "Before anything else",
+    "incurable": "Before anything else",
     "rewrite_record": "A quorum serves",
     "start_own_data": "No quorum is seen: continue with the data that is there",
     "record_lost": "The cluster has no record",
@@ -55,6 +55,7 @@ def policy() -> str:
     lines += ["", "## Chores", "", "They follow the action. If one fails, the log message says `could not …`.", ""]
     lines += ["| chore | in which turn | what is done |", "|---|---|---|"]
     lines += [f"| {name} | {'any' if chore.always else 'a healthy one'} | {chore.does} |" for name, chore in CHORES.items()]
+    lines += ["", "Before any turn, each minute's check purges old snapshots and logs if a disk fills up."]
     return "\n".join(lines) + "\n"
 
 

@@ -132,6 +132,13 @@ class Origin(NamedTuple):
     whole: bool = False  # it is proved to hold every acknowledged write
 
 
+class Replacement(NamedTuple):
+    """An instance has asked for its own replacement. `at` is the time by S3's clock."""
+
+    instance_id: str
+    at: float
+
+
 class Record(NamedTuple):
     """The cluster's record (`control/<cluster>/record.json`), changed only by compare-and-set."""
 
@@ -149,6 +156,7 @@ class Record(NamedTuple):
     source: str = ""  # of the seed's data: a backup (`zkboot.backup.source`; "" once it was given up), or the seed's archive
     intent: Intent | None = None
     origin: Origin | None = None  # an older zkboot drops it; writes may then have been lost
+    replacement: Replacement | None = None  # the last one; an older zkboot drops it
 
 
 class Data(NamedTuple):
@@ -290,6 +298,19 @@ class Process(NamedTuple):
     out_of_memory: bool = False  # that is why it has ended
 
 
+class Symptom(StrEnum):
+    """What two pulses of a server show, as the end of a message about it."""
+
+    NONE = ""
+    LATE = "did not answer a test write in time"
+    OVERLOADED = "answers test writes too late, but works: it is overloaded, and is not restarted"
+    MUTE = "answers no writes"
+    STALLED = "answers no writes, and commits none"
+    UNFLUSHED = "commits writes, but flushes none to its disk"
+    DEAF = "has closed its election port"
+    DIFFERS = "has another tree than the leader (digest mismatch)"
+
+
 class Pulse(NamedTuple):
     """A test write through a server that says that it serves, and its counters afterwards (None if it does not tell them)."""
 
@@ -300,6 +321,32 @@ class Pulse(NamedTuple):
     flushed: int | None = None  # flushes of its transaction log
     mismatches: int = 0  # transactions after which the digest of its tree was not the leader's
     deaf: bool = False  # its election port is closed
+
+    def symptom(self, earlier: "Pulse | None") -> Symptom:
+        """Overload and a stuck thread both lose the test write. Only the counters tell them apart."""
+        votes = self.mode is not Mode.OBSERVER
+        if self.deaf and votes:
+            return Symptom.DEAF
+        if earlier is None or earlier.zxid >> 32 != self.zxid >> 32:
+            return Symptom.LATE if self.seconds is None else Symptom.NONE
+        if votes and self.zxid > earlier.zxid and self.flushed is not None and self.flushed == earlier.flushed:
+            return Symptom.UNFLUSHED
+        if self.seconds is not None:
+            return Symptom.DIFFERS if self.mismatches > earlier.mismatches else Symptom.NONE
+        if self.answered is not None and self.answered == earlier.answered:
+            return Symptom.STALLED if self.zxid == earlier.zxid else Symptom.MUTE
+        return Symptom.OVERLOADED if earlier.seconds is None else Symptom.LATE
+
+
+class Vitals(NamedTuple):
+    """Whether servers work, whatever they say. "Lately" is within ten times `Limits.start`."""
+
+    symptom: Symptom = Symptom.NONE  # of this node's server
+    others: Mapping[int, bool] = {}  # whether a test write came back, by the id of each other voter that was tried
+    cures: int = 0  # how often this node's server was restarted for a symptom, if it had one lately
+    tries: int = 0  # attempts to start it since it last served
+    idle: float = float("inf")  # seconds since it last loaded or copied data
+    out_of_memory: bool = False  # it has ended for that lately
 
 
 class Quorum(NamedTuple):
@@ -349,6 +396,7 @@ class Group(NamedTuple):
     date: float  # EC2's clock at the answer
     template: str = ""  # from which this node's group launches now; "" if that is unknown
     observers: frozenset[str] = frozenset()  # the instances of the observers' group, which `desired` does not count
+    zones: int = 0  # in how many zones the voters' group has subnets
 
 
 class Backup(NamedTuple):
@@ -422,6 +470,7 @@ class Observation(NamedTuple):
     comparison: Comparison | None | Unknown = None  # read only if this node is the canary
     bucket: str = ""  # which has the record, for messages
     places: Places = Places()
+    vitals: Vitals = Vitals()
     pause: str = ""  # until when the cluster is paused, in words; read only if a pause would hold the decision back
     starts: int = 0  # starts of this node's server that followed each other within `Limits.start`
     since_start: float = float("inf")  # seconds since the last of them
@@ -454,6 +503,8 @@ class Action(StrEnum):
     STOP = "stop"  # stop a server that runs on data that it may not use
     RESEED = "reseed"
     RESTORE = "restore"
+    STOP_STUCK = "stop stuck"  # stop a server that says that it serves, and does not work
+    REPLACE = "replace"  # ask Auto Scaling to replace this instance
     MEND = "mend"  # a torn log
     ARCHIVE = "archive"  # a damaged disk
 

@@ -6,7 +6,21 @@ Every method may raise `UnknownFact`: a fact could not be learned, or it is unkn
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, Protocol
 
-from zkboot.model import Archive, Backup, Change, Comparison, Configuration, Disk, Group, Identity, Level, Me, Mode, Process
+from zkboot.model import (
+    Archive,
+    Backup,
+    Change,
+    Comparison,
+    Configuration,
+    Disk,
+    Group,
+    Identity,
+    Level,
+    Me,
+    Mode,
+    Process,
+    Pulse,
+)
 
 
 class Stored(NamedTuple):
@@ -74,6 +88,9 @@ class GroupApi(Protocol):
     def abandon(self, hook: str, instance_id: str = "") -> bool:
         """As `complete`, but with ABANDON: Auto Scaling gives the launch up, and terminates the instance."""
 
+    def set_unhealthy(self) -> None:
+        """Ask Auto Scaling to replace this instance. Raises Denied if the role may not."""
+
     def heartbeat(self, hook: str) -> None:
         """Extend the time of the lifecycle hook."""
 
@@ -136,6 +153,9 @@ class ServerApi(Protocol):
 
     def ask(self, addresses: frozenset[str]) -> dict[str, Peer | None]:
         """Send `srvr` to all addresses at once. The value is None for a server that does not answer in time."""
+
+    def pulse(self, address: str) -> Pulse | None:
+        """Send a test write through that server, which changes no znode. None if the server does not say that it serves."""
 
     def view(self, address: str) -> View:
         """The configuration and the identity znode, read through that server."""

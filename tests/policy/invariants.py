@@ -10,8 +10,8 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from tests.policy.facts import Facts, rank
-from zkboot.model import Action, Decision, DiskState, Holds, Role, State, Unknown
-from zkboot.policy.terms import ACCEPTED, NO_QUORUM, SILENT, TOO_FEW, UNSEEN, too_few_at
+from zkboot.model import Action, Decision, DiskState, Holds, Role, State, Symptom, Unknown
+from zkboot.policy.terms import ACCEPTED, NO_QUORUM, SILENT, STUCK, TOO_FEW, UNSEEN, UNWELL, too_few_at
 
 Holding = Callable[[Facts, Decision], bool]
 
@@ -23,7 +23,7 @@ class Invariant(NamedTuple):
 
 
 ALL: list[tuple[Invariant, frozenset[Action]]] = []
-EVERY = frozenset(Action) - {Action.MEND, Action.ARCHIVE}  # a repair comes before all else, and has its own invariants
+EVERY = frozenset(Action) - {Action.MEND, Action.ARCHIVE, Action.STOP_STUCK, Action.REPLACE}  # repairs have their own
 STARTS = (Action.START, Action.RESTART)
 PASSIVE = (Action.WAIT, Action.HALT, Action.HEALTHY)
 NEW_GENERATION = (Action.RESEED, Action.RESTORE)
@@ -70,6 +70,29 @@ def nobody_waits_for_a_damaged_disk(f: Facts, d: Decision) -> bool:
     known = f.seen.quorum is None and not f.unknown.keys() & {"record", "reports"} and not (f.record and f.record.intent)
     may = known and f.disk.state is DiskState.DAMAGED and not f.disk.torn and not f.running
     return may if d.action is Action.ARCHIVE else not (may and f.me in f.reports and f.reports[f.me].holds is Holds.DATA)
+
+
+@invariant(*Action)
+def only_the_server_with_the_fault_is_stopped(f: Facts, d: Decision) -> bool:
+    """A stuck server is stopped after a while; never one that is overloaded, differs, or only waits for a stuck leader."""
+    symptom, held = f.seen.vitals.symptom, f.seen.condition_ages.get(STUCK)
+    if held is None or held.seconds < f.seen.limits.staleness:
+        return d.action is not Action.STOP_STUCK
+    faults = [Symptom.DEAF, Symptom.UNFLUSHED] + [Symptom.STALLED] * (f.seen.server.mode == "leader")
+    faults += [Symptom.STALLED, Symptom.MUTE] * any(f.seen.vitals.others.values())
+    return (d.action is Action.STOP_STUCK) == (symptom in faults)
+
+
+@invariant(*Action)
+def a_member_is_replaced_only_if_all_else_is_well(f: Facts, d: Decision) -> bool:
+    """A member that stays down asks for its replacement if all others serve and are in service, and none has asked lately."""
+    held = f.seen.condition_ages.get(UNWELL)
+    if held is None or held.seconds < f.seen.limits.replace_after or f.serving or not (f.quorum and f.group and f.record):
+        return d.action is not Action.REPLACE
+    well = len(f.quorum.serving) == len(f.quorum.configuration.voters) - 1
+    calm = all(i.lifecycle == "InService" for i in f.group.instances.values())
+    lately = f.record.replacement is not None and f.seen.date - f.record.replacement.at < 6 * 3600
+    return (d.action is Action.REPLACE) == (well and calm and not lately)
 
 
 # --- an unknown fact is not an absent fact

@@ -24,6 +24,7 @@ from tests.policy.space import (
     PIECES,
     alone_first_creation,
     alone_what_others_built,
+    among_ailing,
     among_canaries,
     among_newcomers,
     among_what_others_built,
@@ -39,7 +40,7 @@ from zkboot.policy.table import ROWS, Row
 from zkboot.policy.terms import ADOPTED, TOO_FEW, absent
 
 STRIDE, MOST, DRAWN = 67, 45, 3_000
-SMALL = (alone_first_creation, alone_what_others_built, among_canaries, among_newcomers, among_what_others_built)
+SMALL = (among_ailing, alone_first_creation, alone_what_others_built, among_canaries, among_newcomers, among_what_others_built)
 Patch = tuple[object, str, object]
 
 

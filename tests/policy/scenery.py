@@ -33,18 +33,21 @@ from zkboot.model import (
     Process,
     Quorum,
     Record,
+    Replacement,
     Report,
     Role,
     Scope,
     Server,
     State,
+    Symptom,
     Unknown,
+    Vitals,
 )
-from zkboot.policy.terms import ALONE, AS_GOOD, NO_QUORUM, SILENT, UNSEEN, absent, too_few_at
+from zkboot.policy.terms import ALONE, AS_GOOD, NO_QUORUM, SILENT, STUCK, UNSEEN, UNWELL, absent, too_few_at
 
 CLUSTER, FOREIGN_CLUSTER = "cluster-of-ours", "cluster-of-others"
 SCOPE = Scope("1", "eu-west-1", "vpc-1", "keepers")
-LIMITS = Limits(auto_restore=3600.0, backups=True, canary=60.0)
+LIMITS = Limits(auto_restore=3600.0, backups=True, canary=60.0, replace_after=90.0)
 NOW, FOUND, REVISION, GENERATION, EPOCH = 10_000.0, 1_000.0, 7, 2, 2
 GONE = 10  # the id of a terminated seed
 PATIENCE = {"short": 5.0, "long": 100.0}
@@ -182,6 +185,10 @@ class Among(NamedTuple):
     in_step: bool = False
     proved: bool = True
     canary: str = "no"  # this node's launch template: "no" is that of the others
+    symptom: Symptom = Symptom.NONE
+    others_write: bool = True  # a test write through another voter comes back
+    ailing: str = "no"  # how long this node's server has been stuck or down
+    replaced: str = "never"  # when another member asked for its replacement
     never_vote: tuple[int, ...] = ()  # the servers whose instances are in the observers' group
 
 
@@ -429,7 +436,18 @@ def silence_of(server: str) -> dict[str, ConditionAge]:
 
 
 def observe(s: Situation) -> Observation:
-    return observe_alone(s) if isinstance(s, Alone) else observe_among(s)
+    return observe_alone(s) if isinstance(s, Alone) else with_vitals(s, observe_among(s))
+
+
+def with_vitals(s: Among, seen: Observation) -> Observation:
+    if s.ailing == "no":
+        return seen
+    if s.replaced != "never" and isinstance(seen.record, Record):
+        seen = seen._replace(
+            record=seen.record._replace(replacement=Replacement("i-77", -100_000.0 * (s.replaced == "long ago")))
+        )
+    ages = {**seen.condition_ages, **dict.fromkeys((STUCK, UNWELL), ConditionAge(PATIENCE[s.ailing], FOUND))}
+    return seen._replace(vitals=Vitals(s.symptom, {2: s.others_write}, tries=0 if s.symptom else 3), condition_ages=ages)
 
 
 def observe_alone(s: Alone) -> Observation:

@@ -34,6 +34,7 @@ from tests.policy.scenery import (
     serving_voters,
     stage,
 )
+from zkboot.model import Symptom
 
 
 class Rule(NamedTuple):
@@ -469,6 +470,21 @@ def sizes(kinds: tuple[str, ...], most: int) -> list[tuple[str, ...]]:
 # --- the whole space
 
 
+def among_ailing(record: str) -> Iterator[Among]:
+    """Yield servers that stay down, and servers with a bad pulse."""
+    for ailing, replaced, other, lifecycle in product(
+        ("long", "short"), ("never", "lately", "long ago"), ("serves", "silent", "terminating"), ("InService", "Pending:Wait")
+    ):
+        voters = ("serves", "serves", "serves", other)
+        yield Among(
+            record=record, server="stopped", desired=5, voters=voters, lifecycle=lifecycle, ailing=ailing, replaced=replaced
+        )
+    for ailing, symptom, server, others, taken in product(
+        ("long", "short"), Symptom, ("leads", "follows"), (True, False), ("no", "yes")
+    ):
+        yield Among(record=record, server=server, terminating=taken, symptom=symptom, others_write=others, ailing=ailing)
+
+
 class Part(NamedTuple):
     """A part of the space: one enumeration over some records."""
 
@@ -517,6 +533,7 @@ PARTS: tuple[Part, ...] = (
         ("created, seed other", "creating, seed me, started"),
     ),
     Part("quorum: what others built is taken in", among_what_others_built, ("created, seed other", "created, seed me")),
+    Part("quorum: servers that are half dead", among_ailing, ("created, seed other",)),
     Part("quorum: newcomers", among_newcomers, ("created, seed other", "reseeding, seed other, started")),
     Part(
         "quorum: the canary of a new image or setting", among_canaries, ("created, seed other", "reseeding, seed other, started")

@@ -94,6 +94,9 @@ class Members:
     def ask(self, addresses: frozenset[str]) -> dict[str, Peer | None]:
         return {address: self._answer(address) for address in addresses} if self.serves else dict.fromkeys(addresses)
 
+    def pulse(self, address: str) -> None:
+        """A pulse asks AWS nothing."""
+
     def _answer(self, address: str) -> Peer | None:
         server = self.by_address.get(address)
         if server is None:

@@ -70,6 +70,8 @@ class Process:
         self.ready = now + 0.4
         self.state = State.STARTING
         self.alive = True
+        self.gray = ""  # "stuck", "unflushed", "deaf", "differs" or "overloaded"; only a stuck leader affects the others
+        self.pulses = self.answered = self.flushed = 0
         self.pending = files.next if files.next and files.next.version > files.committed.version else None
         self._seen: tuple[Configuration | None, Configuration | None] = (None, None)
         self._electorates: tuple[tuple[frozenset[Key], int], ...] = ()
@@ -423,7 +425,7 @@ class Ensemble:
     # --- writes
 
     def can_acknowledge(self, leader: Process) -> bool:
-        return leader.enough(voting(leader, (leader, *self._receivers(leader))))
+        return leader.gray != "stuck" and leader.enough(voting(leader, (leader, *self._receivers(leader))))
 
     def in_vain(self, leader: Process) -> bool:
         """Return whether the server leads with a proposed configuration that is not committed yet."""
@@ -503,7 +505,7 @@ class Ensemble:
         Raises Refused if nothing changed, and Lost if this is unknown. `deaf` holds addresses that hear nothing of the change.
         """
         leader = self.leader_of(through)
-        if leader is None or leader.state is not State.LEADING:
+        if leader is None or leader.state is not State.LEADING or "stuck" in (leader.gray, through.gray):
             raise Lost
         # A leader that is cut off does not know it yet, and sends its proposal to the servers that it still reaches.
         followers = [f for f in leader.heard if f.leader is leader and self.in_step(f) and not f.behind]

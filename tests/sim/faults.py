@@ -25,7 +25,7 @@ class Faults:
     def __init__(self, sim: Simulation, seed: int) -> None:
         self.sim, self.seed = sim, seed
         self.random = random.Random(f"chaos {seed}")
-        self.two_versions = self.late_disks = self.orderly = False
+        self.two_versions = self.late_disks = self.orderly = self.gray = False
         self.wishes: random.Random | None = None  # each new instance has another setting zookeeper.tls
 
     @property
@@ -48,6 +48,7 @@ class Faults:
             self.lag: 2,
             self.jump: 1,
             self.stop_instances: 6 if self.orderly else 0,
+            self.half_dead: 12 if self.gray else 0,
             self.upgrade: 3 if self.two_versions else 0,
         }
 
@@ -154,6 +155,12 @@ class Faults:
     def stop_instances(self) -> None:
         for node in self.some():
             self.sim.stop_instance(node, self.a_while())
+
+    def half_dead(self) -> None:
+        for node in self.some():
+            if process := node.process():
+                process.gray = self.random.choice(("stuck", "stuck", "unflushed", "deaf"))
+                node.tell(f"its server is {process.gray}")
 
     def part(self) -> None:
         self.sim.part(*self.some())

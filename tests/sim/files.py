@@ -70,6 +70,7 @@ class Files:
 
     def __init__(self) -> None:
         self.mounted = True
+        self.read_only = False
         self.begun = 0  # how often this node started from an empty disk or a backup
         self.new_root()
         self.new_volume()
@@ -339,6 +340,8 @@ class NodeDisk:
     def _mounted(self) -> Files:
         if not self._files.mounted:
             raise UnknownFact("the data volume is not mounted")
+        if self._files.read_only:
+            raise UnknownFact("Read-only file system")
         return self._files
 
     def _undamaged(self) -> Files:

@@ -168,7 +168,7 @@ class Asked:
     def __init__(self, node: Node) -> None:
         self._node, self._link = node, node.link
 
-    def reconfigure(self, address: str, password: str, change: Change) -> Configuration:
+    def reconfigure(self, address: str, password: str, change: Change, done: object = None) -> Configuration:
         frozen = self._node.sim.islands
         if not frozen:
             return self._link.reconfigure(address, password, change)

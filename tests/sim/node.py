@@ -186,6 +186,10 @@ class Link:
             raise Killed
         return abandoned
 
+    def set_unhealthy(self) -> None:
+        self.asked("set unhealthy")
+        self.node.machine.lifecycle = "Terminating:Wait"
+
     def heartbeat(self, hook: str) -> None:
         self.asked("heartbeat")
 
@@ -245,11 +249,24 @@ class Link:
             raise UnknownFact(f"{address}:2181 does not serve")
         return found
 
+    def pulse(self, address: str) -> model.Pulse | None:
+        """Its transactions are left out of the logs."""
+        self.node.point("pulse")
+        found, ensemble = self._serving(address), self._sim.ensemble
+        leader = ensemble.leader_of(found)
+        works = leader is not None and ensemble.can_acknowledge(leader) and found.gray != "stuck"
+        found.pulses += 1
+        found.answered += works
+        found.flushed += found.gray != "unflushed"
+        zxid = max(found.served, found.files.current_epoch << EPOCH_BITS) + found.answered
+        seconds, mismatches = 0.001 if works and found.gray != "overloaded" else None, found.pulses * (found.gray == "differs")
+        return model.Pulse(seconds, ensemble.mode(found), zxid, found.answered, found.flushed, mismatches, found.gray == "deaf")
+
     def view(self, address: str) -> View:
         self.node.point("view")
         found = self._serving(address)
         leader = self._sim.ensemble.leader_of(found)
-        if leader is not None and self._sim.ensemble.in_vain(leader):
+        if leader is not None and (self._sim.ensemble.in_vain(leader) or "stuck" in (leader.gray, found.gray)):
             raise UnknownFact(f"{address}:2181 gave no session within 15 s: it may be without a quorum")
         return View(found.committed, self._sim.ensemble.identity(found))
 

@@ -14,22 +14,26 @@ from zkboot.policy.cluster_view import ClusterView
 from zkboot.settings.loading import Settings
 from zkboot.world import World
 
-READS = ("get ", "list ", "secret ", "describe", "taken", "process", "ask", "view", "disk read", "read manifest")
+READS = ("get ", "list ", "secret ", "describe", "taken", "process", "ask", "pulse", "view", "disk read", "read manifest")
 RECORD = "put control/c/record.json"
 JOINS, SEEDS = {Action.JOIN, Action.REJOIN}, {Action.CREATE, Action.SEED}
 # For each effect: the actions that always have it, and those that may have it.
 EFFECTS: dict[str, tuple[set[Action], set[Action]]] = {
     "server start": ({Action.START, Action.RESTART, *JOINS}, SEEDS),
     "server stop": (
-        {Action.STOP, Action.RESTART, Action.LEAVE, Action.LET_GO, Action.RESEED, Action.RESTORE, *JOINS},
+        {Action.STOP, Action.STOP_STUCK, Action.RESTART, Action.LEAVE, Action.LET_GO, Action.RESEED, Action.RESTORE, *JOINS},
         {Action.OBEY, Action.REPORT, *SEEDS},
     ),
     "rewind": (set(), {Action.SEED}),
+    "set unhealthy": ({Action.REPLACE}, set()),
     "mend": ({Action.MEND}, set()),
     "archive": ({Action.ARCHIVE}, {Action.SEED, *JOINS}),
     "reconfigure request": ({Action.RECONFIGURE, Action.LEAVE}, set()),
     "prove request": ({Action.PROVE}, {Action.REJOIN}),
-    RECORD: ({Action.ADOPT, Action.SET_CREATED, Action.RESEED, Action.RESTORE, *SEEDS}, {Action.WITHDRAW, *JOINS}),
+    RECORD: (
+        {Action.REPLACE, Action.ADOPT, Action.SET_CREATED, Action.RESEED, Action.RESTORE, *SEEDS},
+        {Action.WITHDRAW, *JOINS},
+    ),
 }
 
 

@@ -32,6 +32,7 @@ BACKED_UP = 3  # one in so many schedules has backups, and each other of these h
 CHANGES_TLS = 4  # in one of so many schedules, the operator changes the setting zookeeper.tls at any time
 NEW_IMAGES = 7  # in one of so many schedules, the image changes again and again, so that there are canaries
 ORDERLY = 5  # in one of so many schedules, EC2 shuts instances down in order before it stops or terminates them
+GRAY = 11  # in one of so many schedules, servers get half dead, and members soon ask for their replacement
 FORGETFUL = 0.3  # the share of schedules in which EC2 soon forgets terminated instances
 PARTS = (
     *(f"fault {number}" for number in range(MOST_FAULTS)),
@@ -49,6 +50,7 @@ PARTS = (
     "tls",
     "new images",
     "orderly ends",
+    "gray",
 )
 
 
@@ -108,6 +110,9 @@ class Schedule:
         sim.fleet.new_images = self.seed % NEW_IMAGES == 1 and "new images" not in self.left_out
         if self.seed % ORDERLY == 4 and "orderly ends" not in self.left_out:
             self.faults.orderly, sim.fleet.orderly = True, sim.shut_down
+        if self.seed % GRAY == 2 and "gray" not in self.left_out:
+            self.faults.gray = True
+            sim.settings = sim.settings._replace(ensemble=sim.settings.ensemble._replace(replace_after=15.0))
         begun = choice(("nothing", "created", "whole", "whole"))
         if begun == "created":
             sim.run(BEGUN, sim.created)

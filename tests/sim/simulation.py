@@ -367,6 +367,8 @@ class Simulation(Scheduler):
             return False
         if process is None or self.ensemble.mode(process) is Mode.NONE:
             return False
+        if process.gray == "stuck" or (process.gray in ("deaf", "unflushed") and process.is_voter()):
+            return False
         return node.last_at > max(node.booted, self.now - 4 * REST)
 
     def halted_rightly(self) -> bool:

@@ -18,6 +18,7 @@ from zkboot.model import (
     Intent,
     Origin,
     Record,
+    Replacement,
     Report,
     Role,
     Scope,
@@ -76,6 +77,7 @@ records = st.builds(
     members=st.dictionaries(server_ids, st.builds(Claim, words, addresses, words, instants, st.integers(0, 3)), max_size=4),
     source=st.just("") | words,
     intent=st.none() | st.builds(Intent, st.sampled_from(documents.COMMANDS), words, st.just("") | words, instants),
+    replacement=st.none() | st.builds(Replacement, words, instants),
     origin=st.none() | st.builds(Origin, instants, counts, st.booleans()),
 )
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.test_cli_render import SERVING
+from tests.cli.situation import SERVING
 from zkboot.errors import UnknownFact
 from zkboot.host import systemd
 from zkboot.loop import repeat, rest

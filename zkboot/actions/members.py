@@ -5,11 +5,12 @@ from contextlib import suppress
 
 from zkboot.actions.context import ActionContext, password
 from zkboot.actions.server import archive, prepare_tls, release, start, stop
-from zkboot.actions.writing import claim, look_again, report_joining, report_membership
-from zkboot.errors import Stale, UnknownFact
-from zkboot.model import Configuration, DiskState, Identity, Mode
+from zkboot.actions.writing import claim, look_again, replace_record, report_joining, report_membership
+from zkboot.errors import Denied, Stale, UnknownFact
+from zkboot.model import Configuration, DiskState, Identity, Mode, Replacement
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.configurations import address_of, configuration_of_seed, with_me_as_observer
+from zkboot.policy.terminating import is_dispensable
 from zkboot.policy.terms import majority
 from zkboot.policy.trust import damaged_if_foreign
 from zkboot.steps import step
@@ -123,6 +124,18 @@ def abandon(a: ActionContext) -> str:
     return a.decision.reason + ("" if abandoned else not_waiting(hook))
 
 
+def ask_for_replacement(a: ActionContext) -> str | None:
+    """The record comes first, so that two members never ask at once."""
+    replace_record(a, a.record._replace(replacement=Replacement(a.me.instance_id, a.seen.date)), "note replacement")
+    try:
+        with step("set unhealthy"):
+            a.world.group.set_unhealthy()
+    except Denied as denied:
+        command = f"aws autoscaling set-instance-health --health-status Unhealthy --instance-id {a.me.instance_id}"
+        return f"{a.decision.reason}; WARNING: that was refused ({denied}). Replace it yourself: `{command}`"
+    return None
+
+
 def not_waiting(hook: str) -> str:
     return f"; no lifecycle hook {hook} waits for it: if the instance stays in Pending:Wait, correct aws.launch_hook"
 
@@ -153,7 +166,7 @@ def expect_no_new_data(a: ActionContext) -> None:
     """
     state = a.seen.disk.state
     taken_over = state is DiskState.EMPTY and a.world.disk.read().state is not DiskState.EMPTY
-    if taken_over or (state is DiskState.DAMAGED and a.world.disk.read().torn):
+    if taken_over or (state is DiskState.DAMAGED and not is_dispensable(a.view) and a.world.disk.read().torn):
         raise Stale("the disk has more data than was seen while its server ran: checking again before termination continues")
 
 

@@ -45,9 +45,9 @@ def amend_record(a: ActionContext, change: Callable[[Record], Record], name: str
 def stage(record: Record) -> Record:
     """The part of the record that must not change during an action.
 
-    Everything but the claims, the revision, the origin, and whether the seed has started: only the seed itself changes that.
+    Everything but the claims, the revision, what an older zkboot drops, and `started`, which only the seed itself changes.
     """
-    return record._replace(revision=0, nonce="", started=False, members={}, origin=None)
+    return record._replace(revision=0, nonce="", started=False, members={}, origin=None, replacement=None)
 
 
 def write_report(a: ActionContext, holds: Holds) -> Report:

@@ -5,11 +5,11 @@ Durations are measured by the clock since boot. So a new boot forgets them and k
 
 from typing import Any, Literal, TypedDict, cast
 
-from zkboot.model import ConditionAge, Me, Scope
+from zkboot.model import ConditionAge, Me, Pulse, Scope
 from zkboot.world import World
 
 KEPT_OVER_BOOTS = ("me", "copied", "created", "let_in", "server_id", "address", "version", "went_back")
-Moment = Literal["audited", "deleted", "reported", "started"]
+Moment = Literal["audited", "deleted", "reported", "started", "stuck", "progressed", "out_of_memory"]
 
 
 class Noted(TypedDict, total=False):
@@ -24,9 +24,20 @@ class Noted(TypedDict, total=False):
     went_back: float  # when the last generation began that may lack writes, by S3's clock; for a metric
     restarts: int
     starts: int
+    pulse: dict[str, Any]  # the fields of the last `Pulse`; {} if there was none
+    cures: int  # this and the next: see `Vitals`
+    tries: int
+    moved: int  # `Process.moved` at the last progress
+    impaired: str  # what is wrong with this server. This and the next three are for metrics
+    stalled: bool  # no write came back, and the zxid stands still
+    mute: int  # other voters that say that they serve, and answer no write
+    crowded: bool  # the quorum depends on one zone, although the subnets allow better
     started: float  # each `Moment` is in seconds since boot
     reported: float
     deleted: float
+    stuck: float
+    progressed: float
+    out_of_memory: float
     audited: float  # this and what follows is for the quick check
     healthy: bool
     let_in: bool  # the launch hook is completed
@@ -35,6 +46,11 @@ class Noted(TypedDict, total=False):
     address: str
     met_version: int  # of the configuration, in the last healthy turn
     version: int  # in the last two
+
+
+def last_pulse(state: Noted) -> Pulse | None:
+    fields = state.get("pulse", {})
+    return Pulse(**fields) if fields.keys() == set(Pulse._fields) else None
 
 
 class Notes:

@@ -12,6 +12,7 @@ from typing import NamedTuple, TypeVar
 from zkboot.errors import UnknownFact
 from zkboot.host.logs import where_to_look
 from zkboot.loop.memory import Notes
+from zkboot.loop.vitals import own_vitals, pulse_of, with_others
 from zkboot.model import (
     SERVING,
     Backup,
@@ -29,6 +30,8 @@ from zkboot.model import (
     Record,
     Report,
     Server,
+    State,
+    Symptom,
     Unknown,
 )
 from zkboot.policy import canary, losses, plan, reported
@@ -79,7 +82,11 @@ def observe(world: World, settings: Settings, notes: Notes) -> Seen:
     group = learn(lambda: world.group.describe(asked))
     gone = of_terminated(me, record, group)  # to wait for an answer of these would take a second in each turn
     peers = {**dict.fromkeys(gone), **world.server.ask(candidates(me, disk, record, group) - gone)}
-    quorum, foreign = find_quorum(world, me, disk, record, peers)
+    begins = isinstance(record, Record) and record.state is not State.CREATED and server.age < settings.timing.start_limit
+    in_use = server.mode in SERVING and disk.identity is not None and not begins
+    vitals = own_vitals(notes, server, pulse_of(world, me.address) if in_use else None, settings.timing.start_limit)
+    stalled = me.address if vitals.symptom is Symptom.STALLED else ""
+    quorum, foreign = find_quorum(world, me, disk, record, peers, stalled)
     serving = peers.get(me.address) if isinstance(quorum, Quorum) else None
     disk = damaged_if_deleted(disk, serving, notes, settings.limits().staleness)
     strangers = unclaimed(record, quorum.configuration) if isinstance(record, Record) and isinstance(quorum, Quorum) else ()
@@ -106,6 +113,7 @@ def observe(world: World, settings: Settings, notes: Notes) -> Seen:
         restarts=notes.state.get("restarts", 0),
         bucket=settings.aws.bucket,
         places=Places(settings.aws.launch_hook, settings.aws.termination_hook, archives, where_to_look(settings)),
+        vitals=vitals,
         starts=notes.state.get("starts", 0),
         since_start=notes.since("started"),
         since_report=notes.since("reported"),
@@ -121,7 +129,7 @@ def observe(world: World, settings: Settings, notes: Notes) -> Seen:
             seen = seen._replace(record=again)
         elif again:
             return observe(world, settings, notes)
-    seen = with_backup(world, seen)
+    seen = with_backup(world, with_others(world, ClusterView(seen), peers))
     if canary.is_compared(ClusterView(seen)):
         assert isinstance(quorum, Quorum)
         leader = next(s.address for s in quorum.configuration.servers if s.id == quorum.leader)
@@ -264,9 +272,12 @@ def serving_unrecorded(peers: dict[str, Peer | None]) -> tuple[str, ...]:
 
 
 def find_quorum(
-    world: World, me: Me, disk: Disk, record: Record | None | Unknown, peers: dict[str, Peer | None]
+    world: World, me: Me, disk: Disk, record: Record | None | Unknown, peers: dict[str, Peer | None], stalled: str = ""
 ) -> tuple[Quorum | None | Unknown, Foreign | None]:
-    """Find the leader of this cluster and generation and its members, and a foreign leader that claims this node's server."""
+    """Find the leader of this cluster and generation and its members, and a foreign leader that claims this node's server.
+
+    No time is lost with a leader at the address `stalled`.
+    """
     leaders = {
         a: p
         for a, p in peers.items()
@@ -278,6 +289,9 @@ def find_quorum(
     for address, leader in leaders.items():
         if not leader.quorum_size:
             found = found or Unknown(f"the leader at {address} refuses `mntr`: write {WHITELIST} into its zoo.cfg, restart it")
+            continue
+        if address == stalled:
+            found = found or Unknown(f"the leader at {address} commits nothing")
             continue
         view = learn(lambda at=address: world.server.view(at))  # type: ignore[misc]
         if isinstance(view, Unknown):

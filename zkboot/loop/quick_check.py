@@ -1,28 +1,32 @@
 """The quick check: `recover` ends at once if this node is healthy, without asking AWS.
 
 It asks the local server and the instance metadata, and reads the configuration and the notes of earlier turns. Any doubt and any
-error leads to a full turn. It only writes the metrics, so it takes no lock.
+error leads to a full turn. It also writes the metrics, notes the pulse, and purges a disk that fills up.
 
 A healthy node runs this every minute, so no slow module may be imported here.
 """
 
 import json
+import sys
 import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from typing import Any, NamedTuple, cast
 
 from zkboot import files
 from zkboot.aws.imds import Imds
 from zkboot.errors import ZkbootError
 from zkboot.host.clock import NodeClock
-from zkboot.loop.memory import Noted
+from zkboot.loop.lock import Busy, node_lock
+from zkboot.loop.memory import Noted, last_pulse
 from zkboot.model import SERVING, Configuration, Mode, Role
 from zkboot.monitoring import figures
 from zkboot.settings.keys import Settings
 from zkboot.settings.loading import load
+from zkboot.stream.purge import purge
 from zkboot.tls.status import is_late
 from zkboot.world import Peer
-from zkboot.zookeeper import configuration, fourletter, tls_folder
+from zkboot.zookeeper import configuration, fourletter, pulse, tls_folder
 
 TIMER = ["recover", "--quiet"]
 OTHERS_AUDIT = 6  # the other members do a full turn this many times less often than the leader
@@ -56,8 +60,11 @@ def ends_here(argv: list[str]) -> bool:
 def healthy(settings: Settings) -> str:
     """The message of a healthy node, after its metrics are written; "" if a full turn is needed."""
     try:
+        with suppress(OSError):  # here, because a full disk must be purged also if no turn gets as far as its chores
+            if purged := purge(settings):
+                print(purged, file=sys.stderr)
         facts = _gather(settings)
-        if doubt(facts) or facts.answer is None:
+        if doubt(facts) or facts.answer is None or not _writes_come_back(settings, facts):
             return ""
         figures.write(settings, figures.HEALTHY)
     except Exception:
@@ -141,6 +148,21 @@ def _gather(settings: Settings) -> Facts:
         and any(name.startswith("log.") for name in files.listing(f"{node.log_dir}/version-2")),
         certificate_days=tls_folder.days(node.conf_dir, clock.now()),
     )
+
+
+def _writes_come_back(settings: Settings, facts: Facts) -> bool:
+    """Take this server's pulse, and note it for the next check. The leader also tries the other voters."""
+    address, path = facts.state["address"], f"{settings.node.state_dir}/state.json"
+    own = pulse.take(settings, address)
+    if own is None or facts.configuration is None:
+        return True  # it refuses this client, and a full turn would learn no more
+    voters = facts.configuration.voters if own.mode is Mode.LEADER else ()
+    others = (pulse.take(settings, voter.address) for voter in voters if voter.address != address)
+    well = not own.symptom(last_pulse(facts.state)) and all(other is None or other.seconds is not None for other in others)
+    with suppress(Busy, OSError), node_lock(settings.node.state_dir, 0.0, print, NodeClock()):
+        noted = _read_json(path) | {"pulse": own._asdict()} | ({} if well else {"healthy": False})
+        files.write(path, json.dumps(noted, sort_keys=True, indent=1) + "\n")
+    return well
 
 
 def _settled(ask: Callable[[], Peer | None]) -> Peer | None:

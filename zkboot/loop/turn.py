@@ -13,6 +13,7 @@ from zkboot.loop.chores import do_chores
 from zkboot.loop.hooks import deadline, keep_waiting, keeper
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import NOBODY, Seen, learn, observe
+from zkboot.loop.vitals import note_vitals
 from zkboot.model import Action, Decision, Observation, State, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.reports import with_report
@@ -105,6 +106,7 @@ def prepare(world: World, settings: Settings, notes: Notes, found: Seen, decisio
             seen = with_report(seen, put_report(world, settings, seen, view, decision.report))
         notes.mark("reported")
     note(world, settings, notes, decision)
+    note_vitals(notes, view, decision)
     if decision.action is not Action.HEALTHY:
         notes.state["healthy"] = False
     if view.serves and view.quorum is not None:
@@ -139,7 +141,7 @@ def carry_out(world: World, settings: Settings, notes: Notes, found: Seen, decis
     chores, done = do_chores(context)
     if decision.action is Action.HEALTHY:
         allow_quick_checks(notes, view)
-        notes.state["healthy"] = done
+        notes.state["healthy"] = done and not (seen.vitals.symptom or seen.vitals.cures or notes.state.get("mute"))
         notes.save()
     return sentence + chores
 

@@ -4,11 +4,24 @@ table.py is the whole policy on one page. cluster_view.py has the terms that its
 """
 
 from zkboot.model import Decision, DiskState, Holds, Observation, Unknown
-from zkboot.policy import canary, joining
+from zkboot.policy import canary, health, joining
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.reports import due_report, report_of, with_report
 from zkboot.policy.table import BY_NUMBER, ROWS, RULES, Row, why_not
-from zkboot.policy.terms import ALONE, AS_GOOD, NO_QUORUM, SILENT, TOO_FEW, UNSEEN, absent, too_few_at, unclaimed
+from zkboot.policy.terms import (
+    ALONE,
+    AS_GOOD,
+    DIFFERS,
+    NO_QUORUM,
+    SILENT,
+    STUCK,
+    TOO_FEW,
+    UNSEEN,
+    UNWELL,
+    absent,
+    too_few_at,
+    unclaimed,
+)
 
 
 def plan(seen: Observation) -> Decision:
@@ -44,8 +57,9 @@ def decide(seen: Observation, rows: tuple[Row, ...] | None = None) -> Decision:
 
 def conditions(w: ClusterView) -> tuple[str, ...]:
     """The conditions whose duration matters later: those that hold now, and earlier ones whose state is unknown now."""
-    held = w.seen.condition_ages
+    held = [name for name in w.seen.condition_ages if name not in (STUCK, DIFFERS, UNWELL)]
     found = [SILENT] if w.seen.server.running and not w.serves else []
+    found += health.ailments(w)
     found += [UNSEEN] if w.quorum is None else []
     if isinstance(w.seen.quorum, Unknown):
         return (*found, *(name for name in held if name not in (NO_QUORUM, SILENT, UNSEEN) and not name.startswith(TOO_FEW)))

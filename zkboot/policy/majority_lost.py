@@ -4,15 +4,28 @@ from zkboot.model import Action, Backup, Data, Decision, DiskState, Holds, Repor
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.creating import adopting
 from zkboot.policy.losses import Rank, has_all
-from zkboot.policy.shared import TERMINATING, halt, say
-from zkboot.policy.terms import majority, rank
+from zkboot.policy.shared import TERMINATING, halt, lasting, say
+from zkboot.policy.terms import NO_QUORUM, majority, rank
 
 
 def wait_for_election(w: ClusterView) -> Decision:
     return say(
         Action.WAIT,
         f"waiting for an election: {len(w.remaining)} of {len(w.voters)} voters can still vote "
-        f"({w.names(w.remaining)}); {majority(len(w.voters))} are enough to elect a leader{left_stopped(w)}",
+        f"({w.names(w.remaining)}); {majority(len(w.voters))} are enough to elect a leader{left_stopped(w)}{hanging(w)}",
+    )
+
+
+def hanging(w: ClusterView) -> str:
+    """What to do about voters that have not reported for long. Auto Scaling replaces only one at a time, and waits for it."""
+    long = max(2 * w.seen.limits.start, 3 * w.seen.limits.report)
+    holders = (i for v in w.remaining if (i := w.instance_of(v)) and i != w.seen.me.instance_id)
+    silent = [i for i in holders if i not in w.reports or w.seen.date - w.reports[i].read > long]
+    if not silent or not lasting(w, NO_QUORUM, long):
+        return ""
+    return (
+        f"; no report comes from {', '.join(silent)}. If an instance hangs and a reboot does not help, terminate it, which loses "
+        f"the writes that only it has: `aws ec2 terminate-instances --instance-ids {silent[0]}`"
     )
 
 

@@ -12,8 +12,9 @@ def too_soon_to_tell(w: ClusterView) -> bool:
     """It is unknown whether an ensemble serves, and not yet for long enough to act as after a reboot.
 
     A leader whose new voters cannot commit a change keeps leading while the old voters follow, but it accepts no clients.
+    A stopped voter does not wait: its vote may be the one that is missing.
     """
-    return isinstance(w.seen.quorum, Unknown) and not lasting(w, UNSEEN, w.patience)
+    return isinstance(w.seen.quorum, Unknown) and w.seen.server.running and not lasting(w, UNSEEN, w.patience)
 
 
 def stuck(w: ClusterView) -> bool:

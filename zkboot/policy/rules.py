@@ -1,14 +1,16 @@
 """What applies to the decision of any row."""
 
-from zkboot.model import Action, Decision, DiskState, State
+from zkboot.model import Action, Decision, DiskState, State, Symptom
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.health import differs
 from zkboot.policy.member import launching
+from zkboot.policy.terms import UNWELL
 
 STARTS = 5  # after this many failed starts in a row, the server is started less often
 # What waits during a pause. Everything else only reports, ends what was begun, or stops what must not run.
 HELD = (
     *(Action.ADOPT, Action.START, Action.REJOIN, Action.RESTART, Action.RECONFIGURE, Action.JOIN),
-    *(Action.CREATE, Action.SEED, Action.RESEED, Action.RESTORE, Action.MEND, Action.ARCHIVE),
+    *(Action.CREATE, Action.SEED, Action.RESEED, Action.RESTORE, Action.MEND, Action.ARCHIVE, Action.REPLACE, Action.STOP_STUCK),
 )
 
 
@@ -25,6 +27,23 @@ def crash_loop(w: ClusterView, d: Decision) -> Decision:
         return d
     ended = f"the server has ended soon after each of its last {seen.starts} starts"
     return waiting(d, f"waiting: {ended}, and it is started again every {every:.0f} s; {seen.places.logs}")
+
+
+def symptoms(w: ClusterView, d: Decision) -> Decision:
+    vitals = w.seen.vitals
+    said = f"server {w.own_id} {vitals.symptom}"
+    if d.action in (Action.HEALTHY, Action.LET_IN) and vitals.symptom not in (Symptom.NONE, Symptom.OVERLOADED, Symptom.DIFFERS):
+        return waiting(d, f"waiting: {said}; zkboot tries again")
+    if d.action in (Action.HEALTHY, Action.WAIT) and vitals.symptom and (vitals.symptom is not Symptom.DIFFERS or differs(w)):
+        d = d._replace(reason=f"{d.reason}; WARNING: {said}")
+    if d.action is not Action.HALT and vitals.out_of_memory:
+        d = d._replace(reason=f'{d.reason}; WARNING: the server ran out of memory: see "The heap is full" in the manual')
+    return d
+
+
+def replace_later(w: ClusterView, d: Decision) -> Decision:
+    again = w.seen.pause or d.action is Action.REPLACE
+    return d._replace(conditions=tuple(name for name in d.conditions if name != UNWELL)) if again else d
 
 
 def keep_hook(w: ClusterView, d: Decision) -> Decision:

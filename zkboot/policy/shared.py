@@ -70,7 +70,12 @@ def why_it_cannot_follow(w: ClusterView) -> str:
 
 def hung(w: ClusterView) -> bool:
     """Whether this node's server runs but has not served for longer than `patience`. One missed answer does not count."""
-    return w.seen.server.running and not w.serves and not_serving_for(w) > w.patience
+    return w.seen.server.running and not w.serves and not_serving_for(w) > w.patience and not loads(w)
+
+
+def loads(w: ClusterView) -> bool:
+    """Whether the server makes progress with loading or copying data. One that begins again and again does not count for ever."""
+    return w.seen.vitals.idle < w.seen.limits.start / 2 and not_serving_for(w) < 64 * w.seen.limits.start
 
 
 def not_serving_for(w: ClusterView) -> float:

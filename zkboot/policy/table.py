@@ -15,8 +15,22 @@ from enum import Enum
 from typing import NamedTuple
 
 from zkboot.model import Decision, DiskState, State
-from zkboot.policy import conflicts, creating, damage, joining, majority_lost, member, no_quorum, reports, rules, terminating
+from zkboot.policy import (
+    conflicts,
+    creating,
+    damage,
+    health,
+    joining,
+    majority_lost,
+    member,
+    no_quorum,
+    reports,
+    rules,
+    terminating,
+)
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.shared import lasting
+from zkboot.policy.terms import STUCK
 
 
 class Condition(NamedTuple):
@@ -77,9 +91,24 @@ MEMBER = ("its configuration contains this node", lambda w: w.own_server is not 
 NO_RECORD = ("the cluster has no record", lambda w: w.seen.record is None)
 
 ROWS = named(
+    incurable=Row(
+        26,
+        when(
+            ("only this server is down for `ensemble.replace_after`, despite three starts", lambda w: health.is_incurable(w)),
+            ("all instances are in service, and no operator command is in progress", lambda w: health.is_calm(w)),
+            ("no other member has asked for its replacement in six hours", lambda w: health.is_first(w)),
+        ),
+        "Ask Auto Scaling to replace this instance.",
+        "No restart cures a read-only disk, and the other voters have all data.",
+        health.replace,
+    ),
     mend_log=Row(
         23,
-        when(("a transaction log is torn", lambda w: w.seen.disk.torn), STOPPED),
+        when(
+            ("a transaction log is torn", lambda w: w.seen.disk.torn),
+            STOPPED,
+            ("its data may be needed", lambda w: not terminating.is_dispensable(w)),
+        ),
         "Mend the log.",
         "ZooKeeper cannot load a log that a full disk has torn, although it holds every write.",
         damage.mend,
@@ -104,6 +133,20 @@ ROWS = named(
         "Halt and name both things. For a command: stop the server, keep its data, and report it.",
         "Data of two clusters must never mix, and a command needs every member to stand still.",
         conflicts.halt_or_obey,
+    ),
+    stuck=Row(
+        25,
+        when(
+            ("its server says that it serves, but its pulse shows that it is stuck", lambda w: health.is_stuck(w)),
+            ("that has lasted for a third of `timing.start_limit`, or more", lambda w: lasting(w, STUCK, health.patience(w))),
+            (
+                "the data is on its disk, or on other voters",
+                lambda w: w.seen.disk.state is DiskState.DATA or len(health.known_voters(w)) > 1,
+            ),
+        ),
+        "Stop the server. The next turn starts it.",
+        "A stuck leader stops all writes, and ZooKeeper elects no other.",
+        health.stop_stuck,
     ),
     terminating=Row(
         2,
@@ -318,6 +361,8 @@ BY_NUMBER = {row.number: row for row in ROWS}
 RULES = {
     rules.pause: "During a pause, wait instead of starting a server, changing the members or touching the data.",
     rules.crash_loop: "If the server has ended soon after five starts in a row, wait half of `timing.start_limit` for the next.",
+    rules.symptoms: "A server with a bad pulse is not healthy. Overload, a tree that differs and a full heap are warnings.",
+    rules.replace_later: "The time until a replacement begins again after a pause, and after each request.",
     rules.keep_hook: "Extend the lifecycle hook if this instance cannot go yet, or is new and has data, restores or is paused.",
     rules.mark_replaced: "If the disk's generation was replaced, first note that on the disk: S3 may be away at the next start.",
 }

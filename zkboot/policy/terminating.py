@@ -17,6 +17,11 @@ def can_go(w: ClusterView) -> bool:
     return going_to_zero and w.seen.quorum is None and lasting(w, NO_QUORUM, w.seen.limits.staleness)
 
 
+def is_dispensable(w: ClusterView) -> bool:
+    """This instance is terminating, and a quorum goes on without it. Its disk may be beyond repair."""
+    return w.seen.terminating is True and w.quorum is not None and w.group is not None and w.group.desired > 0 and can_go(w)
+
+
 def go(w: ClusterView) -> Decision:
     if holds_nothing(w):
         return say(Action.LET_GO, f"{TERMINATING}. It holds no cluster data, so it may go")

@@ -8,6 +8,9 @@ UNSEEN = "no quorum seen to serve"  # there is none, or it is unknown
 TOO_FEW = "too few voters"  # the beginning of the names that `too_few_at` gives
 ALONE = "one claimant alone"
 SILENT = "own server silent"  # it runs but does not serve
+STUCK = "own server stuck"  # it says that it serves, and does not work
+DIFFERS = "own tree differs"
+UNWELL = "only own server down"
 AS_GOOD = "canary as good as the others"
 
 ADOPTED = "adopt"  # the record's source for an ensemble that was built without zkboot

@@ -26,6 +26,7 @@ from zkboot.model import (
     Level,
     Origin,
     Record,
+    Replacement,
     Report,
     Scope,
     State,
@@ -36,6 +37,7 @@ from zkboot.zookeeper.configuration import parse, server_line
 SCHEMA = 1
 WITH_TLS = 2  # an older zkboot would drop the members' TLS levels, and could not join them anyway
 
+OPTIONAL = ("origin", "replacement")  # fields of the record that are left out if they have no value
 COMMANDS = ("reseed", "restore", "create")  # of an intent
 
 Json = dict[str, Any]
@@ -43,8 +45,9 @@ Json = dict[str, Any]
 
 def record_to_json(record: Record) -> bytes:
     return _dump(
-        {name: value for name, value in record._asdict().items() if name != "origin"}
+        {name: value for name, value in record._asdict().items() if name not in OPTIONAL}
         | ({"origin": record.origin._asdict() | {"zxid": hex(record.origin.zxid)}} if record.origin else {})
+        | ({"replacement": record.replacement._asdict()} if record.replacement else {})
         | {
             "scope": record.scope._asdict(),
             "created": list(record.created),
@@ -157,7 +160,7 @@ def _parse_json(body: bytes) -> Any:
 
 
 def _record(document: Field) -> Record:
-    f = document.fields("schema", *(name for name in Record._fields if name != "origin"))
+    f = document.fields("schema", *(name for name in Record._fields if name not in OPTIONAL))
     return Record(
         revision=f["revision"].number(1, HIGHEST_COUNT),
         nonce=f["nonce"].text(),
@@ -173,7 +176,13 @@ def _record(document: Field) -> Record:
         source=f["source"].text_or_empty(),
         intent=f["intent"].optional(_intent),
         origin=f["origin"].optional(_origin) if "origin" in f else None,
+        replacement=f["replacement"].optional(_replacement) if "replacement" in f else None,
     )
+
+
+def _replacement(replacement: Field) -> Replacement:
+    f = replacement.fields(*Replacement._fields)
+    return Replacement(f["instance_id"].text(), f["at"].instant())
 
 
 def _origin(origin: Field) -> Origin:

@@ -1,0 +1,151 @@
+"""Servers that are half dead: which one is restarted or replaced, and which one is left alone."""
+
+import pytest
+
+from tests.sim.director import Director
+from tests.sim.ensemble import Process
+from tests.sim.node import Link, Node
+from tests.sim.test_guards import leader_last
+from zkboot import model
+from zkboot.errors import Denied
+from zkboot.loop import pause
+from zkboot.loop.turn import plan
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.health import crowded_zone
+
+
+@pytest.fixture
+def nodes(directed: Director) -> list[Node]:
+    """Two followers and the leader."""
+    sim = directed.sim
+    sim.settings = sim.settings._replace(ensemble=sim.settings.ensemble._replace(replace_after=60.0))
+    return leader_last(directed.grow(3), directed)
+
+
+def server(node: Node) -> Process:
+    found = node.process()
+    assert found is not None
+    return found
+
+
+@pytest.mark.parametrize("gray", ["stuck", "unflushed", "deaf"])
+@pytest.mark.parametrize("sick", [[2], [0], [0, 1]], ids=["the leader", "a follower", "two followers"])
+def test_only_the_half_dead_are_restarted(directed: Director, nodes: list[Node], gray: str, sick: list[int]) -> None:
+    servers = list(map(server, nodes))
+    for number in sick:
+        servers[number].gray = gray
+    directed.ends_well()
+    assert [number for number, one in enumerate(servers) if not one.alive] == sick
+    assert [number for number, node in enumerate(nodes) if node.files.notes["impaired"]] == sick
+
+
+@pytest.mark.parametrize(
+    ("gray", "said"), [("overloaded", "it is overloaded"), ("differs", "another tree"), ("stuck", "paused until")]
+)
+def test_what_restarts_nothing(directed: Director, nodes: list[Node], gray: str, said: str) -> None:
+    if gray == "stuck":
+        pause.begin(nodes[0].world, "c", 3600)
+    servers = list(map(server, nodes))
+    for one in servers:
+        one.gray = gray
+    directed.run(100)
+    assert all(one.alive for one in servers) and said in nodes[2].said and "not serving" not in nodes[2].said
+    assert bool(nodes[0].files.notes["impaired"]) == (gray == "differs")
+
+
+def test_a_member_does_not_leave_the_ensemble_to_a_stuck_one(directed: Director, nodes: list[Node]) -> None:
+    pause.begin(nodes[0].world, "c", 3600)
+    server(nodes[0]).gray, nodes[1].machine.lifecycle = "stuck", "Terminating:Wait"
+    directed.run(30)
+    assert "stays until" in nodes[1].said and "0 more may fail" in nodes[2].said and nodes[2].files.notes["mute"] == 1
+
+
+def test_a_server_that_is_stuck_after_each_start_is_restarted_less_and_less(directed: Director, nodes: list[Node]) -> None:
+    servers = set()
+    for _ in range(200):
+        if found := nodes[0].process():
+            found.gray = "deaf"
+            servers.add(found)
+        directed.run(0.25)
+    assert 2 <= len(servers) <= 4
+
+
+def read_only(d: Director, node: Node) -> None:
+    node.files.read_only = True
+    d.sim.ensemble.end(node.address, silent=False)
+
+
+@pytest.mark.parametrize("torn", [False, True])
+def test_one_member_with_a_read_only_disk_is_replaced_and_no_second_one(
+    directed: Director, nodes: list[Node], torn: bool
+) -> None:
+    nodes[0].files.damaged = nodes[0].files.torn = torn
+    read_only(directed, nodes[0])
+    directed.ends_well()
+    read_only(directed, nodes[1])
+    directed.run(100)
+    assert nodes[0].gone and nodes[1].machine.lifecycle == "InService"
+
+
+@pytest.mark.parametrize("guard", ["off", "pause", "refresh", "another is down", "no right"])
+def test_what_keeps_a_member_from_its_replacement(
+    directed: Director, nodes: list[Node], guard: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def deny(self: Link) -> None:
+        raise Denied("AccessDenied")
+
+    sim = directed.sim
+    read_only(directed, nodes[0])
+    directed.run(30)
+    if guard == "off":
+        sim.settings = sim.settings._replace(ensemble=sim.settings.ensemble._replace(replace_after=0.0))
+    elif guard == "pause":
+        pause.begin(nodes[0].world, "c", 3600)
+    elif guard == "refresh":
+        nodes[1].machine.lifecycle = "Terminating:Wait"
+    elif guard == "another is down":
+        sim.power_off(nodes[1])
+    else:
+        monkeypatch.setattr(Link, "set_unhealthy", deny)
+    directed.run(60)
+    assert nodes[0].machine.lifecycle == "InService"
+    assert sum("set-instance-health" in line for line in sim.story) == (guard == "no right")
+
+
+def test_the_successor_of_one_of_two_that_hang_gives_the_command(directed: Director, nodes: list[Node]) -> None:
+    directed.sim.power_off(nodes[1])
+    directed.terminate(nodes[0])
+    new = directed.another(3)
+    directed.wait(lambda: f"`aws ec2 terminate-instances --instance-ids {nodes[1].id}`" in new.said, "the command", 120)
+    directed.terminate(nodes[1])
+    directed.ends_well()
+
+
+def test_a_server_is_not_restarted_while_it_loads(directed: Director, nodes: list[Node], monkeypatch: pytest.MonkeyPatch) -> None:
+    sim, process, until = directed.sim, Link.process, directed.sim.now + 100
+    monkeypatch.setattr(Link, "process", lambda self: process(self)._replace(moved=int(min(sim.now, until) * 5e6)))
+    sim.ensemble.end(nodes[0].address, silent=False)
+    sim.ensemble.start(nodes[0].id, nodes[0].address, nodes[0].files)
+    loading = server(nodes[0])
+    loading.ready = float("inf")
+    directed.wait(lambda: not loading.alive, "its restart", 150)
+    assert sim.now > until
+
+
+def test_a_full_heap_is_named_after_the_next_start_too(
+    directed: Director, nodes: list[Node], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    process = Link.process
+    monkeypatch.setattr(Link, "process", lambda self: process(self)._replace(out_of_memory=not self.node.process()))
+    directed.sim.ensemble.end(nodes[0].address, silent=False)
+    directed.ends_well()
+    assert ["out of memory" in node.said for node in nodes] == [True, False, False]
+
+
+@pytest.mark.parametrize(("zones", "subnets", "crowded"), [("abc", 3, ""), ("aba", 3, "a"), ("aba", 2, "")])
+def test_a_majority_in_one_zone(nodes: list[Node], zones: str, subnets: int, crowded: str) -> None:
+    seen = plan(nodes[0].world, nodes[0].settings).observation
+    assert seen is not None
+    assert isinstance(seen.record, model.Record) and isinstance(seen.group, model.Group)
+    record = seen.record._replace(members={i: claim._replace(zone=zones[i - 1]) for i, claim in seen.record.members.items()})
+    assert crowded_zone(ClusterView(seen._replace(record=record, group=seen.group._replace(zones=subnets)))) == crowded

@@ -1,0 +1,124 @@
+"""Servers that are half dead: one that says that it serves and does not work, and one that restarts do not cure."""
+
+from collections import Counter
+
+from zkboot.model import Action, Decision, DiskState, Mode, Quorum, Server, State, Symptom, Vitals
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.conflicts import commanded, conflict
+from zkboot.policy.shared import lasting, loads, say
+from zkboot.policy.terms import DIFFERS, STUCK, UNWELL, majority
+
+TRIES = 3  # starts before a member asks for its replacement
+APART = 6 * 3600.0  # seconds between two such replacements in a cluster: a fault that all members share must not end them all
+
+
+def ailments(w: ClusterView) -> list[str]:
+    found = {STUCK: is_stuck(w), DIFFERS: w.seen.vitals.symptom is Symptom.DIFFERS, UNWELL: is_unwell(w)}
+    return [name for name, holds in found.items() if holds]
+
+
+def known_voters(w: ClusterView) -> tuple[Server, ...]:
+    """The quorum's voters; if the leader does not tell them, those on this disk."""
+    known = w.quorum.configuration if w.quorum else w.seen.disk.data.committed if w.seen.disk.data else None
+    return known.voters if known else ()
+
+
+def voters_to_try(w: ClusterView) -> list[Server]:
+    """The other voters, if the decision depends on whether a write through them comes back."""
+    vitals, created = w.seen.vitals, w.record is not None and w.record.state is State.CREATED
+    counts = (
+        w.quorum is not None and created and (w.leads or w.seen.terminating is True or lasting(w, UNWELL, w.seen.limits.start))
+    )
+    compares = vitals.symptom is Symptom.MUTE or (vitals.symptom is Symptom.STALLED and w.seen.server.mode is not Mode.LEADER)
+    return [v for v in known_voters(w) if v.address != w.seen.me.address] if counts or compares else []
+
+
+def working(quorum: Quorum, vitals: Vitals, leads: bool) -> Quorum:
+    """The quorum, in which a voter serves only if its write came back. An overloaded leader cannot blame its followers."""
+    mute = {voter for voter, answered in vitals.others.items() if not answered}
+    return quorum if leads and vitals.symptom else quorum._replace(serving=quorum.serving - mute)
+
+
+# --- a restart
+
+
+def is_stuck(w: ClusterView) -> bool:
+    """Whether this server itself has the fault. A follower that is only as stuck as all others waits for the leader."""
+    vitals, data = w.seen.vitals, w.seen.disk.data
+    if vitals.symptom is Symptom.STALLED and w.seen.server.mode is Mode.LEADER:
+        return data is None or data.pending is None  # else its change of members may be the reason: `leads_in_vain`
+    if vitals.symptom in (Symptom.STALLED, Symptom.MUTE):
+        return any(vitals.others.values())
+    return vitals.symptom in (Symptom.DEAF, Symptom.UNFLUSHED)
+
+
+def patience(w: ClusterView) -> float:
+    """Seconds for which a symptom must last. Followers wait longer by their ids, so that two do not restart at once."""
+    limits = w.seen.limits
+    before = 0 if w.seen.server.mode is Mode.LEADER else sum(v.id < (w.own_id or 0) for v in known_voters(w))
+    return (max(limits.start / 3, limits.staleness) + before * limits.start / 6) * (1 << min(w.seen.vitals.cures, 6))
+
+
+def stop_stuck(w: ClusterView) -> Decision:
+    seconds = w.seen.condition_ages[STUCK].seconds
+    return say(Action.STOP_STUCK, f"server {w.own_id} is stuck for {seconds:.0f} s, and is restarted: it {w.seen.vitals.symptom}")
+
+
+def differs(w: ClusterView) -> bool:
+    """It never joins again for that: the leader may be the wrong one, and this the last good copy."""
+    return w.seen.vitals.symptom is Symptom.DIFFERS and lasting(w, DIFFERS, w.seen.limits.start / 3)
+
+
+def impaired(w: ClusterView) -> str:
+    """What an operator must know about this server, for an alarm; "" for nothing."""
+    if differs(w) or (is_stuck(w) and lasting(w, STUCK, w.seen.limits.staleness)):
+        return w.seen.vitals.symptom
+    return "was stuck, and was restarted" if w.seen.vitals.cures else ""
+
+
+# --- a replacement
+
+
+def is_unwell(w: ClusterView) -> bool:
+    """This server does not work, while all other voters do, and are a quorum without it."""
+    if w.quorum is None or (w.serves and not is_stuck(w)):
+        return False
+    voters = w.quorum.configuration.voters
+    others = {v.id for v in voters if v.address != w.seen.me.address}
+    return others <= w.quorum.serving and len(others) >= majority(len(voters))
+
+
+def is_incurable(w: ClusterView) -> bool:
+    after, tried = w.seen.limits.replace_after, w.seen.vitals.tries >= TRIES or w.seen.disk.state is DiskState.UNKNOWN
+    return after > 0 and lasting(w, UNWELL, after) and is_unwell(w) and tried and not loads(w)
+
+
+def is_calm(w: ClusterView) -> bool:
+    """The group is complete and in service with this instance, and nobody works on the cluster."""
+    if w.record is None or w.group is None or w.record.state is not State.CREATED or commanded(w) or conflict(w):
+        return False
+    states = {i.id: i.lifecycle for i in w.group.instances.values() if i.lifecycle}
+    whole = set(states.values()) == {"InService"} and len(states.keys() - w.observers) == w.group.desired
+    return whole and w.seen.me.instance_id in states and w.seen.terminating is False
+
+
+def is_first(w: ClusterView) -> bool:
+    last = w.record.replacement if w.record else None
+    return last is None or last.instance_id == w.seen.me.instance_id or w.seen.date - last.at > APART
+
+
+def replace(w: ClusterView) -> Decision:
+    down = f"this node's server has not served for {w.seen.condition_ages[UNWELL].seconds:.0f} s, while all other voters have"
+    return say(Action.REPLACE, f"{down}: asking Auto Scaling to replace this instance")
+
+
+# --- zones
+
+
+def crowded_zone(w: ClusterView) -> str:
+    """The zone whose failure would end the quorum, if the group's subnets allow better; else ""."""
+    voters = known_voters(w)
+    if len(voters) < 3 or w.group is None or w.group.zones < 3:
+        return ""
+    ((zone, count),) = Counter(map(w.zone, voters)).most_common(1)
+    return zone if len(voters) - count < majority(len(voters)) else ""
