@@ -42,7 +42,10 @@ CHORES = {
         lambda a: delete_old_reports(a.world, a.settings, a.view),
     ),
     "update the DNS records": Chore(
-        "The leader lets them point to the members that serve.", lambda a: keep_names(a.world, a.view), always=True, urgent=True
+        "The leader lets them point to the members that serve, unless this turn has just changed the members.",
+        lambda a: "" if a.decision.change else keep_names(a.world, a.view),
+        always=True,
+        urgent=True,
     ),
 }
 
