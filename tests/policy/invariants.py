@@ -297,9 +297,9 @@ def only_a_server_that_had_its_time_is_restarted(f: Facts, d: Decision) -> bool:
     return f.hung or (f.leads_in_vain and f.long_unseen)
 
 
-@invariant(*STARTS)
+@invariant(Action.RESTART)
 def an_unknown_quorum_is_waited_for(f: Facts, d: Decision) -> bool:
-    """While it is unknown whether an ensemble serves, no server is started until a start would have been over."""
+    """While it is unknown whether an ensemble serves, no server is restarted until a start would have been over."""
     return not isinstance(f.seen.quorum, Unknown) or f.long_unseen
 
 

@@ -37,11 +37,11 @@ def why_no_last_report(w: ClusterView) -> str:
 def final(w: ClusterView, voter: Server) -> Rank | None:
     """How new that voter's final data is; None if that is unknown."""
     holder = w.instance_of(voter) or ""
-    report = w.reports.get(holder)
-    if holder not in w.disks or report is None or report.data is None or report.server_id != voter.id:
+    report, data = w.reports.get(holder), w.contents.get(holder)
+    if data is None or data.committed is None or report is None or report.server_id != voter.id:
         return None
     counts = report.last if w.terminated(holder) else report.holds is Holds.DATA and w.valid(holder)
-    return rank(w.contents[holder]) if counts else None
+    return rank(data) if counts else None
 
 
 def electorates(w: ClusterView) -> list[Configuration]:
