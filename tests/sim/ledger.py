@@ -69,7 +69,13 @@ class Ledger:
         self.acknowledged[self._number] = Write(self._number, self._sim.now, identity.generation if identity else 0, zxid)
         if identity is not None and identity.generation > self._served:
             self._served = identity.generation
+            self._expect_accepted(leader.files)
             self._expect_told(leader.files)
+
+    def _expect_accepted(self, files: Files) -> None:
+        if files.zxid < self.seen_zxid:
+            # A server refuses a client that has seen a newer zxid ("client must try another server").
+            self.broken(f"clients have seen {self.seen_zxid:#x} and are refused by a leader at {files.zxid:#x}")
 
     def _expect_told(self, files: Files) -> None:
         """Check a generation's first write: if an acknowledged write is missing, no session from that time may be left."""
@@ -225,9 +231,7 @@ class Ledger:
         leader = self._sim.leader()
         if leader is None:
             return
-        if leader.files.zxid < self.seen_zxid:
-            # A server refuses a client that has seen a newer zxid ("client must try another server").
-            self.broken(f"clients have seen {self.seen_zxid:#x} and are refused by a leader at {leader.files.zxid:#x}")
+        self._expect_accepted(leader.files)
         held = {t.what for t in leader.files.log or [] if isinstance(t.what, int)}
         lost = sorted(self.promised - held)
         if lost:
