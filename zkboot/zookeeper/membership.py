@@ -206,7 +206,8 @@ def session(
     except KazooTimeoutError as error:
         raise UnknownFact(f"{address}:{port} gave no session within {timeout:g} s: it may be without a quorum") from error
     finally:
-        client.stop()
+        with suppress(AttributeError):  # kazoo has no socket yet if a signal has ended its start
+            client.stop()
         client.close()
 
 
