@@ -105,6 +105,16 @@ def test_an_archive_becomes_a_backup_from_which_a_cluster_goes_on(place: Place, 
     assert any(re.search(r"the last transaction in the logs is 0x\w+ of \d{4}-", said) for said in place.said)
 
 
+@pytest.mark.slow
+def test_an_archive_in_s3_is_imported(place: Place, present: Path) -> None:
+    key, name = f"{place.settings.backup.prefix}import/$(old) 'data'.tar.gz", place.store.bucket
+    place.store.put(key, subprocess.check_output(["tar", "cz", "-C", present.parent, "data"]))
+    for wrong, said in ((f"{name}/", "names no object"), (f"{name}/{key}x", "there is no"), (f"{name}/other", "copy the object")):
+        with pytest.raises(ZkbootError, match=said):
+            bring(place.world, place.store, place.settings, Asked(f"s3://{wrong}"), place.said.append)
+    assert bring(place.world, place.store, place.settings, Asked(f"s3://{name}/{key}"), place.said.append).last > ZNODES
+
+
 def test_after_ctrl_c_nothing_is_left(place: Place, present: Path) -> None:
     def press(when: str, name: str) -> None:
         if (when, name) == ("after", "mark verified"):

@@ -68,8 +68,6 @@ def test_a_data_directory_is_read_where_it_is(data: Path, tmp_path: Path) -> Non
 def test_a_path_that_does_not_exist_is_named(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match=r"there is no '.*/nothing'"):
         find(tmp_path / "nothing")
-    with pytest.raises(UsageError, match=r"s3://old/zk.tar.gz is not on this machine: copy it here first"):
-        inputs.find("s3://old/zk.tar.gz", None, str(tmp_path / "unpacked"))
 
 
 def test_a_pipe_is_refused_at_once(tmp_path: Path) -> None:

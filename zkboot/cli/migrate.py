@@ -8,7 +8,7 @@ from operator import attrgetter
 
 from zkboot import files
 from zkboot.cli.bucket import BESIDE_A_SERVER
-from zkboot.cli.command import CONFIRM, Group, command, option
+from zkboot.cli.command import CONFIRM, Document, Group, OnMember, command, option
 from zkboot.cli.shared import (
     backup_lock,
     bucket_of,
@@ -20,7 +20,7 @@ from zkboot.cli.shared import (
     speaker,
     world,
 )
-from zkboot.errors import DONE, FAILED, ZkbootError
+from zkboot.errors import DONE, FAILED, UsageError, ZkbootError
 from zkboot.host.clock import NodeClock
 from zkboot.loop.lock import node_lock
 from zkboot.settings.keys import Settings
@@ -44,6 +44,7 @@ def _host(text: str) -> str:
     CONFIRM,
     option("--through ADDRESS", "a serving member of an ensemble that was built without zkboot", type=_host),
     option("--check", "while the old server still runs: print the obstacles and the settings to use, and change nothing"),
+    on_member=OnMember(Document.RESCUE, "--confirm"),
 )
 def adopt(options: Namespace) -> int:
     """Take over an existing ensemble, or move the cluster to this group.
@@ -130,8 +131,9 @@ def _check(options: Namespace) -> int:
 @command(
     Group.BACKUPS,
     "zkboot import /mnt/old/zookeeper",
-    option("path FOLDER|ARCHIVE", "a server's dataDir, or an archive of it"),
+    option("path FOLDER|ARCHIVE", "a server's dataDir, or an archive of it, also as s3://BUCKET/KEY"),
     option("--data-log-dir FOLDER", "the server's dataLogDir, if it has one"),
+    on_member=OnMember(Document.RESCUE),
 )
 def import_(options: Namespace) -> int:
     """Make a backup from the data of a ZooKeeper without zkboot.
@@ -145,10 +147,15 @@ def import_(options: Namespace) -> int:
     from zkboot.migrate import importing, loading
 
     settings, speak = settings_of(options), speaker(options)
+    remote = getattr(options, "operator", None) is not None
+    if remote and not options.path.startswith("s3://"):
+        place = f"s3://{settings.backup.bucket}/{settings.backup.prefix}import/"
+        raise UsageError("with --cluster, the data must be in S3", f"copy a tar.gz of it to {place}, and name that object")
     os.nice(BESIDE_A_SERVER)
     asked = loading.Asked(options.path, options.data_log_dir)
     with backup_lock(options, settings), nothing_done():
         made = importing.bring(world(settings), bucket_of(settings), settings, asked, speak)
     again = f"zkboot restore {made.name} --adopt-cluster-id"
-    speak(f"imported {options.path} as backup {made.name}; to continue from it, type: sudo {again}", backup=made.name)
+    again = f"{again} --cluster {settings.cluster}" if remote else f"sudo {again}"
+    speak(f"imported {options.path} as backup {made.name}; to continue from it, type: {again}", backup=made.name)
     return DONE

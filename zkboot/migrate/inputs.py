@@ -16,10 +16,13 @@ from contextlib import contextmanager
 from typing import BinaryIO, NamedTuple, cast
 
 from zkboot import files
+from zkboot.aws.session import asking, clients, get_object
 from zkboot.backup import progress
 from zkboot.backup.manifest import PIECE, is_path
-from zkboot.errors import Damaged, NoRoom, UsageError, ZkbootError
+from zkboot.errors import Damaged, Denied, NoRoom, UsageError, ZkbootError
 from zkboot.restore.unpack import SPARE
+from zkboot.settings.forms import BUCKET
+from zkboot.settings.keys import Settings
 from zkboot.text import mib
 from zkboot.zookeeper import formats, snappy, snapshot
 from zkboot.zookeeper.contents import CURRENT_EPOCH
@@ -45,8 +48,6 @@ def find(path: str, log_dir: str | None, folder: str) -> Given:
 
     Raises UsageError if there is no such path, ZkbootError if there is no data of ZooKeeper, Damaged, NoRoom, OSError.
     """
-    if path.startswith("s3://"):
-        raise UsageError(f"{path} is not on this machine: copy it here first, and name the copy. Nothing was done")
     if missing := [name for name in (path, log_dir) if name is not None and not os.path.exists(name)]:
         raise UsageError(f"there is no {missing[0]!r}: nothing was done")
     if log_dir is not None and not os.path.isdir(log_dir):
@@ -73,6 +74,26 @@ def find(path: str, log_dir: str | None, folder: str) -> Given:
             f" has a dataLogDir, add --data-log-dir FOLDER. To import one snapshot alone, name its file"
         )
     return found
+
+
+def download(settings: Settings, address: str, folder: str) -> str:
+    """Copy the object at an s3:// address into `folder`, and return its path. Raises UsageError, UnknownFact, NoRoom, OSError."""
+    bucket, _, key = address.removeprefix("s3://").partition("/")
+    if not BUCKET.fits(bucket) or (name := os.path.basename(key)) in ("", ".", "..") or not name.isprintable():
+        raise UsageError(f"{address!r} names no object", "write s3://BUCKET/KEY of an archive or a snapshot")
+    files.make_folder(folder)
+    try:
+        with asking("s3:GetObject", address):
+            if (answer := get_object(clients(settings.aws).client("s3"), bucket, key)) is None:
+                raise UsageError(f"there is no {address!r}: nothing was done")
+            with progress.shown(f"downloading {name}", answer["ContentLength"]) as moved:
+                target = _Target(address, folder, answer["Body"], moved)
+                target.expect(answer["ContentLength"])
+                target.write(name, answer["Body"])
+    except Denied as error:
+        own = f"s3://{settings.backup.bucket}/{settings.backup.prefix}import/"
+        raise Denied(f"this node's role may not read {address}", f"copy the object to {own}") from error
+    return f"{folder}/{name}"
 
 
 def _version_2(path: str) -> str:

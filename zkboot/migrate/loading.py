@@ -50,7 +50,8 @@ def loaded(settings: Settings, asked: Asked, tell: Tell) -> Iterator[Loaded]:
     Raises Damaged, NoRoom, UnknownFact, ZkbootError with the reason why a server cannot load the files.
     """
     with scratch.emptied(scratch.Scratch(settings, sizing.SMALLEST_HEAP)) as place, files.unknown_on_error():
-        found = inputs.find(asked.path, asked.log_dir, f"{place.folder}/given")
+        path = inputs.download(settings, asked.path, f"{place.folder}/s3") if asked.path.startswith("s3://") else asked.path
+        found = inputs.find(path, asked.log_dir, f"{place.folder}/given")
         last = gaps.last_transaction(found)
         try:
             new, warnings = _rewritten(settings, asked.path, found, place, tell)
