@@ -34,6 +34,9 @@ class Ssm:
             raise UnknownFact("ssm:GetParameter: no answer")
         return self.held.get(name)
 
+    def list(self, prefix: str) -> tuple[()]:
+        return ()
+
     def create_secret(self, name: str, value: str) -> bool:
         return self.held.setdefault(name, value) == value
 

@@ -45,9 +45,15 @@ def renew(options: argparse.Namespace) -> str:
     step = next_step(cluster, None if text is None else parameters.of_text(text, cluster, at), client, now)
     for name, value in ((at, step.authorities), (client_at, step.client)):
         if value is not None:
-            with asking("ssm:PutParameter", f"the parameter {name}"):
-                ssm.put_parameter(Name=name, Value=value, Type="SecureString", Overwrite=True)
-    return step.said
+            overwrite(aws, name, value)
+    own = "; for each application with a certificate of its own, first run `zkboot client issue NAME` again"
+    return step.said + (own if step.client else "")
+
+
+def overwrite(aws: Aws, name: str, value: str) -> None:
+    """Write a secret. The nodes' role may not do this."""
+    with asking("ssm:PutParameter", f"the parameter {name}"):
+        clients(aws).client("ssm").put_parameter(Name=name, Value=value, Type="SecureString", Overwrite=True)
 
 
 def next_step(cluster: str, known: Authorities | None, client: str | None, now: float) -> Step:

@@ -97,7 +97,7 @@ class NodeTls(Tls):
 
         Returns an addition to the turn's sentence if an operator must renew the CAs, else "".
         """
-        from zkboot.tls import authority, parameters
+        from zkboot.tls import authority, clients, parameters
 
         now = self._clock.now()
         authorities = self._authorities(held, now)
@@ -115,9 +115,10 @@ class NodeTls(Tls):
             signed = authority.sign(signing, "member", names, now, parameters.LIFE / 86_400)
             present, held = signed.pem, Held(level, signed.ends, made_for)
         held = held._replace(level=level, renew_by=authorities.renew_by)
-        members = authorities.trusted(parameters.MEMBERS, now)
-        everybody = (*members, *authorities.trusted(parameters.CLIENTS, now))
-        contents = Contents(present, parameters.bundle(members), parameters.bundle(everybody))
+        members = parameters.bundle(authorities.trusted(parameters.MEMBERS, now))
+        accepted = clients.read(self._store, self._settings.cluster)
+        shared = parameters.bundle(authorities.trusted(parameters.CLIENTS, now)) if accepted.shared else ""
+        contents = Contents(present, members, members + shared + "".join(map(authority.pem_of, accepted.cas.values())))
         with step("write certificate"):
             tls_folder.write(self._conf_dir, held, contents)
         due = authorities.renew_by - now < parameters.LIFE / 2

@@ -1,0 +1,75 @@
+"""An operator gives applications their own certificates, on real servers."""
+
+from collections.abc import Iterator
+
+import pytest
+from kazoo.exceptions import KazooException, NoAuthError
+from kazoo.handlers.threading import KazooTimeoutError
+from kazoo.security import make_acl
+
+from tests.lab import ensemble
+from tests.lab.group import Group
+from tests.lab.settings import PATIENT, merged
+from tests.remote.laptop import CLUSTER, Account, Agents, account, zkboot
+from tests.scenarios.story import LONG
+
+CONFIRM = ("--confirm", CLUSTER)
+
+
+@pytest.fixture
+def region() -> Iterator[Account]:
+    with account() as found:
+        yield found
+
+
+def done(*argv: str) -> str:
+    typed = zkboot(*argv)
+    print(f"$ zkboot {' '.join(argv)}\n{typed.out}{typed.err}")
+    assert typed.code == 0, typed
+    return typed.out
+
+
+def secret(zk: Group, name: str) -> str:
+    return zk.region.client("ssm").get_parameter(Name=f"/zkboot/{CLUSTER}/{name}", WithDecryption=True)["Parameter"]["Value"]
+
+
+def fetched(zk: Group, name: str) -> dict[str, object]:
+    """The options of a client with the file that is in this parameter now."""
+    text = secret(zk, name)
+    (file := zk.region.path / f"{hash(text)}.pem").write_text(text)
+    return {"use_ssl": True, "ca": str(file), "certfile": str(file), "keyfile": str(file)}
+
+
+def gets_in(zk: Group, options: dict[str, object]) -> bool:
+    try:
+        with ensemble.client(zk.living[0].address, 3, **options) as client:
+            return bool(client.exists("/"))
+    except (KazooException, KazooTimeoutError):
+        return False
+
+
+@pytest.mark.slow
+def test_a_revoked_certificate_is_refused_and_the_others_are_untouched(region: Account, monkeypatch: pytest.MonkeyPatch) -> None:
+    agents, zk = Agents(region, monkeypatch), region.cluster(1, settings=merged(PATIENT, {"zookeeper": {"tls": "required"}}))
+    zk.wait_until(lambda: zk.in_service(1), "it serves", LONG)
+    server, shared = zk.living[0].server_pid, fetched(zk, "client")
+    for wrong in (("issue", "member"), ("issue", "a,O=b"), ("issue",), ("revoke", "nobody", *CONFIRM), ("revoke", "shared")):
+        assert zkboot("client", *wrong).code == 2
+    agents.running = False
+    assert "within an hour" in done("client", "issue", "kafka")
+    agents.running = True
+    assert "x509:CN=solr,O=orders" in done("client", "issue", "solr")
+    kafka, solr = fetched(zk, "clients/kafka"), fetched(zk, "clients/solr")
+    zk.wait_until(lambda: all(gets_in(zk, one) for one in (kafka, solr, shared)), "all get in", LONG)
+    with ensemble.client(zk.living[0].address, 30, **solr) as staying:
+        staying.create("/solr", acl=[make_acl("x509", "CN=solr,O=orders", all=True)])
+        with ensemble.client(zk.living[0].address, 30, **kafka) as other, pytest.raises(NoAuthError):
+            other.get("/solr")
+        for name in ("kafka", "shared"):
+            done("client", "revoke", name, *CONFIRM)
+        for name in ("solr", "kafka"):
+            done("client", "issue", name)
+        zk.wait_until(lambda: gets_in(zk, fetched(zk, "clients/kafka")) and gets_in(zk, solr), "the new one gets in", LONG)
+        assert not gets_in(zk, kafka) and not gets_in(zk, shared)
+        assert staying.get("/solr") and fetched(zk, "clients/solr") == solr and zk.living[0].server_pid == server
+    assert [line.split()[0] for line in done("client", "list").splitlines()] == ["name", "kafka", "solr"]
