@@ -112,7 +112,7 @@ class Files:
         while piece:
             piece = piece[os.write(self._descriptor, piece) :]
         if self._unsynced >= SYNCED:
-            os.fdatasync(self._descriptor)
+            os.fsync(self._descriptor)
             self._unsynced = 0
 
     def _finish(self) -> None:
