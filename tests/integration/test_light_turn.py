@@ -247,7 +247,7 @@ def test_its_figures_are_one_line_to_the_journal_and_as_light(node: Node, tmp_pa
         "Tolerance": 0,
         "Spares": 0,
     }
-    assert "Latency" not in second, "nobody asked for anything between the two"
+    assert second["Pulse"] >= 0 and second["Impaired"] == 0
     assert 0 < second["DiskUsed"] <= 100 and second["Znodes"] >= 5
 
 
