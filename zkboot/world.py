@@ -117,6 +117,7 @@ class Peer(NamedTuple):
     zxid: int
     synced_followers: int = 0  # from a leader: the voters that follow it with all data
     quorum_size: int = 0  # from a leader: the number of voters in its configuration
+    synced_observers: int | None = None  # from a leader
 
     @property
     def epoch(self) -> int:

@@ -78,6 +78,7 @@ def test_a_healthy_member_ends_its_turn_here(facts: quick_check.Facts) -> None:
             "the configuration has this node as participant, the server says observer",
         ),
         (LEADER._replace(answer=Peer(Mode.LEADER, 7, 1, 3)), "2 of 3 voters are in step"),
+        (LEADER._replace(answer=Peer(Mode.LEADER, 7, 2, 3, 0)), "0 of 1 observers are in step"),
         (LEADER._replace(uptime=1600.0), "a full check is due"),
         (LEADER._replace(uptime=900.0), "a full check is due"),
         (LEADER._replace(boot_id="b2"), "a full check is due"),

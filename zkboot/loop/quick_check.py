@@ -89,7 +89,7 @@ def doubt(facts: Facts) -> str:
         return "the disk has no snapshot or no transaction log"
     if is_late(facts.certificate_days):
         return "a certificate was not renewed in time"
-    return _not_member(facts, answer.mode) or _not_in_step(answer) or _unaudited(facts, answer.mode)
+    return _not_member(facts, answer.mode) or _not_in_step(answer, facts.configuration) or _unaudited(facts, answer.mode)
 
 
 def _not_member(facts: Facts, mode: Mode) -> str:
@@ -106,10 +106,12 @@ def _not_member(facts: Facts, mode: Mode) -> str:
     return ""
 
 
-def _not_in_step(answer: Peer) -> str:
-    """How many voters are in step, if some are not. Only the leader knows that."""
+def _not_in_step(answer: Peer, configuration: Configuration | None) -> str:
+    """How many members are in step, if some are not. Only the leader knows that."""
     if answer.mode is Mode.LEADER and answer.synced_followers + 1 != answer.quorum_size:
         return f"{answer.synced_followers + 1} of {answer.quorum_size} voters are in step"
+    if configuration and answer.synced_observers is not None and answer.synced_observers < len(configuration.observers):
+        return f"{answer.synced_observers} of {len(configuration.observers)} observers are in step"
     return ""
 
 
