@@ -51,6 +51,8 @@ def find(node: Node) -> Former:
     if len(chosen) > 1:
         folders = ", ".join(server.properties.get("dataDir", server.file) for server in chosen)
         raise ZkbootError(f"several servers run on this machine, in {folders}", "choose one with --set node.data_dir=FOLDER")
+    if os.geteuid() not in (0, chosen[0].user):
+        raise ZkbootError(f"the server (process {chosen[0].pid}) belongs to another user", "run this with sudo")
     return chosen[0]
 
 

@@ -79,7 +79,7 @@ def _of_the_jars(settings: Settings, user: int, own: Mapping[str, str]) -> Itera
     done = _run(user, java, "--class-path", ":".join(jars), "-XX:-UsePerfData", "org.apache.zookeeper.version.VersionInfoMain")
     if done.returncode:
         said = done.stderr.strip().partition("\n")[0]
-        yield f"the user {_name(user)} cannot run {home} with {java} ({said}): it needs Java 17 or newer, and access to both"
+        yield f"the user {_name(user)} cannot run {home} with {java} ({said}): it must be able to read ZooKeeper 3.9 and Java 17"
         return
     if version_in(done.stdout) < OLDEST:
         yield f"{home} has ZooKeeper {'.'.join(map(str, version_in(done.stdout)))}: {DISTRIBUTION}"
