@@ -83,7 +83,12 @@ def add_mntr(peer: Peer, answer: str) -> Peer | None:
     if voters is None or followers is None:
         return None
     strangers = number(values, "zk_synced_non_voting_followers") or 0
-    return peer._replace(synced_followers=int(followers - strangers), quorum_size=int(voters))
+    observers = number(values, "zk_synced_observers")
+    return peer._replace(
+        synced_followers=int(followers - strangers),
+        quorum_size=int(voters),
+        synced_observers=None if observers is None else int(observers),
+    )
 
 
 def parse_mntr(answer: str) -> Mapping[str, str]:
