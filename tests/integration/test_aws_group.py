@@ -312,3 +312,7 @@ def test_no_request_names_more_instances_than_ec2_takes(found: Node) -> None:
     assert all(len(names) <= 200 and me in names for names in asked) and len(asked) == 3
     assert strangers <= {name for names in asked for name in names}
     assert group.lists_me and not strangers & group.instances.keys()
+
+
+def test_the_group_knows_how_many_zones_its_subnets_span(found: Node) -> None:
+    assert found.autoscaling.describe(frozenset()).zones == 3

@@ -43,6 +43,7 @@ CASES = {
     "one is cut off": (cluster(LEADS, FOLLOWS, ALONE), "degraded", "degraded", ""),
     "one is cut off, as the leader knows": (cluster(LEADS | {"Tolerance": 0}, FOLLOWS, ALONE), "degraded", "degraded", ""),
     "the leader's last word is outdated": (cluster(LEADS, ALONE, ALONE), "down", "down", ""),
+    "writes stall": (cluster(LEADS | {"Quorum": 0, "Impaired": 1}, FOLLOWS, FOLLOWS), "down", "down", ""),
     "halted": (cluster({}, ALONE, HALTS), "halted", "halted", "i-3: halted: choose"),
     "a halt from before the wait": (cluster(LEADS, FOLLOWS, HALTS | {"Time": 900}), "halted", "halted", ""),
     "scaled to zero": (WELL._replace(desired=0, members=()), "off", "", ""),

@@ -50,9 +50,9 @@ def test_status_says_that_clients_have_reached_a_limit() -> None:
 
 def test_status_warns_if_one_zone_has_the_majority() -> None:
     record = RECORD._replace(members=MEMBERS | {3: MEMBERS[3]._replace(zone="eu-west-1a")})
-    group = Group(4, INSTANCES | {"i-3": INSTANCES["i-3"]._replace(zone="eu-west-1a")}, True, 1000.0)
+    group = Group(4, INSTANCES | {"i-3": INSTANCES["i-3"]._replace(zone="eu-west-1a")}, True, 1000.0, zones=3)
     crowded = TURN._replace(observation=SERVING._replace(record=record, group=group))
-    assert "WARNING: 2 of 3 voters are in eu-west-1a, so the ensemble stops" in output.status(Status(crowded))
+    assert "WARNING: most voters are in eu-west-1a, so the ensemble stops" in output.status(Status(crowded))
 
 
 def test_status_says_what_a_new_generation_may_lack() -> None:

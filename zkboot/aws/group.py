@@ -43,13 +43,14 @@ class AutoScaling:
 
     def describe(self, instance_ids: frozenset[str]) -> Group:
         me = self._metadata.me().instance_id
-        desired, members, template, observers = self._groups()
+        group = self._groups()
+        members = group.instances
         others = sorted({*instance_ids, *members} - {me})
         parts = [others[first : first + MOST_VALUES - 1] for first in range(0, len(others), MOST_VALUES - 1)] or [[]]
         try:
             answers = [self._instances([me, *part], by_filter=True) for part in parts]
         except UnknownFact as refusal:
-            return self._by_zones(desired, members, others, refusal)._replace(observers=observers)
+            return self._by_zones(group, others, refusal)
         known = {i: found for answer, _ in answers for i, found in answer.items()}
         # EC2 is eventually consistent. If the group is launching an instance that EC2 does not know, the instance is new. Any
         # other instance that EC2 does not know no longer exists, even if the group still lists it: an operator may have suspended
@@ -57,16 +58,16 @@ class AutoScaling:
         new = {i: member for i, member in members.items() if member.lifecycle.startswith("Pending")}
         instances = {**new, **{i: _in_group(found, members.get(i)) for i, found in known.items()}}
         lists_me = all(me in answer for answer, _ in answers)
-        return Group(desired, instances, lists_me, min(date for _, date in answers), template, observers)
+        return group._replace(instances=instances, lists_me=lists_me, date=min(date for _, date in answers))
 
-    def _by_zones(self, desired: int, members: Mapping[str, Instance], others: list[str], refusal: UnknownFact) -> Group:
+    def _by_zones(self, group: Group, others: list[str], refusal: UnknownFact) -> Group:
         """The group while an availability zone is disrupted. The instances of each zone are asked for separately.
 
         EC2 refuses each call that may concern an instance in the disrupted zone. But it answers a call that names only instances
         of other zones, by their ids ("DescribeInstances" in its API reference). If EC2 does not answer for an instance, the
         instance has the state `unknown`. Raises the first refusal if EC2 does not answer for this node's own zone either.
         """
-        me = self._metadata.me()
+        me, members = self._metadata.me(), group.instances
         zones: dict[str, list[str]] = {me.zone: [me.instance_id]}
         for i in others:
             zones.setdefault(members[i].zone if i in members else i, []).append(i)
@@ -79,7 +80,7 @@ class AutoScaling:
                 known = {**known, **self._instances(instance_ids)[0]}
         unknown = {i: members.get(i, Instance(i, "", "", "", ""))._replace(state="unknown") for i in others if i not in known}
         told = {i: _in_group(found, members.get(i)) for i, found in known.items()}
-        return Group(desired, {**told, **unknown}, lists_me=False, date=date)
+        return group._replace(instances={**told, **unknown}, date=date, template="")
 
     def complete(self, hook: str, instance_id: str = "") -> bool:
         return self._end_wait(hook, "CONTINUE", instance_id)
@@ -132,9 +133,8 @@ class AutoScaling:
                     return str(reason)
         return ""
 
-    def _groups(self) -> tuple[int, Mapping[str, Instance], str, frozenset[str]]:
-        """The group's desired capacity, the instances of both groups with the facts that these know, the launch template of
-        this instance's group, and the observers."""
+    def _groups(self) -> Group:
+        """Both groups as Auto Scaling knows them, without EC2's facts."""
         with asking("autoscaling:DescribeAutoScalingGroups", f"the Auto Scaling group {self._name}"):
             names = [self._name, self._name + OBSERVERS]
             pages = self._client.get_paginator("describe_auto_scaling_groups").paginate(AutoScalingGroupNames=names)
@@ -146,7 +146,9 @@ class AutoScaling:
             observers = frozenset(member.id for name, member in members if name != self._name)
             self._observes = self._metadata.me().instance_id in observers
             template = template_of(groups[self._own])
-            return int(groups[self._name]["DesiredCapacity"]), {member.id: member for _, member in members}, template, observers
+            own, instances = groups[self._name], {member.id: member for _, member in members}
+            zones = len(set(own["AvailabilityZones"]))
+            return Group(int(own["DesiredCapacity"]), instances, False, 0.0, template, observers, zones=zones)
 
     def _instances(self, instance_ids: list[str], by_filter: bool = False) -> tuple[Mapping[str, Instance], float]:
         """EC2's answer: the instances by id, and the answer's date. Terminated instances are included as long as EC2 lists them.

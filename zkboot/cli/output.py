@@ -1,7 +1,6 @@
 """What `status` and `plan` print: an observation and the decision on it, as text or as JSON."""
 
 import json
-from collections import Counter
 from collections.abc import Iterator, Mapping
 from itertools import chain
 
@@ -10,7 +9,7 @@ from zkboot.cli.status import Figures, Status
 from zkboot.loop.pause import Pause
 from zkboot.loop.turn import Turn
 from zkboot.model import Configuration, Decision, Disk, DiskState, Mode, Observation, Quorum, Report, Role, Server, Unknown
-from zkboot.policy import explain, losses
+from zkboot.policy import explain, health, losses
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terms import tolerance
 from zkboot.text import span, table
@@ -132,20 +131,16 @@ def _figures(server: Server, figures: Mapping[int, Figures]) -> Row:
 
 
 def _crowded_zone(view: ClusterView) -> Iterator[str]:
-    """A warning if the quorum would not outlive one zone. Auto Scaling may launch a successor in another zone."""
-    voters = view.quorum.configuration.voters if view.quorum else ()
-    for zone, count in Counter(map(view.zone, voters)).most_common(1):
-        if zone and len(voters) >= 3 and 2 * count >= len(voters):
-            yield (
-                f"WARNING: {count} of {len(voters)} voters are in {zone}, so the ensemble stops if that zone fails. To spread"
-                " them, give the group subnets in three zones, then scale up by one and back"
-            )
+    if zone := health.crowded_zone(view):
+        yield f"WARNING: most voters are in {zone}, so the ensemble stops if that zone fails. Scale up by one, and back"
 
 
 def _doubts(told: Status) -> Iterator[str]:
-    """Signs that data is wrong."""
+    """Signs that a server does not work, or that data is wrong."""
     see = "see docs/backup-and-recovery.md#a-drill-failed-or-a-tree-differs"
     for server_id, own in sorted(told.servers.items()):
+        if own.stalls:
+            yield f"WARNING: server {server_id} answers, but a test write through it did not return: it is stuck or overloaded"
         if own.mismatches:
             yield f"WARNING: the tree of server {server_id} differed from the leader's after {own.mismatches} transactions; {see}"
     if told.drill_failure:
@@ -248,6 +243,8 @@ def _own(seen: Observation) -> Iterator[str]:
         yield f"it is unknown whether Auto Scaling is terminating it: {seen.terminating.why}"
     elif seen.terminating:
         yield "Auto Scaling is terminating this instance"
+    if seen.vitals.symptom:
+        yield f"its server {seen.vitals.symptom}"
     if seen.disk.promised:
         yield "its server stays stopped: this node has reported that it does not use its data"
 

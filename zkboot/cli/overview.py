@@ -28,6 +28,9 @@ def status(facts: Facts) -> str:
         lines.append(f"{facts.pause}: no node changes the ensemble by itself; `zkboot resume` ends this")
     if told["changes"]:
         lines.append(f"under way: {'; '.join(told['changes'])}")
+    for metric in ("Impaired", "DrillFailed", "ZoneMajority"):
+        if senders := [member.id for member in facts.members if member.metrics.get(metric)]:
+            lines.append(f"WARNING: the metric {metric} is 1 on {', '.join(senders)}; add --instance {senders[0]} to see why")
     lines += [problem["error"] for problem in told["problems"]]
     serving = f"{sum(member.serves for member in facts.members)} of {facts.desired} instances are known to serve"
     more = "" if told["tolerance"] is None else f"; {told['tolerance']} more may fail"
@@ -46,7 +49,7 @@ def _status(facts: Facts) -> dict[str, Any]:
     return {
         "cluster": facts.cluster,
         "health": verdict.health(facts),
-        "tolerance": _whole(ensemble.get("Tolerance")),
+        "tolerance": _whole(ensemble.get("Tolerance")) if ensemble.get("Quorum") else None,
         "desired": facts.desired,
         "generation": facts.record.generation if facts.record else None,
         "origin": plain(facts.record.origin) if facts.record else None,

@@ -1,6 +1,7 @@
 """The commands that cloud-init and the units of systemd run."""
 
 import os
+import sys
 from argparse import Namespace
 from typing import TYPE_CHECKING
 
@@ -73,7 +74,8 @@ def recover(options: Namespace) -> int:
     """
     from zkboot.loop import quick_check
 
-    if said := quick_check.healthy(settings_of(options)):
+    checked = sys.argv[1:] == quick_check.TIMER  # by `__main__`; a second pulse of a stuck server would only cost time
+    if not checked and (said := quick_check.healthy(settings_of(options))):
         if not options.quiet:
             speaker(options)(said)
         return DONE

@@ -6,7 +6,7 @@ To tell more, add a field to `Status` and fill it in `gather`. `output.status` p
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from zkboot import files
+from zkboot import files, parallel
 from zkboot.backup import age_file, catalogue
 from zkboot.backup.store import Store
 from zkboot.errors import DONE, HALTED, WAITING
@@ -16,6 +16,7 @@ from zkboot.loop.memory import Notes
 from zkboot.loop.observe import learn
 from zkboot.loop.pause import Pause
 from zkboot.loop.turn import Turn, plan
+from zkboot.loop.vitals import pulse_of
 from zkboot.model import Mode, Quorum, Record, Server, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terms import tolerance
@@ -40,6 +41,7 @@ class Figures(NamedTuple):
     uptime: float | None = None  # seconds
     refused: int = 0  # connections refused since its start, because one address had too many
     mismatches: int = 0  # transactions since its start after which the digest of its tree was not the leader's
+    stalls: bool = False  # it says that it serves, but a test write through it did not return
 
 
 class Next(NamedTuple):
@@ -106,9 +108,13 @@ def gather(world: World, settings: Settings, store: Store) -> Status:
         days = tls_folder.days(settings.node.conf_dir, NodeClock().now())
         stream, backup = streamed(settings), age_file.read(settings.node.state_dir)
     levels = {server.id: claims[server.id].tls for server in servers if server.id in claims}
+    pulses = parallel.read(lambda server: pulse_of(world, server.address), servers, len(servers))
+    stalling = {server.id for server, pulse in zip(servers, pulses, strict=True) if pulse and pulse.seconds is None}
+    if seen and isinstance(quorum, Quorum):  # only the leader's turn tries the other servers
+        turn = turn._replace(observation=seen._replace(quorum=quorum._replace(serving=quorum.serving - stalling)))
     return Status(
         turn,
-        servers=ask(servers, settings.timing.ask_timeout),
+        servers={n: own._replace(stalls=n in stalling) for n, own in ask(servers, settings.timing.ask_timeout).items()},
         tls=TlsStatus(
             levels, wish.named(settings.zookeeper, levels.values()), days, wish.why_off(settings.zookeeper, levels.values())
         ),

@@ -25,6 +25,7 @@ from zkboot.stream import sent
 from zkboot.zookeeper import configuration, fourletter
 from zkboot.zookeeper import tls_folder as certificates
 from zkboot.zookeeper.fourletter import number
+from zkboot.zookeeper.pulse import LONGEST
 
 if TYPE_CHECKING:
     from zkboot.settings.keys import Settings
@@ -110,7 +111,8 @@ def measure(settings: "Settings", verdict: Verdict, address: str) -> Iterator[tu
         yield "Znodes", number(server, "zk_znode_count")
         yield "HeapUsed", _heap_used(settings, server)
         if pulse := notes.get("pulse"):
-            yield "Pulse", round(1000 * (settings.timing.client_timeout / 3 if pulse["seconds"] is None else pulse["seconds"]), 1)
+            limit = min(settings.timing.client_timeout / 3, LONGEST)
+            yield "Pulse", round(1000 * (limit if pulse["seconds"] is None else pulse["seconds"]), 1)
         yield "Connections", number(server, "zk_num_alive_connections")
         yield "ZxidLag", 0 if mode == Mode.LEADER else _lag(settings, address)
         yield from _since_before(settings, server)
