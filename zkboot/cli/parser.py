@@ -13,7 +13,7 @@ from shutil import get_terminal_size
 from types import FrameType
 from typing import Any, NoReturn
 
-from zkboot.cli import bucket, look, migrate, repair, services
+from zkboot.cli import bucket, look, maintain, migrate, repair, services
 from zkboot.cli.command import Command, Document, Group, command, option
 from zkboot.cli.completion import script
 from zkboot.cli.shared import error_line, own_credentials
@@ -59,7 +59,7 @@ def answer(options: argparse.Namespace) -> int:
     return answering.answer(options, parse)
 
 
-MODULES = (look, repair, bucket, migrate, services, sys.modules[__name__])
+MODULES = (look, repair, maintain, bucket, migrate, services, sys.modules[__name__])
 COMMANDS = {found.name: found for module in MODULES for found in vars(module).values() if isinstance(found, Command)}
 
 
