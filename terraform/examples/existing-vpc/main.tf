@@ -1,7 +1,7 @@
 # An ensemble in existing subnets, for the clients of one security group, with some settings and with alarms by mail.
 #
 #   make ami ARGS="-var session_manager=true"    # in the checkout's folder; session_manager below needs AWS's agent in the image
-#   terraform apply -var vpc_id=vpc-0123456789abcdef0 -var 'subnet_tags={Tier="private"}' -var mail=ops@example.com
+#   terraform apply -var image_id=ami-0123456789abcdef0 -var vpc_id=vpc-0123456789abcdef0 -var 'subnet_tags={Tier="private"}' -var mail=ops@example.com
 
 terraform {
   required_version = ">= 1.9"
@@ -21,6 +21,12 @@ variable "cluster" {
   description = "The ensemble's name."
   type        = string
   default     = "example"
+}
+
+variable "image_id" {
+  description = "The image that `make ami` built. With null, each apply takes the newest image, and the plan warns."
+  type        = string
+  default     = null
 }
 
 variable "vpc_id" {
@@ -85,6 +91,8 @@ module "zookeeper" {
   source = "../.."
 
   cluster         = var.cluster
+  ami             = { id = var.image_id }
+  dns             = { name = "zk.${var.cluster}.internal", create_zone = true }
   subnet_ids      = data.aws_subnets.chosen.ids
   clients         = { security_groups = { applications = aws_security_group.clients.id } }
   alarms          = { topic_arns = [aws_sns_topic.alarms.arn] }
@@ -95,6 +103,16 @@ module "zookeeper" {
     ensemble  = { max_voters = 3 }
     zookeeper = { snap_count = 50000, extra = { "globalOutstandingLimit" = 2000 } }
   }
+}
+
+output "connect_string" {
+  description = "What clients connect to."
+  value       = module.zookeeper.connect_string
+}
+
+output "java_connect_string" {
+  description = "What Java clients connect to."
+  value       = module.zookeeper.java_connect_string
 }
 
 output "commands" {

@@ -1,7 +1,8 @@
 # An ensemble in its own network, without internet access. The instances reach AWS's APIs through VPC endpoints.
-# Four of these endpoints have an interface in each of three zones. AWS bills these twelve interfaces by the hour.
+# Six of these endpoints have an interface in each of three zones. AWS bills these 18 interfaces by the hour.
 #
-#   make ami && cd terraform/examples/new-vpc && terraform init && terraform apply
+#   make ami ARGS="-var session_manager=true"    # in the checkout's folder; session_manager below needs AWS's agent in the image
+#   terraform init && terraform apply -var image_id=ami-0123456789abcdef0 -var mail=ops@example.com
 
 terraform {
   required_version = ">= 1.9"
@@ -21,6 +22,18 @@ variable "cluster" {
   description = "The ensemble's name."
   type        = string
   default     = "example"
+}
+
+variable "image_id" {
+  description = "The image that `make ami` built. With null, each apply takes the newest image, and the plan warns."
+  type        = string
+  default     = null
+}
+
+variable "mail" {
+  description = "The mail address that gets the alarms. With null, the plan warns."
+  type        = string
+  default     = null
 }
 
 variable "cidr" {
@@ -119,12 +132,26 @@ module "zookeeper" {
   source = "../.."
 
   cluster          = var.cluster
+  ami              = { id = var.image_id }
+  dns              = { name = "zk.${var.cluster}.internal", create_zone = true }
   subnet_ids       = aws_subnet.this[*].id
   instance_type    = var.instance_type
   vpc_endpoints    = { route_table_ids = [aws_route_table.this.id] }
   clients          = { cidrs = [var.cidr] }
   desired_capacity = var.desired_capacity
   data_volume      = { size = 20 }
+  alarms           = { emails = var.mail[*] }
+  session_manager  = true
+}
+
+output "connect_string" {
+  description = "What clients connect to."
+  value       = module.zookeeper.connect_string
+}
+
+output "java_connect_string" {
+  description = "What Java clients connect to."
+  value       = module.zookeeper.java_connect_string
 }
 
 output "commands" {

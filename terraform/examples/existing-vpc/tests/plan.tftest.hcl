@@ -5,6 +5,7 @@ mock_provider "aws" {
 variables {
   vpc_id      = "vpc-1"
   subnet_tags = { Tier = "private" }
+  image_id    = "ami-0123456789abcdef0"
   mail        = "ops@example.com"
 }
 

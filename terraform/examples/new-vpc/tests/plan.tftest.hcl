@@ -6,6 +6,11 @@ mock_provider "aws" {
   }
 }
 
+variables {
+  image_id = "ami-0123456789abcdef0"
+  mail     = "ops@example.com"
+}
+
 run "plans_in_three_zones" {
   command = plan
 
