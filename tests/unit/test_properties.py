@@ -122,12 +122,12 @@ def test_a_computed_heap_is_compared_where_the_memory_is_known(monkeypatch: pyte
 
 @pytest.mark.parametrize(
     ("given", "words"),
-    [("ruok, conf,stat", "srvr, mntr, ruok, conf, stat"), ("mntr", "srvr, mntr"), ("*", "srvr, mntr, *")],
+    [("ruok, conf,stat", "srvr, mntr, cons, ruok, conf, stat"), ("mntr", "srvr, mntr, cons"), ("*", "srvr, mntr, cons, *")],
 )
 def test_four_letter_words_are_added_to_zkboots_own(given: str, words: str) -> None:
     assert refused({"4lw.commands.whitelist": given}) == ""
     text, _, _ = told(SETTINGS._replace(zookeeper=Zookeeper(extra={"4lw.commands.whitelist": given})))
-    assert configuration.properties(str(text))["4lw.commands.whitelist"].replace(", cons", "") == words
+    assert configuration.properties(str(text))["4lw.commands.whitelist"] == words
 
 
 def test_the_metrics_have_their_own_ports_and_no_second_provider() -> None:
