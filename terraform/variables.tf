@@ -278,7 +278,7 @@ variable "key_name" {
 }
 
 variable "session_manager" {
-  description = "Whether AWS's Systems Manager reaches the instances: for commands with `zkboot --cluster`, and for a shell. Its agent must be in the image: `make ami ARGS=\"-var session_manager=true\"`."
+  description = "Whether AWS's Systems Manager reaches the instances: for commands with `zkboot --cluster`, and for a shell. Its agent must be in the image: `session_manager = true` in image.pkrvars.hcl."
   type        = bool
   default     = false
 }

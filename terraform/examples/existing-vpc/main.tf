@@ -1,6 +1,6 @@
 # An ensemble in existing subnets, for the clients of one security group, with some settings and with alarms by mail.
 #
-#   make ami ARGS="-var session_manager=true"    # in the checkout's folder; session_manager below needs AWS's agent in the image
+#   echo 'session_manager = true' >> image.pkrvars.hcl && make ami    # in the checkout's folder
 #   terraform apply -var image_id=ami-0123456789abcdef0 -var vpc_id=vpc-0123456789abcdef0 -var 'subnet_tags={Tier="private"}' -var mail=ops@example.com
 
 terraform {

@@ -1,7 +1,7 @@
 # An ensemble in its own network, without internet access. The instances reach AWS's APIs through VPC endpoints.
 # Six of these endpoints have an interface in each of three zones. AWS bills these 18 interfaces by the hour.
 #
-#   make ami ARGS="-var session_manager=true"    # in the checkout's folder; session_manager below needs AWS's agent in the image
+#   echo 'session_manager = true' >> image.pkrvars.hcl && make ami    # in the checkout's folder
 #   terraform init && terraform apply -var image_id=ami-0123456789abcdef0 -var mail=ops@example.com
 
 terraform {
