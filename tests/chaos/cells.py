@@ -12,6 +12,9 @@ WHO = {
 FAULTS = {
     "process killed": "the server's process gets KILL",
     "hung": "the server's process is stopped, and stays so until it is restarted",
+    "stuck": "the server answers, but commits nothing, until it is restarted",
+    "fsync hangs": "the server's log is not flushed, until it is restarted",
+    "deaf": "the server's election port is closed, until it is restarted",
     "power": "the machine loses power, and gets it back",
     "reboot": "the machine is rebooted in order",
     "terminated": "the host burns: EC2 says terminated, the disk is gone, the group launches another",

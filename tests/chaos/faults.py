@@ -1,14 +1,19 @@
 """The faults. Each strikes some machines, until it is ended."""
 
+import time
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import AbstractContextManager, ExitStack, suppress
+from functools import partial
 from typing import NamedTuple
 
+from tests.gray import faults as gray
+from tests.lab.errors import NotPossibleHere
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.scenarios.story import have_it_look
 
+HALF_DEAD = 120.0  # seconds after which such a fault ends by itself: zkboot does not restart a deaf observer, for example
 AHEAD = 600.0  # seconds
 
 
@@ -43,6 +48,26 @@ def hang(zk: Group, struck: Sequence[Machine]) -> Blow:
     hit = running(struck)
     at_once(hit, Machine.freeze_server)
     return Blow(lambda: len(hit))
+
+
+def half_kill(fault: Callable[[int], AbstractContextManager[None]], zk: Group, struck: Sequence[Machine]) -> Blow:
+    faults, hit, until = ExitStack(), dict[Machine, int](), time.monotonic() + HALF_DEAD
+    for machine in running(struck):
+        try:
+            with suppress(LookupError):  # a server that does not serve lacks the thread
+                faults.enter_context(fault(pid := machine.server_pid))
+                hit[machine] = pid
+        except PermissionError as error:
+            raise NotPossibleHere(str(error)) from None
+
+    def over() -> bool:
+        return time.monotonic() > until or all(machine.server_pid != pid for machine, pid in hit.items())
+
+    def end() -> None:
+        with faults:
+            zk.wait_until(over, "the servers are restarted")
+
+    return Blow(lambda: len(hit), end)
 
 
 def cut_power(zk: Group, struck: Sequence[Machine]) -> Blow:
@@ -109,6 +134,9 @@ def set_clocks_right(zk: Group) -> None:
 STRIKES: dict[str, Strike] = {
     "process killed": kill,
     "hung": hang,
+    "stuck": partial(half_kill, partial(gray.stuck, name=gray.COMMITS)),
+    "fsync hangs": partial(half_kill, partial(gray.stuck, name=gray.FSYNC)),
+    "deaf": partial(half_kill, gray.deaf),
     "power": cut_power,
     "reboot": reboot,
     "terminated": terminate,

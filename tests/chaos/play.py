@@ -165,6 +165,7 @@ class Play:
             self.zk.wait_until(lambda: self.ledger.seconds > self.struck + LASTS, "the fault lasts")
         if blow.end:
             blow.end()
+        if self.cell.fault in LASTING:
             self.ended = self.ledger.seconds
         self.met = blow.met()
         became = self.zk.wait_until(lambda: self.becomes(held.size), f"{held.size} serve, all let in", LONG)

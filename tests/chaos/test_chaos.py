@@ -22,6 +22,7 @@ CHOICE = (
     Cell("leader", "terminated", "under writes"),
     Cell("leader", "process killed", "joining"),
     pytest.param(Cell("follower", "partitioned", "leaving"), marks=pytest.mark.long),
+    *(pytest.param(Cell("leader", fault, "under writes"), marks=pytest.mark.long) for fault in ("stuck", "fsync hangs", "deaf")),
 )
 
 
