@@ -5,6 +5,8 @@ from pathlib import Path
 from tests.crash.commands import confirm
 from tests.crash.scene import Scene
 from tests.lab.machines import Machine
+from tests.lab.settings import merged
+from tests.lab.user_data import zkboot_toml
 from tests.scenarios.story import delete_record, hide_disk, record, reports, return_disk
 from tests.sim.members import tear_logs
 
@@ -73,6 +75,17 @@ def a_server_hangs(scene: Scene) -> None:
     hung = follower.server_pid
     follower.freeze_server()
     scene.until(lambda: follower.server_pid not in (0, hung), "zkboot restarts it")
+
+
+def a_volume_never_comes_back(scene: Scene) -> None:
+    """The member asks for its replacement. An ensemble allows one in six hours, so this story needs its own."""
+    scene.until_serving(3)
+    sick = scene.zk.followers()[0]
+    sick.power_cut()
+    sick.unmount_volume()
+    (sick.root / "etc/zkboot.toml").write_text(zkboot_toml(merged(sick.settings, {"ensemble": {"replace_after": 5}})))
+    sick.power_on()
+    scene.until(lambda: scene.region.ec2_state(sick) == "terminated", "it has gone")
 
 
 def the_record_is_deleted(scene: Scene) -> None:

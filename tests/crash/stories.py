@@ -89,6 +89,7 @@ OF_CHANGES: dict[str, Story] = {
     "unwanted canary": Story(departures.a_canary_is_not_wanted_any_more, ("abandon",)),
     "certificate": Story(tls.a_certificate_is_renewed, ("write certificate",)),
     "switch TLS": Story(tls.tls_is_switched_on_and_off, ("claim", "configure", "start", "reconfigure"), at_all=True),
+    "incurable": Story(damage.a_volume_never_comes_back, ("note replacement", "set unhealthy"), fresh=True),
 }
 STORIES = OF_THE_ENSEMBLE | OF_BACKUPS | OF_CHANGES
 # In these stories, a later generation continues or another record is written. After all others, the ensemble is the same as
