@@ -161,8 +161,9 @@ def have_it_look(machine: Machine) -> None:
 
 
 def is_well(machine: Machine) -> bool:
-    """Return whether the machine's last whole turn found nothing left to do."""
-    return notes_of(machine).get("healthy") is True
+    """Return whether the machine's last whole turn found nothing left to do, but to watch a server that was stuck."""
+    notes = notes_of(machine)
+    return notes.get("healthy") is True or bool(notes.get("cures") and not notes.get("held") and not notes.get("stalled"))
 
 
 def notes_of(machine: Machine) -> dict[str, Any]:
