@@ -81,17 +81,17 @@ def to_the_end_of_an_epoch(self: Stream, parts: Iterable[Part]) -> list[Part]:
 
 BAD: tuple[Bad, ...] = (
     Bad("wipes its disk when it sees no leader", [(turn, "observe", wipes_when_alone), *UNWATCHED], LOST, seen=300),
-    Bad("takes whoever does not answer for dead", switches.SILENT_IS_DEAD, TWO, seen=18),
-    Bad("knows no generation, nor a promise of one", switches.ANY_GENERATION + switches.NO_PROMISE, TWO, seen=32),
-    Bad("counts `empty` reports that are no longer true", switches.JOINED_UNREPORTED + switches.NO_PROMISE, LOST, seen=486),
+    Bad("takes whoever does not answer for dead", switches.SILENT_IS_DEAD, TWO, seen=21),
+    Bad("knows no generation, nor a promise of one", switches.ANY_GENERATION + switches.NO_PROMISE, TWO, seen=44),
+    Bad("counts `empty` reports that are no longer true", switches.JOINED_UNREPORTED + switches.NO_PROMISE, LOST, seen=618),
     Bad(
         "counts the voters from who is present",
         everywhere(actions, "configuration_to_take_over", voters_that_answer),
         TWO,
         seen=37,
     ),
-    Bad("restores a backup without the stream", [(NodeBackups, "newest", NodeBackups._newest_alone)], LOST, seen=171),
-    Bad("reads the stream no further than a new epoch", [(Stream, "reachable", to_the_end_of_an_epoch)], LOST, seen=1461),
+    Bad("restores a backup without the stream", [(NodeBackups, "newest", NodeBackups._newest_alone)], LOST, seen=345),
+    Bad("reads the stream no further than a new epoch", [(Stream, "reachable", to_the_end_of_an_epoch)], LOST, seen=1947),
 )
 
 
