@@ -14,6 +14,7 @@ from tests.backup.bucket import ARCHIVE, MANIFEST, VERIFIED, prefix, remove, spo
 from tests.lab.errors import NotPossibleHere
 from tests.lab.group import Group
 from tests.lab.region import Region
+from tests.lab.settings import NO_STREAM
 from tests.scenarios.restores import CONFIRM, backed_up, given_up, put
 from tests.scenarios.story import LONG, created_once, every_write_kept, nobody_serves, record
 from tests.scenarios.survivors import archived, ensemble_of, written
@@ -41,7 +42,8 @@ def test_a_backup_replaces_what_serves_and_applications_stay_correct(zk: Group) 
 
 
 @pytest.mark.long
-def test_an_older_backup_is_named_by_its_time(zk: Group) -> None:
+def test_an_older_backup_is_named_by_its_time(region: Region) -> None:
+    zk = ensemble_of(region, 3, settings=NO_STREAM)
     generation = record(zk)["generation"]
     first, held = backed_up(zk)
     later = given_up(zk, held)
