@@ -29,6 +29,7 @@ def folder() -> Iterator[Path]:
 def test_servers_of_the_usual_installers_are_adopted_and_replaced(region: Region, folder: Path) -> None:
     with old_ensemble(region, folder, (DEBIAN, PUPPET, CONFLUENT)) as servers:
         zk = attach(region, servers, {"zookeeper": {"tls": None}})
+        zk.client_options = {"auth_data": [("digest", "admin:example")]}
         with every_write_kept(zk):
             for server in servers:
                 before, arguments = server.file.read_text(), server.take_advice()
@@ -42,6 +43,9 @@ def test_servers_of_the_usual_installers_are_adopted_and_replaced(region: Region
                 await_all(region, servers)
             assert servers[1].machine.settings["zookeeper"]["jute_maxbuffer"] == 0x200000
             zk.wait_serving(3)
+            password = region.client("ssm").get_parameter(Name="/zkboot/zk/super", WithDecryption=True)["Parameter"]["Value"]
+            with ensemble.client(zk.leader().address, 60, auth_data=[("digest", f"super:{password}")]) as admin:
+                admin.set_acls("/zookeeper/config", [make_digest_acl("admin", "example", all=True)])  # as hardening guides say
             zk.refresh()
             zk.wait_until(lambda: zk.last_refresh()["Status"] == "Successful", "all of the former machines are replaced", LONG)
             zk.wait_serving(3, LONG)
