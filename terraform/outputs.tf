@@ -34,7 +34,7 @@ output "node_policies" {
 }
 
 output "policies" {
-  description = "IAM policies for those who type `zkboot --cluster`: `viewer`, `operator` and `rescuer`. policies/README.md says what each allows."
+  description = "IAM policies for those who type `zkboot COMMAND --cluster`: `viewer`, `operator` and `rescuer`. policies/README.md says what each allows."
   value       = local.role_policies
 }
 

@@ -130,7 +130,7 @@ variable "dns_cidrs" {
 }
 
 variable "vpc_endpoints" {
-  description = "VPC endpoints for subnets without internet access: a gateway endpoint for S3 in these route tables, and interface endpoints for EC2, Auto Scaling, SSM and CloudWatch Logs. Everyone in the VPC then reaches these services through the interface endpoints, which admit only the members and `cidrs`: if others use the services too, add the VPC's range. `route53` adds the endpoint that `dns` needs (not in China and GovCloud); it is on with `dns.create_zone`. Leave all of this out if the VPC already has these endpoints."
+  description = "VPC endpoints for subnets without internet access: a gateway endpoint for S3 in these route tables, and interface endpoints for EC2, Auto Scaling, SSM and CloudWatch Logs. Everyone in the VPC then reaches these services through the interface endpoints, which admit only the members and `cidrs`: if others use the services too, add the VPC's range. `route53` adds the endpoint that `dns` needs (not in China and GovCloud); it is on if `dns` has `create_zone`. Leave all of this out if the VPC already has these endpoints."
   type = object({
     route_table_ids = list(string)
     route53         = optional(bool)
@@ -278,7 +278,7 @@ variable "key_name" {
 }
 
 variable "session_manager" {
-  description = "Whether AWS's Systems Manager reaches the instances: for commands with `zkboot --cluster`, and for a shell. Its agent must be in the image: `session_manager = true` in image.pkrvars.hcl."
+  description = "Whether AWS's Systems Manager reaches the instances: for commands with `zkboot COMMAND --cluster`, and for a shell. Its agent must be in the image: `session_manager = true` in image.pkrvars.hcl."
   type        = bool
   default     = false
 }
