@@ -21,7 +21,7 @@ ACTIONS = (
     *("ec2:RebootInstances", "ec2:DeregisterImage", "ec2:DeleteSnapshot", "autoscaling:CreateAutoScalingGroup"),
     *("autoscaling:StartInstanceRefresh", "iam:CreateRole", "iam:PutRolePolicy", "iam:CreateInstanceProfile", "iam:PassRole"),
     *("s3:CreateBucket", "s3:DeleteBucket", "s3:PutBucketVersioning", "logs:CreateLogGroup", "logs:DeleteLogGroup"),
-    *("ssm:SendCommand", "ssm:GetCommandInvocation", "ssm:DeleteParameters"),
+    *("ssm:SendCommand", "ssm:GetCommandInvocation", "ssm:DeleteParameters", "ssm:CreateDocument"),
 )
 NO_CREDENTIALS = "There are no AWS credentials here: run `aws login` or `aws sso login`, or set AWS_PROFILE. Nothing was made."
 EXPIRED = "Your AWS credentials have expired: log in again (`aws login`, `aws sso login`). Nothing was made."

@@ -20,7 +20,7 @@ LOOK_EVERY = 3.0  # seconds
 ORDER = (
     *("auto-scaling-group", "instance", "launch-template", "image", "snapshot", "volume", "key-pair", "network-interface"),
     *("security-group-rule", "security-group", "subnet", "internet-gateway", "route-table", "vpc"),
-    *("bucket", "log-group", "role", "alarm", "parameter"),
+    *("bucket", "log-group", "role", "alarm", "parameter", "document"),
 )
 ALIVE = ["pending", "running", "stopping", "stopped"]
 FORBIDDEN = ("AccessDenied", "AccessDeniedException", "UnauthorizedOperation", "OperationNotPermitted")  # waiting does not help
@@ -51,7 +51,7 @@ class Region:
 
     def find(self, names: Iterable[str] = ()) -> list[Item]:
         """Return all leftovers in the order of their removal. Of the checks `names`, things without a tag may be left alone."""
-        tagged = [*self._in_ec2(), *self._groups(), *self._buckets(), *self._log_groups(), *self._roles()]
+        tagged = [*self._in_ec2(), *self._groups(), *self._buckets(), *self._log_groups(), *self._roles(), *self._documents()]
         known = {item.name for item in tagged} | set(names)
         found = {*tagged, *(item for name in known for item in self._by_name(name))}
         return sorted(found, key=lambda item: (item.name, ORDER.index(item.kind) if item.kind in ORDER else 0, item.id))
@@ -97,6 +97,13 @@ class Region:
                     tags = {tag["Key"]: tag["Value"] for tag in self.iam.list_role_tags(RoleName=role["RoleName"])["Tags"]}
                     if TAG in tags:
                         yield Item(tags[TAG], "role", role["RoleName"])
+
+    def _documents(self) -> Iterator[Item]:
+        for page in self._pages("ssm", "list_documents", Filters=[{"Key": "Owner", "Values": ["Self"]}]):
+            for document in page["DocumentIdentifiers"]:
+                yield from (
+                    Item(tag["Value"], "document", document["Name"]) for tag in document.get("Tags", ()) if tag["Key"] == TAG
+                )
 
     def _by_name(self, name: str) -> Iterator[Item]:
         for page in self._pages("cloudwatch", "describe_alarms", AlarmNamePrefix=f"zkboot-{name}-"):
@@ -165,6 +172,7 @@ class Region:
             "log-group": lambda: self.logs.delete_log_group(logGroupName=item.id),
             "role": lambda: self._remove_role(item.id),
             "alarm": lambda: self.cloudwatch.delete_alarms(AlarmNames=[item.id]),
+            "document": lambda: self.ssm.delete_document(Name=item.id),
             "parameter": lambda: self.ssm.delete_parameter(Name=item.id),
         }
         if item.kind not in removals:
@@ -216,5 +224,8 @@ def gone(error: ClientError) -> bool:
     """Return whether AWS refuses because the thing does not exist any more."""
     code = error.response["Error"]["Code"]
     return (
-        "NotFound" in code or code.startswith("NoSuch") or code == "InvalidAMIID.Unavailable" or "not found" in str(error).lower()
+        "NotFound" in code
+        or code.startswith("NoSuch")
+        or code in ("InvalidAMIID.Unavailable", "InvalidDocument")
+        or "not found" in str(error).lower()
     )

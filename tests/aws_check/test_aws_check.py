@@ -319,6 +319,13 @@ def test_leftovers_are_found_by_tag_and_nothing_else_is_removed(aws: None) -> No
         ec2.attach_internet_gateway(VpcId=vpc, InternetGatewayId=gateway["InternetGateway"]["InternetGatewayId"])
         vpcs.append(vpc)
         bucket = f"zkboot-check-{len(vpcs)}"
+        ssm.create_document(
+            Name=f"{bucket}-look",
+            Content='{"schemaVersion": "2.2", "mainSteps": []}',
+            DocumentType="Command",
+            DocumentFormat="JSON",
+            Tags=tags,
+        )
         s3.create_bucket(Bucket=bucket, CreateBucketConfiguration={"LocationConstraint": HERE})
         s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
         s3.put_bucket_tagging(Bucket=bucket, Tagging={"TagSet": tags})
@@ -340,7 +347,7 @@ def test_leftovers_are_found_by_tag_and_nothing_else_is_removed(aws: None) -> No
     region = Region(HERE)
     found = region.find()
     kinds = ["auto-scaling-group", "instance", "launch-template", "subnet", "internet-gateway", "route-table", "vpc", "bucket"]
-    assert [item.kind for item in found] == [*kinds, "alarm", "parameter"]
+    assert [item.kind for item in found] == [*kinds, "alarm", "parameter", "document"]
     assert {item.name for item in found} == {NAME}
     region.remove(found, print)
     assert region.find([NAME]) == []

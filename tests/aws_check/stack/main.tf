@@ -199,6 +199,7 @@ module "zookeeper" {
   instance_refresh = { checkpoint_percentages = [] }
   role             = { permissions_boundary = var.permissions_boundary }
   session_manager  = true
+  advice           = false
   settings = merge(var.settings, {
     zookeeper = merge(try(var.settings.zookeeper, {}), {
       snap_count = var.snap_count
