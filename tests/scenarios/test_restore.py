@@ -47,6 +47,8 @@ def test_an_older_backup_is_named_by_its_time(region: Region) -> None:
     generation = record(zk)["generation"]
     first, held = backed_up(zk)
     later = given_up(zk, held)
+    ended = time.time()
+    zk.wait_until(lambda: time.time() > ended + 2, "the names of backups, in whole seconds, tell the two apart")
     second, _ = backed_up(zk)
     none = zk.living[0].zkboot("restore", "--before", "2020-01-01", *CONFIRM)
     assert none.returncode == 1 and "there is no backup under" in none.stdout
