@@ -22,6 +22,7 @@ from tests.lab.machines import CHECKOUT, Machine
 from tests.lab.region import Region
 from tests.lab.settings import FASTER, WITH_TLS
 from tests.scenarios.story import record
+from zkboot.backup import manifest
 from zkboot.settings.keys import Timing, Zookeeper
 from zkboot.stream import segments
 
@@ -340,7 +341,9 @@ class Story:
 
 
 def reached(zk: Group) -> int:
-    """Return the last transaction that the stream in the bucket has."""
+    """Return the last transaction that the stream in the bucket reaches from the newest backup without a gap."""
+    key = f"backups/{zk.plan.cluster}/{max(names(zk, VERIFIED))}{manifest.MANIFEST}"
+    begin = manifest.of_json(zk.region.objects(key)[key], key).last
     prefix = segments.prefix_of(f"backups/{zk.plan.cluster}/")
     found = segments.listed(((key, 0.0) for key in zk.region.objects(prefix)), prefix, record(zk)["cluster_id"])
-    return max((segment.last for segment in found), default=0)
+    return max((segment.last for segment in segments.chain(found, begin)), default=begin)
