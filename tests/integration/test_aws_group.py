@@ -121,6 +121,8 @@ def test_an_instance_outside_the_group_is_told_where_asked_for(found: Node) -> N
 
 def test_a_terminated_instance_is_told_as_long_as_ec2_lists_it(found: Node) -> None:
     machine = found.group.living[-1]
+    found.autoscaling.complete("zkboot-launch", machine.instance_id)
+    found.region.wait_until(lambda: found.region.lifecycle(machine) == "InService", "the group checks its health")
     found.region.terminate(machine)
     found.region.wait_until(lambda: found.region.lifecycle(machine) == "Terminating:Wait", "its termination hook waits")
     told = found.autoscaling.describe(frozenset()).instances[machine.instance_id]
