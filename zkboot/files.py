@@ -17,7 +17,7 @@ def unknown_on_error() -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise UnknownFact(f"{error.filename or 'a file'}: {error.strerror or error}; zkboot tries again") from error
+        raise UnknownFact(f"{error.filename or 'a file'}: {error.strerror or error}", "zkboot tries again") from error
 
 
 def read_text(path: str) -> str | None:

@@ -71,7 +71,7 @@ class Catalogue(NamedTuple):
             if entry.name == name:
                 return entry
         latest = f"; the latest is {self.latest.name}" if self.latest else ", and no other backup either"
-        raise UsageError(f"there is no backup {name}{latest}; zkboot backups lists them")
+        raise UsageError(f"there is no backup {name}{latest}", "zkboot backups lists them")
 
 
 def read(store: Store, prefix: str) -> Catalogue:

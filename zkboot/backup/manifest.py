@@ -127,7 +127,7 @@ def of_json(body: bytes, key: str) -> Manifest:
         raise Damaged(f"{key}: not JSON: {error}") from error
     schema = fields.get("schema") if isinstance(fields, dict) else None
     if isinstance(schema, int) and schema > SCHEMA:
-        raise NewerSchema(f"{key} has schema {schema}, newer than this zkboot: upgrade it")
+        raise NewerSchema(f"{key} has schema {schema}, newer than this zkboot:", "upgrade it")
     try:
         manifest = _manifest(Field("", fields))
     except Wrong as error:

@@ -84,7 +84,8 @@ def _consistent(source: Source, wanted: int, opened: ExitStack) -> Survey:
                 if time.monotonic() > deadline:
                     raise UnknownFact(
                         f"{source.logs} ends with transaction 0x{found.last:x} after {AHEAD_SECONDS:g} s; the ensemble is at"
-                        f" 0x{wanted:x}: this server is behind; try again later, or on another member"
+                        f" 0x{wanted:x}: this server is behind",
+                        "try again later, or on another member",
                     )
             except tree.Obstacle as obstacle:
                 if obstacle.zxid in passed_over:  # there is no older snapshot
@@ -96,7 +97,7 @@ def _consistent(source: Source, wanted: int, opened: ExitStack) -> Survey:
                 if attempt == ATTEMPTS:
                     if isinstance(error, Damaged):
                         raise
-                    raise UnknownFact(f"{error.filename}: removed while it was read, {ATTEMPTS} times; try again") from error
+                    raise UnknownFact(f"{error.filename}: removed while it was read, {ATTEMPTS} times", "try again") from error
         time.sleep(PAUSE)
 
 
@@ -139,7 +140,8 @@ def _newest_snapshot(source: Source, sequence: Sequence, passed_over: Mapping[in
         raise damage
     raise UnknownFact(
         f"{source.snapshots} holds no snapshot yet, without which no server starts: a server writes one when it starts and"
-        " every zookeeper.snap_count transactions; try again then"
+        " every zookeeper.snap_count transactions",
+        "try again then",
     )
 
 

@@ -26,7 +26,7 @@ def chosen(store: Store, settings: Settings, name: str | None, by: str) -> Manif
     listed = catalogue.read(store, settings.backup.prefix)
     if listed.latest is None:
         where = f"s3://{settings.backup.bucket}/{settings.backup.prefix}"
-        raise ZkbootError(f"there is no backup under {where}; zkboot backup makes one")
+        raise ZkbootError(f"there is no backup under {where}", "zkboot backup makes one")
     entry = listed.named(name) if name else listed.latest
     return load(store, settings, entry.name, by)
 

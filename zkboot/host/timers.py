@@ -75,7 +75,7 @@ def _enable_units(systemctl: str) -> tuple[str, ...]:
     for word in ("enable", "restart"):
         done = _run(systemctl, word, *known)
         if done.returncode != 0:
-            raise ZkbootError(f"systemctl {word} {' '.join(known)} failed: {done.stderr.strip()}; run zkboot as root")
+            raise ZkbootError(f"systemctl {word} {' '.join(known)} failed: {done.stderr.strip()}", "run zkboot as root")
     # A node can serve without sending its logs or transactions, and systemd reports problems of these units.
     for unit in (LOGS, STREAM):
         _run(systemctl, "enable", "--now", "--no-block", unit)
@@ -96,7 +96,7 @@ def _set_interval(systemctl: str, seconds: float) -> None:
     reloaded = _run(systemctl, "daemon-reload")
     if reloaded.returncode != 0:
         raise ZkbootError(
-            f"systemctl daemon-reload failed: {reloaded.stderr.strip()}; correct the cause and run `zkboot timers` again"
+            f"systemctl daemon-reload failed: {reloaded.stderr.strip()}", "correct the cause and run `zkboot timers` again"
         )
 
 

@@ -119,7 +119,9 @@ def _check_files(options: argparse.Namespace, overrides: dict[str, str]) -> None
         ("--dynamic-file", options.dynamic_file, f"{node.conf_dir}/zoo.cfg.dynamic", "--conf-dir"),
     ):
         if given is not None and os.path.normpath(given) != expected:
-            raise UsageError(f"{flag} {given}: only {expected} is supported; give the folder with {setting}, or leave {flag} out")
+            raise UsageError(
+                f"{flag} {given}: only {expected} is supported", f"give the folder with {setting}, or leave {flag} out"
+            )
 
 
 def _as_flags(config: str | None, overrides: dict[str, str]) -> list[str]:

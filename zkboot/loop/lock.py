@@ -73,7 +73,7 @@ def _open(path: str) -> int:
         return os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     except OSError as error:
         advice = "run zkboot as root, and put node.state_dir on a writable disk"
-        raise ZkbootError(f"{path}: the node's lock cannot be opened: {error.strerror}; {advice}") from error
+        raise ZkbootError(f"{path}: the node's lock cannot be opened: {error.strerror}", advice) from error
 
 
 def _taken(lock: int) -> bool:

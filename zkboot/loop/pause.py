@@ -51,7 +51,7 @@ def read(store: Store, cluster: str) -> Pause | None:
         found = json.loads(stored.body)
         until, by = float(found["until"]), str(found["by"])
     except (ValueError, KeyError, TypeError) as error:
-        raise UnknownFact(f"{key_of(cluster)} cannot be read ({error}): type `zkboot resume` to write it again") from error
+        raise UnknownFact(f"{key_of(cluster)} cannot be read ({error}):", "type `zkboot resume` to write it again") from error
     return Pause(until, until - stored.date, by) if until > stored.date else None
 
 

@@ -53,7 +53,7 @@ def find(path: str, log_dir: str | None, folder: str) -> Given:
     if log_dir is not None and not os.path.isdir(log_dir):
         raise UsageError(f"--data-log-dir {log_dir} is not a folder: nothing was done")
     if not os.path.isdir(path) and not os.path.isfile(path):  # reading a pipe could wait for ever, and goes only forward
-        raise UsageError(f"{path} is a pipe or a device: write its content into a file, and name that one. Nothing was done")
+        raise UsageError(f"{path} is a pipe or a device:", "write its content into a file, and name that one. Nothing was done")
     files.make_folder(folder)
     if os.path.isdir(path):
         found = Given(_version_2(path), _logs(_version_2(log_dir or path), folder))
@@ -65,9 +65,9 @@ def find(path: str, log_dir: str | None, folder: str) -> Given:
     logs = names(found.logs, formats.LOG)
     if not logs and not names(found.snapshots, formats.SNAPSHOT):
         example = next((f"such as {os.path.dirname(name)}" for name in _data_below(path)), "or an archive of it")
-        raise ZkbootError(f"{path} holds no snapshot and no transaction log of ZooKeeper: name a server's dataDir, {example}")
+        raise ZkbootError(f"{path} holds no snapshot and no transaction log of ZooKeeper:", f"name a server's dataDir, {example}")
     if not logs and log_dir is not None:
-        raise ZkbootError(f"{log_dir} holds no transaction log, so nothing was done: name the server's dataLogDir")
+        raise ZkbootError(f"{log_dir} holds no transaction log, so nothing was done:", "name the server's dataLogDir")
     if not logs and not found.alone:
         raise ZkbootError(
             f"{path} holds snapshots but no transaction log, so the newest data would be missing: nothing was done. If the server"
@@ -148,7 +148,7 @@ def _unpack(path: str, folder: str) -> None:
 def _name_of_snapshot(path: str) -> str:
     name = os.path.basename(path).removesuffix(".gz")
     if not is_path(f"version-2/{name}"):
-        raise ZkbootError(f"{path} is a snapshot, but its name is not: give it its former name, such as snapshot.500000031")
+        raise ZkbootError(f"{path} is a snapshot, but its name is not:", "give it its former name, such as snapshot.500000031")
     return name
 
 

@@ -137,7 +137,8 @@ def _expect_room(folder: str, size: int, heap: int) -> None:
     available, needed = sizing.available_memory(), heap + scratch.BESIDE_THE_HEAP
     if available < needed:
         raise UnknownFact(
-            f"loading the files needs {mib(needed)} of memory, {mib(available)} are available: nothing was done; try another node"
+            f"loading the files needs {mib(needed)} of memory, {mib(available)} are available: nothing was done",
+            "try another node",
         )
 
 

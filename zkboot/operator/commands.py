@@ -92,7 +92,7 @@ def say_how_to_cancel(command: str) -> Iterator[None]:
         with if_ended(left):
             yield
     except (Stale, UnknownFact) as error:
-        raise type(error)(f"{error}; {left}") from error
+        raise type(error)(str(error), left) from error
 
 
 def under_way(seen: Observation, source: str) -> bool:

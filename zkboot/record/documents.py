@@ -143,12 +143,12 @@ def _load(body: bytes, key: str, read: Callable[[Field], T], newest: int) -> T:
         schema = top.entries().get("schema", Field("schema", None)).number(1, HIGHEST_COUNT)
         if schema > newest:
             raise NewerSchema(
-                f"{key} has schema {schema}, but this zkboot understands {newest} at most: upgrade zkboot on this node"
+                f"{key} has schema {schema}, but this zkboot understands {newest} at most:", "upgrade zkboot on this node"
             )
         return read(top)
     except Wrong as wrong:
         raise UnknownFact(
-            f"{key} is damaged: {wrong}; restore an older version (or delete the report of a terminated instance)"
+            f"{key} is damaged: {wrong}", "restore an older version (or delete the report of a terminated instance)"
         ) from wrong
 
 

@@ -146,5 +146,5 @@ def put_own(store: Store, key: str, body: bytes, etag: str) -> str:
 def _report(stored: Stored, key: str) -> Report:
     report = documents.report_of_json(stored.body, key)
     if not key.endswith(f"/{report.instance_id}.json"):
-        raise UnknownFact(f"{key} is the report of another instance, {report.instance_id}: delete the object")
+        raise UnknownFact(f"{key} is the report of another instance, {report.instance_id}:", "delete the object")
     return report._replace(etag=stored.etag, modified=stored.modified)

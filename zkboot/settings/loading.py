@@ -104,11 +104,11 @@ def _read(path: str | None) -> tuple[str, str]:
     except FileNotFoundError:
         if named:
             raise SettingsError(
-                f"{path}: this settings file does not exist; set another one with --config or ZKBOOT_CONFIG"
+                f"{path}: this settings file does not exist", "set another one with --config or ZKBOOT_CONFIG"
             ) from None
         return path, ""
     except OSError as error:
-        raise SettingsError(f"{path}: the settings cannot be read: {error.strerror}; run zkboot as root") from error
+        raise SettingsError(f"{path}: the settings cannot be read: {error.strerror}", "run zkboot as root") from error
     except UnicodeDecodeError as error:
         raise SettingsError(f"{path}: the file must be in UTF-8: byte {error.start}: {error.reason}") from error
 

@@ -148,7 +148,7 @@ class NodeTls(Tls):
             self._store.create_secret(at, parameters.to_text(parameters.new(self._settings.cluster, now)))
             text = self._store.secret(at)  # read them back: another node may have been first
         if text is None:
-            raise Stale(f"the parameter {at} was written just now and cannot be read yet; zkboot reads it again")
+            raise Stale(f"the parameter {at} was written just now and cannot be read yet", "zkboot reads it again")
         found = parameters.of_text(text, self._settings.cluster, at)
         if client is None:
             self._store.create_secret(client_at, parameters.client_file(found, now))

@@ -73,12 +73,12 @@ def of_text(text: str, cluster: str, parameter: str) -> Authorities:
     try:
         known = tuple(_pairs(text))
     except ValueError as error:
-        raise UnknownFact(f"the parameter {parameter} does not hold zkboot's CAs: {error}; {advice}") from error
+        raise UnknownFact(f"the parameter {parameter} does not hold zkboot's CAs: {error}", advice) from error
     if missing := [whose for whose in (MEMBERS, CLIENTS) if whose not in {one.of for one in known}]:
-        raise UnknownFact(f"the parameter {parameter} holds no CA for {' and '.join(missing)}; {advice}")
+        raise UnknownFact(f"the parameter {parameter} holds no CA for {' and '.join(missing)}", advice)
     if others := {one.cluster for one in known} - {cluster}:
         raise UnknownFact(
-            f"the parameter {parameter} holds the CAs of cluster {', '.join(sorted(others))}, not of {cluster}; {advice}"
+            f"the parameter {parameter} holds the CAs of cluster {', '.join(sorted(others))}, not of {cluster}", advice
         )
     return Authorities(known)
 

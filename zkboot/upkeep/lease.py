@@ -152,5 +152,5 @@ def _read(stored: Stored) -> tuple[str, str]:
         return str(document["holder"]), str(document.get("upload", ""))
     except (ValueError, LookupError, TypeError) as error:
         raise UnknownFact(
-            f"the backup lease control/<cluster>/backup.json holds {stored.body[:40]!r}: delete this object"
+            f"the backup lease control/<cluster>/backup.json holds {stored.body[:40]!r}:", "delete this object"
         ) from error

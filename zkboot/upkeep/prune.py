@@ -47,7 +47,7 @@ def plan(world: World, store: Store, settings: Settings, first: Listed | None = 
     if listed.unreadable:
         why = "; ".join(manifest for _, manifest in listed.rows if isinstance(manifest, str))
         raise ZkbootError(
-            f"no backup is deleted, because a manifest cannot be read: {why}; if you do not need that backup, delete it by hand"
+            f"no backup is deleted, because a manifest cannot be read: {why}", "if you do not need that backup, delete it by hand"
         )
     # If two clusters share a prefix, each deletes only its own backups. If the cluster's name was used before, the backups of the
     # earlier cluster do not count for the present one.

@@ -69,7 +69,9 @@ def scheduled(world: World, store: Store, settings: Settings, tell: Tell, second
         return
     node = read_node(world, settings)
     if node.quorum is None and not kept:
-        raise UnknownFact("this node makes no backup: no quorum was found; to back up this node's data anyway, run zkboot backup")
+        raise UnknownFact(
+            "this node makes no backup: no quorum was found", "to back up this node's data anyway, run zkboot backup"
+        )
     refusal = schedule.refusal(node.quorum, node.server_id, max(overdue, 0.0)) if node.quorum is not None and not kept else ""
     if refusal:
         tell(f"this node makes no backup now: {refusal}")
@@ -213,7 +215,7 @@ def drill_scheduled(world: World, store: Store, settings: Settings, tell: Tell) 
         return
     node = read_node(world, settings)
     if node.quorum is None:
-        raise UnknownFact("this node makes no drill: no quorum was found; to make one anyway, run zkboot verify --drill")
+        raise UnknownFact("this node makes no drill: no quorum was found", "to make one anyway, run zkboot verify --drill")
     refusal = schedule.refusal(node.quorum, node.server_id, overdue)
     if refusal:
         tell(f"this node makes no drill now: {refusal}")

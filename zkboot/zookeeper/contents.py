@@ -85,7 +85,7 @@ class Reader:
                 if before == after or contents.damage in ("", damage):
                     return contents
                 damage = contents.damage
-        raise UnknownFact(f"{self.snapshots}: the files change faster than zkboot can read them; zkboot tries again")
+        raise UnknownFact(f"{self.snapshots}: the files change faster than zkboot can read them", "zkboot tries again")
 
     def _signature(self) -> object:
         found = []

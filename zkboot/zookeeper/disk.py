@@ -86,7 +86,7 @@ class NodeDisk:
         for volume, which in ((node.volume, "data"), (node.log_volume, "log")):
             if volume and not files.exists(f"{volume}/{VOLUME_MARKER}"):
                 why = "; journalctl -u zkboot-volume tells why" if node.service == "systemd" else ""
-                raise UnknownFact(f"{volume} is not mounted: {VOLUME_MARKER} is missing there; mount the {which} volume{why}")
+                raise UnknownFact(f"{volume} is not mounted: {VOLUME_MARKER} is missing there", f"mount the {which} volume{why}")
         zoo_cfg.expect_in_place(node)
 
     # --- mending, archiving and building

@@ -34,7 +34,7 @@ def read_json(path: str) -> dict[str, Any] | None:
     except (ValueError, AttributeError) as error:
         raise UnknownFact(f"{path}: zkboot did not write this file ({error}); an operator must check it") from error
     if schema > SCHEMA:
-        raise NewerSchema(f"{path} has schema {schema}, newer than this zkboot: upgrade it")
+        raise NewerSchema(f"{path} has schema {schema}, newer than this zkboot:", "upgrade it")
     return dict(found)
 
 

@@ -71,7 +71,7 @@ def jars(settings: Settings) -> list[str]:
     lib = f"{settings.node.zookeeper_home}/lib"
     found = [f"{lib}/{name}" for name in files.listing(lib) if name.endswith(".jar")]
     if not found:
-        raise SettingsError(f"node.zookeeper_home: there are no jars in {lib}: name the folder of ZooKeeper's distribution")
+        raise SettingsError(f"node.zookeeper_home: there are no jars in {lib}:", "name the folder of ZooKeeper's distribution")
     return found
 
 
@@ -80,7 +80,7 @@ def java(settings: Settings) -> str:
     found = shutil.which(settings.node.java)
     if found is None:
         raise SettingsError(
-            f"node.java: there is no command {settings.node.java} on this machine: install Java 17 or newer, or name it"
+            f"node.java: there is no command {settings.node.java} on this machine:", "install Java 17 or newer, or name it"
         )
     return found
 

@@ -57,7 +57,9 @@ class Session:
         try:
             return View(self._parse(self.wait(asked[0])[0]), self._identity(asked[1]))
         except exceptions.NoNodeError as error:
-            raise UnknownFact(f"{self._address} has no {CONFIG_NODE}: upgrade its ensemble to ZooKeeper 3.5 or newer") from error
+            raise UnknownFact(
+                f"{self._address} has no {CONFIG_NODE}:", "upgrade its ensemble to ZooKeeper 3.5 or newer"
+            ) from error
 
     def identity(self) -> Identity | None:
         """The identity znode; None if there is none. Raises UnknownFact."""
@@ -257,7 +259,9 @@ def reconfigure(
             done()
             return now
     if failure is None:
-        raise UnknownFact(f"{address} accepted the reconfiguration but still shows version 0x{now.version:x}; zkboot looks again")
+        raise UnknownFact(
+            f"{address} accepted the reconfiguration but still shows version 0x{now.version:x}", "zkboot looks again"
+        )
     raise failure
 
 
@@ -299,7 +303,7 @@ def parse_identity(body: bytes) -> Identity:
     try:
         fields = json.loads(body)
         if fields["schema"] > IDENTITY_SCHEMA:
-            raise NewerSchema(f"{IDENTITY_NODE} has schema {fields['schema']}, newer than this zkboot: upgrade it")
+            raise NewerSchema(f"{IDENTITY_NODE} has schema {fields['schema']}, newer than this zkboot:", "upgrade it")
         return Identity(str(fields["cluster_id"]), int(fields["generation"]))
     except (ValueError, KeyError, TypeError) as error:
         raise UnknownFact(f"{IDENTITY_NODE} holds content that zkboot did not write: {body[:80]!r}") from error

@@ -86,7 +86,8 @@ class NodeServer:
         if own.client_port != self._port:
             raise SettingsError(
                 f"zookeeper.client_port: the ensemble's configuration has port {own.client_port} for this node's server,"
-                f" but the setting is {self._port}: set it to {own.client_port}"
+                f" but the setting is {self._port}:",
+                f"set it to {own.client_port}",
             )
         peer = fourletter.ask([endpoint], self._settings.timing.ask_timeout)[endpoint]
         return peer.mode if peer is not None else Mode.NONE

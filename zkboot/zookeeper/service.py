@@ -145,7 +145,7 @@ class Supervised:
                 os.close(lock)
         if done.returncode or done.stderr:
             said = "; ".join(done.stderr.splitlines()) or f"status {done.returncode}"
-            raise UnknownFact(f"the server was not started: {said}; zkboot tries again")
+            raise UnknownFact(f"the server was not started: {said}", "zkboot tries again")
 
     def stop(self) -> None:
         with files.unknown_on_error():
@@ -294,13 +294,13 @@ class Systemd:
             done = subprocess.run(command, capture_output=True, text=True, timeout=SYSTEMCTL_SECONDS, check=False)
         except subprocess.TimeoutExpired as error:
             raise UnknownFact(
-                f"{' '.join(command)} did not finish within {SYSTEMCTL_SECONDS:g} s; see journalctl -u {UNIT}"
+                f"{' '.join(command)} did not finish within {SYSTEMCTL_SECONDS:g} s", f"see journalctl -u {UNIT}"
             ) from error
         except OSError as error:
             raise SettingsError(f"node.service: there is no systemd on this machine ({error}): {NO_SYSTEMD}") from error
         if done.returncode:
             said = "; ".join(done.stderr.splitlines())
-            raise UnknownFact(f"{' '.join(command)} failed: {said}; see journalctl -u {UNIT}")
+            raise UnknownFact(f"{' '.join(command)} failed: {said}", f"see journalctl -u {UNIT}")
         return done.stdout
 
 
@@ -319,4 +319,4 @@ def parse_show(output: str, now: float) -> float | None:
         return None
     if state in ("active", "activating", "deactivating", "reloading"):
         return max(now - int(values[SINCE] or 0) / 1e6, 0.0)
-    raise UnknownFact(f"{UNIT} is {state}; see systemctl status {UNIT}")
+    raise UnknownFact(f"{UNIT} is {state}", f"see systemctl status {UNIT}")

@@ -25,7 +25,7 @@ def path_of(text: str) -> str:
     """The path of a znode, as an ensemble names it, from what an operator typed. Raises UsageError."""
     parts = text.rstrip("/").split("/")
     if not text.startswith("/") or any(part in ("", ".", "..") for part in parts[1:]) or FORBIDDEN.search(text):
-        raise UsageError(f"{text!r} is no path of a znode: write the whole path, such as /configs/app")
+        raise UsageError(f"{text!r} is no path of a znode:", "write the whole path, such as /configs/app")
     return "/".join(parts) or "/"
 
 

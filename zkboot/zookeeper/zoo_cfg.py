@@ -74,8 +74,9 @@ def expect_in_place(node: Node) -> None:
                     (f"{place}/*", now) if kind == formats.SNAPSHOT else (f"{place}/version-2/log.*", f"{now}/version-2")
                 )
                 raise UnknownFact(
-                    f"node.{setting} is {now}, but this server's {what} are in {place}: set it to {place} again, or stop the"
-                    f" server and run: mkdir -p {target} && chown -R --reference={place} {now} && mv {moved} {target}/"
+                    f"node.{setting} is {now}, but this server's {what} are in {place}:",
+                    f"set it to {place} again, or stop the"
+                    f" server and run: mkdir -p {target} && chown -R --reference={place} {now} && mv {moved} {target}/",
                 )
     logs, now = before.get("dataLogDir", data), node.log_dir
     if (
@@ -85,8 +86,8 @@ def expect_in_place(node: Node) -> None:
         and not formats.named(f"{now}/version-2", formats.LOG)
     ):
         raise UnknownFact(
-            f"node.data_log_dir is {now}, but this server's logs were in {logs}, which is missing: attach the volume with these"
-            f" logs, and set node.data_log_dir and node.log_volume as they were"
+            f"node.data_log_dir is {now}, but this server's logs were in {logs}, which is missing:",
+            "attach the volume with these logs, and set node.data_log_dir and node.log_volume as they were",
         )
 
 
