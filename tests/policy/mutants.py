@@ -36,7 +36,7 @@ from zkboot.model import Action, Backup, DiskState, Holds, Mode, Observation, Re
 from zkboot.policy import decide, majority_lost, member, no_quorum, terminating
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.shared import not_adopted, say
-from zkboot.policy.table import ROWS, Row
+from zkboot.policy.table import BY_NUMBER, ROWS, Row
 from zkboot.policy.terms import ADOPTED, TOO_FEW, absent
 
 STRIDE, MOST, DRAWN = 67, 45, 3_000
@@ -431,8 +431,12 @@ HAND_MADE: tuple[Mutant, ...] = (
         9,
         lambda w: w.seen.quorum is None and no_quorum.votes(w) and no_quorum.record_lets(w) and not w.seen.server.running,
     ),
-    helper("an unknown quorum is not waited for", "too_soon_to_tell", nothing),
-    helper("an unknown quorum is waited for without end", "too_soon_to_tell", lambda w: isinstance(w.seen.quorum, Unknown)),
+    helper(
+        "an unknown quorum is not waited for",
+        "stuck",
+        lambda w, stuck=no_quorum.stuck: stuck(w) or isinstance(w.seen.quorum, Unknown),
+    ),
+    row_is("an unknown quorum is waited for without end", 9, lambda w: w.seen.quorum is None and BY_NUMBER[9].when(w)),
     helper("a leader that cannot commit is never restarted", "leads_in_vain", nothing),
     helper("any leader without a quorum is restarted", "leads_in_vain", lambda w: w.serves),
     row_is(

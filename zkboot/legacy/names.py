@@ -136,6 +136,7 @@ policy.majority_lost legacy.policy standing_still=stopped_by_command stopped_by_
 policy.majority_lost policy.majority_lost account=last_known_data besides=reports_of_others silent=without_valid_report
 policy.majority_lost policy.majority_lost standing=compared_with_members
 policy.newcomer policy.joining *
+policy.no_quorum legacy.policy too_soon_to_tell
 policy.shared policy.pending may_have_committed pending_is_over without_lost_proposal
 policy.shared policy.shared silence=not_serving_for over=replaced_generation promised_later=why_it_cannot_follow
 policy.shared policy.shared untaken=not_adopted

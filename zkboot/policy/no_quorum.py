@@ -8,15 +8,6 @@ from zkboot.policy.shared import BACK, hung, lasting, not_serving_for, replaced_
 from zkboot.policy.terms import NO_QUORUM, UNSEEN
 
 
-def too_soon_to_tell(w: ClusterView) -> bool:
-    """It is unknown whether an ensemble serves, and not yet for long enough to act as after a reboot.
-
-    A leader whose new voters cannot commit a change keeps leading while the old voters follow, but it accepts no clients.
-    A stopped voter does not wait: its vote may be the one that is missing.
-    """
-    return isinstance(w.seen.quorum, Unknown) and w.seen.server.running and not lasting(w, UNSEEN, w.patience)
-
-
 def stuck(w: ClusterView) -> bool:
     """The server runs, but no serving ensemble was seen for longer than a start may take. This time doubles with each restart."""
     return (hung(w) or leads_in_vain(w)) and lasting(w, UNSEEN, w.patience)

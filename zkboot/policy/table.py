@@ -216,7 +216,7 @@ ROWS = named(
     start_own_data=Row(
         9,
         when(
-            ("no quorum is seen", lambda w: w.quorum is None and not no_quorum.too_soon_to_tell(w)),
+            ("no quorum is seen", lambda w: w.quorum is None),  # also if that is unknown: this vote may be the missing one
             ("this node has not promised to stay stopped", lambda w: not w.promised),
             (
                 "its disk can be loaded, or is the one that it built as the seed",
