@@ -35,6 +35,9 @@ def test_each_quoted_sentence_is_said(page: str) -> None:
 
 def test_each_alarm_is_explained() -> None:
     stack = (CHECKOUT / "terraform/alarms.tf").read_text(encoding="utf-8")
-    made = {*re.findall(r"^      ([a-z-]+) = \{$", stack, re.MULTILINE), *re.findall(r'"\$\{local\.name\}-([a-z-]+)"', stack)}
+    made = {
+        *re.findall(r"^      ([a-z-]+) = \{$", stack, re.MULTILINE),
+        *re.findall(r'alarm_name .*"\$\{local\.name\}-([a-z-]+)"', stack),
+    }
     table = (CHECKOUT / "docs/operations.md").read_text(encoding="utf-8").partition("## Alarms")[2].partition("\n## ")[0]
     assert made == set(re.findall(r"^\| `([a-z-]+)` \|", table, re.MULTILINE))

@@ -19,8 +19,8 @@ from zkboot.settings.keys import KEYS, SECTIONS
 CHECKOUT = Path(__file__).parents[2]
 PAGES = sorted((*CHECKOUT.glob("*.md"), *(CHECKOUT / "docs").glob("*.md"), *CHECKOUT.glob("*/README.md")))
 pages = pytest.mark.parametrize("page", PAGES, ids=lambda path: str(path.relative_to(CHECKOUT)))
-# Names that look like settings: a unit, a file, and Datadog's metrics.
-OTHERS = {"zookeeper.service", "zookeeper.jsa", "zookeeper.fsynctime", "zookeeper.avg_fsynctime"}
+# Names that look like settings: a unit, a file, a Terraform variable, and Datadog's metrics.
+OTHERS = {"zookeeper.service", "zookeeper.jsa", "dns.create_zone", "zookeeper.fsynctime", "zookeeper.avg_fsynctime"}
 # Options of the AWS CLI itself, not of an operation.
 OF_THE_CLI = {"region", "query", "output", "profile", "no-cli-pager"}
 SESSION = botocore.session.Session()
@@ -45,7 +45,7 @@ def typed(page: Path, program: str) -> Iterator[str]:
 @pages
 def test_each_command_of_zkboot_parses(page: Path) -> None:
     for arguments in map(shlex.split, typed(page, "zkboot")):
-        if len(arguments) == 1:  # the text may name a command without its arguments
+        if arguments[1:] in ([], ["--help"]):  # the text may name a command without its arguments
             assert arguments[0] in {*COMMANDS, "COMMAND", "--help"}
         elif arguments[0] != "COMMAND":
             parse([word for word in arguments if word != "…"])
