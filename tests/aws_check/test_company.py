@@ -56,6 +56,7 @@ def login(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
     monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "my config"))
     monkeypatch.setenv("AWS_PROFILE", "work")
+    monkeypatch.setattr(boto3, "DEFAULT_SESSION", None)  # it remembers the profiles that an earlier test had
     for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"):
         monkeypatch.delenv(name, raising=False)
 

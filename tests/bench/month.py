@@ -5,6 +5,7 @@ from collections import Counter
 from tests.bench.figures import Figure, Figures, Step
 from tests.bench.turns import NEVER, turns_light, use
 from tests.lab.region import Region
+from tests.lab.settings import NO_STREAM
 
 HOURS = 730
 # How often an hour each command runs on a healthy ensemble of three by default: see the timers and timing.audit_interval.
@@ -19,7 +20,7 @@ READS = ("s3:GetObject", "s3:HeadObject")  # S3 bills reads at a twelfth of the 
 def month(samples: int, step: Step) -> Figures:
     calls: Counter[str] = Counter()
     with Region() as region:
-        zk = region.group(size=3, forked=False, settings={"timing": {"recover_interval": NEVER}})
+        zk = region.group(size=3, forked=False, settings=NO_STREAM | {"timing": {"recover_interval": NEVER}})
         zk.wait_serving(3)
         follower = zk.followers()[0]
         zk.wait_until(lambda: not any(machine.zkboot_pids() for machine in zk.living), "no zkboot runs")

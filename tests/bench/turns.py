@@ -13,6 +13,8 @@ from tests.bench.figures import Figure, Figures, Step
 from tests.lab.errors import LabError
 from tests.lab.machines import Machine
 from tests.lab.region import Region
+from tests.lab.settings import NO_STREAM
+from zkboot.loop.quick_check import TIMER
 
 CHILD = Path(__file__).with_name("child.py")
 NEVER = 3600  # seconds between two runs of recover, so that only the measured turns run
@@ -30,7 +32,7 @@ class Used(NamedTuple):
 def turn(samples: int, step: Step) -> Figures:
     nothing, light, whole = [], [], []
     with Region() as region:
-        zk = region.group(size=3, forked=False, settings={"timing": {"recover_interval": NEVER}})
+        zk = region.group(size=3, forked=False, settings=NO_STREAM | {"timing": {"recover_interval": NEVER}})
         zk.wait_serving(3)
         zk.wait_until(lambda: all(machine.said("recovery every") for machine in zk.living), "each machine has its timers")
         follower, leader = zk.followers()[0], zk.leader()
@@ -40,7 +42,7 @@ def turn(samples: int, step: Step) -> Figures:
         for _ in range(4 * samples):
             step("a light turn")
             nothing.append(use(follower, "-c", "pass"))
-            light.append(use(follower, "-m", "zkboot", "recover"))
+            light.append(use(follower, "-m", "zkboot", *TIMER))
         light_calls = more(before, region.calls(follower))
         before = region.calls(leader)
         for _ in range(samples):
@@ -58,7 +60,7 @@ def turn(samples: int, step: Step) -> Figures:
 def turns_light(region: Region, machine: Machine) -> bool:
     """Return whether a turn now makes no AWS call."""
     before = region.calls(machine)
-    use(machine, "-m", "zkboot", "recover")
+    use(machine, "-m", "zkboot", *TIMER)
     return not more(before, region.calls(machine))
 
 
