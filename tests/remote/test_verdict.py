@@ -1,5 +1,6 @@
 """What is concluded from the facts of a cluster, and when a wait ends."""
 
+import inspect
 from typing import Any
 
 import pytest
@@ -9,6 +10,7 @@ from tests.cli.situation import DATA, IDENTITY, RECORD
 from zkboot.cli import overview
 from zkboot.errors import UnknownFact, UsageError
 from zkboot.model import Holds, Report, State
+from zkboot.policy import canary, rules
 from zkboot.remote import run_command, verdict, waiting
 from zkboot.remote.facts import Activity, Facts, Member, Refresh
 
@@ -30,9 +32,14 @@ def launching(status: str, time: float, **metrics: Any) -> Facts:
     return facts._replace(activities=(Activity("Launching a new EC2 instance: i-3", status, "the reason", time),))
 
 
+def new(*reasons: str, outdated: bool = False) -> Facts:
+    return cluster(LEADS, FOLLOWS, FOLLOWS | {"Quorum": 0}, lifecycle="Pending:Wait", reasons=reasons, outdated=outdated)
+
+
 WELL, OLD = cluster(), cluster(outdated=True)
 REFRESHING = OLD._replace(refreshes=(Refresh("InProgress", 33, "", 900),))
-CANARY = {"Instance": "i-4", "Time": 990, "Reason": "its tree differs"}
+WORSE = "waiting: server 4 is the first with a new image, and not as good as the others: its tree differs. It stays out"
+CRASHES = "waiting: the server has ended soon after each of its last 5 starts"
 # The facts, the health, what a wait is for, and the obstacle.
 CASES = {
     "well": (WELL, "healthy", "", ""),
@@ -54,8 +61,10 @@ CASES = {
     "refreshing": (REFRESHING, "healthy", "refresh at 33 %", ""),
     "no refresh": (OLD, "healthy", "1 to replace", "i-3 will not be replaced: no instance refresh runs"),
     "a failed refresh": (OLD._replace(refreshes=(Refresh("Failed", 0, "why", 0),)), "healthy", "replace", "is Failed why"),
-    "a bad canary": (REFRESHING._replace(abandoned=(CANARY,)), "healthy", "refresh", "i-4 is bad: its tree differs"),
-    "that of the refresh before": (REFRESHING._replace(abandoned=(CANARY | {"Time": 890},)), "healthy", "refresh", ""),
+    "a bad canary": (new("", WORSE, WORSE, WORSE), "degraded", "launching", "i-3 is bad, so no member is replaced: its tree"),
+    "spoilt comparisons": (new(WORSE, "", WORSE, WORSE), "degraded", "launching", ""),
+    "a server that does not start": (new(CRASHES, "started"), "degraded", "launching", "i-3 ends soon after each start"),
+    "the canary of the apply before": (new(WORSE, WORSE, WORSE, outdated=True), "degraded", "launching", ""),
     "abandoned": (launching("Cancelled", 990), "degraded", "launching", "did not come into service: the reason"),
     "refused long ago": (launching("Failed", 100), "degraded", "launching", ""),
     "no S3 yet": (launching("MidLifecycleAction", 900, RecordUnknown=True), "degraded", "launching", ""),
@@ -72,6 +81,10 @@ def test_health_and_end_of_a_wait(case: str) -> None:
     assert overview.status(facts).splitlines()[-1].startswith(f"{health}: ")
     for wanted, found in ((awaited, verdict.awaited(facts)), (obstacle, list(verdict.obstacles(facts, 800, 920)))):
         assert wanted in "; ".join(map(str, found)) and bool(wanted) == bool(found)
+
+
+def test_the_policy_still_says_what_a_wait_looks_for() -> None:
+    assert verdict.WORSE in inspect.getsource(canary) and verdict.CRASHES in inspect.getsource(rules)
 
 
 def test_a_wait_outlasts_a_late_change_a_single_failure_and_an_outage(monkeypatch: pytest.MonkeyPatch) -> None:

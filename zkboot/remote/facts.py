@@ -36,6 +36,7 @@ class Member(NamedTuple):
     outdated: bool = False  # it was not launched from the group's present launch template
     observer: bool = False  # it is in the observers' group
     metrics: Mapping[str, Any] = {}  # its newest, with "Time"; empty unless they are fresh
+    reasons: tuple[str, ...] = ()  # why it was not healthy, for each of its fresh metrics, the newest last
 
     @property
     def serves(self) -> bool:
@@ -69,7 +70,6 @@ class Facts(NamedTuple):
     pause: Pause | None = None
     refreshes: tuple[Refresh, ...] = ()
     activities: tuple[Activity, ...] = ()  # the newest first
-    abandoned: tuple[Mapping[str, Any], ...] = ()  # the last metrics of instances that have just given their launch up
     mute: tuple[str, ...] = ()  # instances that are launching for long, and have never sent a log message
     tls_steps: int = 0  # how often the servers must still restart until they use TLS as the settings ask
 
@@ -85,7 +85,7 @@ def gather(settings: Settings) -> Facts:
     found, now = discovery.groups(settings.aws, cluster)
     names = [group["AutoScalingGroupName"] for group in found[cluster]]
     metrics = _metrics(logs, now - max(FRESH, 3 * settings.timing.recover_interval))
-    members = {member.id: member._replace(metrics=metrics.get(member.id, {})) for member in members_of(found[cluster])}
+    members = {member.id: member for member in _living(settings, list(members_of(found[cluster])), metrics)}
     record, _ = records.read(store, cluster) or (None, "")
     levels = {number: claim.tls for number, claim in record.members.items() if claim.instance_id in members} if record else {}
     facts = Facts(
@@ -97,7 +97,6 @@ def gather(settings: Settings) -> Facts:
         pause=pause.read(store, cluster),
         refreshes=tuple(one for name in names for one in _refresh(settings, name)),
         activities=tuple(sorted((one for name in names for one in _activities(settings, name)), key=lambda one: -one.time)),
-        abandoned=tuple(told for told in metrics.values() if told.get("Decision") == "abandon"),
         tls_steps=TlsStatus(levels, wish.named(settings.zookeeper, levels.values()), None).refreshes,
     )
     late = (member for member in facts.members if not member.metrics and facts.launching_for(member) > MUTE)
@@ -113,15 +112,32 @@ def members_of(groups: Sequence[Any]) -> Iterator[Member]:
             yield Member(one["InstanceId"], one["AvailabilityZone"], one["LifecycleState"], outdated, observer)
 
 
-def _metrics(logs: LogGroup, since: float) -> dict[str, dict[str, Any]]:
-    """The newest metrics of each instance."""
-    newest = {}
+def _living(settings: Settings, members: list[Member], metrics: Mapping[str, list[dict[str, Any]]]) -> Iterator[Member]:
+    """The members that EC2 has not terminated, with their metrics if they run.
+
+    A group notices only after minutes that an instance has ended, and then lists it until its termination hook times out.
+    """
+    with asking("ec2:DescribeInstances", settings.cluster):
+        paginator = clients(settings.aws).client("ec2").get_paginator("describe_instances")
+        pages = paginator.paginate(Filters=[{"Name": f"tag:{discovery.TAG}", "Values": [settings.cluster]}])
+        states = dict(pages.search("Reservations[].Instances[].[InstanceId, State.Name]"))
+    for member in members:
+        state, told = states.get(member.id, "running"), metrics.get(member.id)
+        if told and state == "running":
+            yield member._replace(metrics=told[-1], reasons=tuple(str(one.get("Reason", "")) for one in told))
+        elif state != "terminated":
+            yield member
+
+
+def _metrics(logs: LogGroup, since: float) -> dict[str, list[dict[str, Any]]]:
+    """The metrics of each instance, the newest last."""
+    found: dict[str, list[dict[str, Any]]] = {}
     for event in logs.read(int(since * 1000), None, "", pattern='"CloudWatchMetrics"'):
         instance, _, unit = event.stream.partition("/")
         with suppress(ValueError, TypeError):  # any program on the instance can write into its journal
             if unit == METRICS:
-                newest[instance] = json.loads(event.message) | {"Instance": instance, "Time": event.time / 1000}
-    return newest
+                found.setdefault(instance, []).append(json.loads(event.message) | {"Time": event.time / 1000})
+    return found
 
 
 def _refresh(settings: Settings, group: str) -> Iterator[Refresh]:

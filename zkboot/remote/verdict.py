@@ -10,6 +10,9 @@ from zkboot.remote.facts import Facts, Member
 
 REFRESHING = ("Pending", "InProgress", "Baking", "Cancelling", "RollbackInProgress")
 NO_BUCKET = 300.0  # seconds after its launch by which an instance reads the bucket; a new role needs some of them
+# Words of a member's reason for waiting.
+WORSE, CRASHES = "not as good as the others", "the server has ended soon after"
+IN_A_ROW = 3  # metrics in which a canary must be worse; an election or a burst of writes can spoil one comparison
 
 
 class Health(StrEnum):
@@ -106,7 +109,10 @@ def obstacles(facts: Facts, since: float = 0.0, halts_since: float = 0.0) -> Ite
             cure = "give the subnets a way to S3 (a gateway endpoint, NAT or http_proxy), and let the role read the bucket"
             yield ZkbootError(f"{member.id} cannot read the bucket: {reason}", cure)
     for instance in facts.mute:
-        cure = "give the subnets a way to AWS (endpoints, NAT or http_proxy); `aws ec2 get-console-output` shows its boot"
+        cure = (
+            f"`aws ec2 get-console-output --latest --instance-id {instance}` shows its boot: the subnets may lack a way to AWS "
+            "(endpoints, NAT or http_proxy), or the image may not know a setting"
+        )
         yield ZkbootError(f"{instance} has sent no log message since its launch", cure)
     refreshing = any(refresh.status in REFRESHING for refresh in facts.refreshes)
     if refreshing or any(group_changes(facts.members, facts.desired)):
@@ -126,9 +132,12 @@ def obstacles(facts: Facts, since: float = 0.0, halts_since: float = 0.0) -> Ite
 
 def _failed_launches(facts: Facts, since: float, logs: str) -> Iterator[ZkbootError]:
     go_back = f"`{logs}` has the details; apply the former image and settings again"
-    for told in facts.abandoned:
-        if told["Time"] > since:
-            yield ZkbootError(f"the canary {told['Instance']} is bad: {told.get('Reason') or 'it gave its launch up'}", go_back)
+    for new in (one for one in facts.members if one.lifecycle.startswith("Pending") and not one.outdated):
+        if sum(WORSE in reason for reason in new.reasons[-IN_A_ROW:]) == IN_A_ROW:
+            why = new.reasons[-1].partition(f"{WORSE}: ")[2].partition(". It stays")[0]
+            yield ZkbootError(f"the canary {new.id} is bad, so no member is replaced: {why}", go_back)
+        elif not new.serves and any(CRASHES in reason for reason in new.reasons):
+            yield ZkbootError(f"the server on {new.id} ends soon after each start", go_back)
     launches = [one for one in facts.activities if one.description.startswith("Launching") and one.time > since]
     ended = [one for one in launches if one.status in ("Successful", "Failed", "Cancelled")]
     if launches and launches[0].status == "Failed":
