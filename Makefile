@@ -30,7 +30,8 @@ zookeeper: ## Download ZooKeeper into the cache; ZOOKEEPER_HOME=... uses your ow
 	@tests/setup/zookeeper
 
 .PHONY: demo
-demo: venv zookeeper ## Watch an ensemble build and heal itself; KEEP=1 leaves it running
+demo: ## Watch an ensemble build and heal itself; KEEP=1 leaves it running
+	@$(MAKE) -j 2 venv zookeeper
 	@$(call needs_module,tests.demo)
 	@$(RUN) tests.demo $(if $(call on,KEEP),--keep)
 
