@@ -42,8 +42,8 @@ class Applied:
 
     BUCKET = "module.zookeeper.aws_s3_bucket.this[0]"  # `destroy` leaves the bucket if it is not empty
 
-    def __init__(self, region: FullRegion, root: Path, cluster: str) -> None:
-        """Raises NotPossibleHere without Terraform or its AWS provider."""
+    def __init__(self, region: FullRegion, root: Path, cluster: str, as_shipped: bool = False) -> None:
+        """`as_shipped` leaves out the lab's settings. Raises NotPossibleHere without Terraform or its AWS provider."""
         assert region.image is not None, "Terraform looks for an image"
         self.region = region
         region.register(region.image)
@@ -58,6 +58,8 @@ class Applied:
         self._name = f"zkboot-{cluster}"
         (root / TYPED).write_text(json.dumps({"folder": str(copy.folder), "environment": {**aws, **here, **variables}}))
         self._module: dict[str, Any] = {}
+        if as_shipped:
+            return
         self.change(settings=merged({"aws": {"endpoint_url": region.endpoint}, "zookeeper": {"heap": HEAP}}, FASTER))
         if region.no_volumes:
             self.change(data_volume=None, log_volume=None)
