@@ -33,7 +33,9 @@ BEHIND = 3.0  # seconds; writes in this time before a majority's disks are lost 
 UNSENT = 10.2  # seconds; writes in this time before all disks are lost may not be in the bucket
 BACKUPS = (10.0, 20.0)  # seconds from a boot to the first check whether a backup is due, and between checks
 LINE = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ) (.*)")
-DULL = re.compile(r"healthy|serving|not serving|no backup|zkboot: |\S+: (no connection|Connection refused)")
+DULL = re.compile(
+    r"healthy|(not )?serving|(this node makes )?no backup|sending |zkboot: |\S+: (no connection|Connection refused)"
+)
 
 
 class NobodyLeft(Exception):

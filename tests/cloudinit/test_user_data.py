@@ -116,10 +116,11 @@ class Calls:
         script.write_text(f"#!/bin/sh\n{runcmd()}\n")  # cloud-init's runcmd writes the script in this form
         script.chmod(0o700)
         done = subprocess.run([script], env={"PATH": f"{self._folder}:/usr/bin:/bin"}, check=False)
-        enabled, enabled_too, started, synced, *calls = (self._folder / "called").read_text().splitlines()
+        enabled, enabled_too, started, stream, synced, *calls = (self._folder / "called").read_text().splitlines()
         assert enabled == f"--quiet enable {' '.join(timers.UNITS)} {timers.LOGS}", "what `zkboot timers` switches on"
         assert enabled_too == f"--quiet enable {timers.STREAM} {timers.METRICS}"
         assert started == "start zkboot-volume.service zkboot-logs.service"
+        assert stream == f"start --no-block {timers.STREAM}"
         assert synced == "sync", "all files are on the disk before zkboot can end the launch hook"
         return calls, done.returncode
 

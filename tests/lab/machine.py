@@ -113,6 +113,9 @@ class Init:
 
     def start_what_is_due(self) -> None:
         at_work = set(self.running.values())
+        if self.spec["stream"] and "stream" not in at_work and time.monotonic() >= self.next_stream:
+            self.next_stream = time.monotonic() + RESTART
+            self.start_zkboot(["stream"], "stream")
         if "script" in at_work:
             return
         if self.script:
@@ -121,9 +124,6 @@ class Init:
         elif "recover" not in at_work and time.monotonic() >= self.next_recover:
             self.next_recover = time.monotonic() + self.spec["recover_interval"]
             self.start_zkboot(["recover", "--quiet"], "recover")
-        elif self.spec["stream"] and "stream" not in at_work and time.monotonic() >= self.next_stream:
-            self.next_stream = time.monotonic() + RESTART
-            self.start_zkboot(["stream"], "stream")
         elif "backup" not in at_work and time.monotonic() >= self.next_backup:
             self.next_backup = time.monotonic() + self.spec["backup_interval"]
             self.start_zkboot(["backup", "--scheduled"], "backup")

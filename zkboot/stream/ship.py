@@ -22,7 +22,8 @@ from zkboot.stream.tail import Batch, Tail
 from zkboot.zookeeper import configuration, formats, fourletter
 from zkboot.zookeeper.generation import Generation
 
-INTERVAL = 9.0  # seconds: with the time for sending, less than 10 s of writes are ever missing in the bucket
+STEP = 3.0  # seconds between two voters' turns: with the time for sending, the bucket lacks less than 4 s of writes
+INTERVAL = 3 * STEP  # seconds between two turns of one voter, if there are three or more
 QUIET = 60.0  # seconds after which an empty segment says that nothing was written
 AWAIT = 1.0  # seconds between two looks while the server does not serve: what it then serves may be on no other disk
 FORMER = 3  # generations whose streams are not sent again; older transactions are hardly ever in a log
@@ -76,7 +77,21 @@ def pause(now: float, served: Served | None) -> float:
     """The seconds until this node's next turn. The turns of all voters divide the interval evenly, by the clock."""
     if served is None:
         return AWAIT
-    return (INTERVAL * served.place / served.voters - now) % INTERVAL or INTERVAL
+    interval = min(STEP * served.voters, INTERVAL)
+    return (interval * served.place / served.voters - now) % interval or interval
+
+
+def wait_for_turn(settings: Settings, served: Served | None, stop: Event) -> bool:
+    """Returns whether `stop` is set. A new generation ends the wait: only its seed's log leads there from the former stream."""
+    left = pause(time.time(), served)
+    while left > AWAIT:
+        if stop.wait(AWAIT):
+            return True
+        left -= AWAIT
+        with suppress(OSError, ZkbootError):
+            if served and (generation := Generation.read(settings.node.data_dir)) and generation.identity != served.identity:
+                return False
+    return stop.wait(left)
 
 
 class Shipper:
@@ -211,7 +226,7 @@ def run(settings: Settings, buckets: Sequence[Bucket], tell: Tell, stop: Event) 
     served: Served | None = None
     unknown = False
     while True:
-        stopping = stop.wait(INTERVAL if unknown else pause(time.time(), served))
+        stopping = stop.wait(INTERVAL) if unknown else wait_for_turn(settings, served, stop)
         try:
             served, unknown = look(settings), False
         except UnknownFact as error:
