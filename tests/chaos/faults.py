@@ -1,6 +1,6 @@
 """The faults. Each strikes some machines, until it is ended."""
 
-import time
+import json
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack, suppress
@@ -11,9 +11,8 @@ from tests.gray import faults as gray
 from tests.lab.errors import NotPossibleHere
 from tests.lab.group import Group
 from tests.lab.machines import Machine
-from tests.scenarios.story import have_it_look
+from tests.scenarios.story import LONG, NOTES, between_turns, have_it_look, notes_of
 
-HALF_DEAD = 120.0  # seconds after which such a fault ends by itself: zkboot does not restart a deaf observer, for example
 AHEAD = 600.0  # seconds
 
 
@@ -51,23 +50,39 @@ def hang(zk: Group, struck: Sequence[Machine]) -> Blow:
 
 
 def half_kill(fault: Callable[[int], AbstractContextManager[None]], zk: Group, struck: Sequence[Machine]) -> Blow:
-    faults, hit, until = ExitStack(), dict[Machine, int](), time.monotonic() + HALF_DEAD
+    """The fault never ends by itself: a cell in which zkboot does not find it is a problem."""
+    faults, hit = ExitStack(), dict[Machine, tuple[int, int]]()
     for machine in running(struck):
+        if (answer := machine.answer()) is None:
+            continue
         try:
-            with suppress(LookupError):  # a server that does not serve lacks the thread
+            with suppress(LookupError):  # it has just stopped serving, and lacks the thread
                 faults.enter_context(fault(pid := machine.server_pid))
-                hit[machine] = pid
+                hit[machine] = pid, answer.zxid >> 32
         except PermissionError as error:
             raise NotPossibleHere(str(error)) from None
 
-    def over() -> bool:
-        return time.monotonic() > until or all(machine.server_pid != pid for machine, pid in hit.items())
+    def is_over(machine: Machine) -> bool:
+        pid, epoch = hit[machine]
+        if machine.server_pid != pid:
+            return True
+        if (answer := machine.answer()) is None:
+            return False
+        # Nobody calls an observer's election port. After an election, a server has new threads for commits and flushes.
+        return answer.mode == "observer" if fault is gray.deaf else answer.zxid >> 32 > epoch
 
     def end() -> None:
         with faults:
-            zk.wait_until(over, "the servers are restarted")
+            zk.wait_until(lambda: all(map(is_over, hit)), "the servers are restarted", LONG)
 
     return Blow(lambda: len(hit), end)
+
+
+def forget_cures(machine: Machine) -> None:
+    """zkboot waits twice as long with each restart of a stuck server. A cell must not inherit that from the cells before."""
+    if notes_of(machine).get("cures"):
+        with between_turns(machine):
+            (machine.root / NOTES).write_text(json.dumps(notes_of(machine) | {"cures": 0}))
 
 
 def cut_power(zk: Group, struck: Sequence[Machine]) -> Blow:

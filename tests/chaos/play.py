@@ -11,7 +11,7 @@ from datetime import datetime
 from tests.apps.lab import applications_stay_correct
 from tests.backup.bucket import VERIFIED, names
 from tests.chaos.cells import GONE, Cell
-from tests.chaos.faults import STRIKES
+from tests.chaos.faults import STRIKES, forget_cures
 from tests.chaos.moments import BROUGHT_ABOUT, SIZE, Roles
 from tests.chaos.outcome import BIN, HALTED, HEALED, IMPOSSIBLE, LOST, PROBLEM, UNTOUCHED, Outcome, Said
 from tests.lab.errors import NotPossibleHere, told_of
@@ -184,9 +184,10 @@ class Play:
         return HALTED if halted else ""
 
     def put_right(self) -> None:
-        """Remove the cell's orders from all machines."""
+        """Remove the cell's orders and traces from all machines."""
         for machine in self.zk.living:
             machine.stop_at_step()
+            forget_cures(machine)
 
     # The result
 
