@@ -13,6 +13,7 @@ from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.scenarios.story import LONG, NOTES, between_turns, have_it_look, notes_of
 
+NO_COMMITS = partial(gray.stuck, name=gray.COMMITS)
 AHEAD = 600.0  # seconds
 
 
@@ -68,8 +69,9 @@ def half_kill(fault: Callable[[int], AbstractContextManager[None]], zk: Group, s
             return True
         if (answer := machine.answer()) is None:
             return False
-        # Nobody calls an observer's election port. After an election, a server has new threads for commits and flushes.
-        return answer.mode == "observer" if fault is gray.deaf else answer.zxid >> 32 > epoch
+        if answer.mode == "observer" and fault is not NO_COMMITS:  # it serves without its election port, and without its log
+            return True
+        return fault is not gray.deaf and answer.zxid >> 32 > epoch  # an election gives it new threads for commits and flushes
 
     def end() -> None:
         with faults:
@@ -149,7 +151,7 @@ def set_clocks_right(zk: Group) -> None:
 STRIKES: dict[str, Strike] = {
     "process killed": kill,
     "hung": hang,
-    "stuck": partial(half_kill, partial(gray.stuck, name=gray.COMMITS)),
+    "stuck": partial(half_kill, NO_COMMITS),
     "fsync hangs": partial(half_kill, partial(gray.stuck, name=gray.FSYNC)),
     "deaf": partial(half_kill, gray.deaf),
     "power": cut_power,
