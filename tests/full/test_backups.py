@@ -72,6 +72,10 @@ def expect_well(zk: Group) -> None:
     assert not zk.region.gateway.refused
 
 
+def test_the_first_boot_makes_the_first_backup(zk: Group) -> None:
+    zk.wait_until(lambda: names(zk, ".verified.json"), "there is a backup before the timer has fired")
+
+
 def test_a_backup_is_made_read_back_and_drilled(zk: Group, soon: None) -> None:
     forget(zk)
     with every_write_kept(zk):

@@ -61,6 +61,11 @@ def test_the_first_goes_at_once_the_others_when_it_does_not() -> None:
     )
 
 
+def test_one_follower_makes_the_first_backup_while_others_still_observe() -> None:
+    seen = quorum(1, observers=(4, 5))
+    assert [own for own in (None, 1, 2, 3, 4, 5) if tasks.is_first_follower(SimpleNamespace(quorum=seen, server_id=own))] == [2]
+
+
 def test_exactly_one_goes_while_none_is_late() -> None:
     for seen in (quorum(1), quorum(3), quorum(2, observers=(4,)), quorum(2, silent=(1,))):
         assert [i for i in range(6) if not schedule.refusal(seen, i, 0.0)] == [schedule.order(seen)[0]]

@@ -44,6 +44,8 @@ def enable(settings: Settings) -> tuple[str, ...]:
     enabled = _enable_units(systemctl)
     if settings.zookeeper.metrics_port:
         _run(systemctl, "enable", "--now", "--no-block", METRICS)
+    if BACKUP in enabled:  # no restore is possible before a cluster's first backup, and the timer would need minutes
+        _run(systemctl, "start", "--no-block", BACKUP.replace(".timer", ".service"))
     if wrong:
         raise ZkbootError(f"the timers run, but perhaps not at the interval of timing.recover_interval: {wrong}") from wrong
     return enabled

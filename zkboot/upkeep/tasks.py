@@ -73,7 +73,7 @@ def scheduled(world: World, store: Store, settings: Settings, tell: Tell, second
             "this node makes no backup: no quorum was found", "to back up this node's data anyway, run zkboot backup"
         )
     refusal = schedule.refusal(node.quorum, node.server_id, max(overdue, 0.0)) if node.quorum is not None and not kept else ""
-    if refusal:
+    if refusal and not (listed.newest is None and is_first_follower(node)):
         tell(f"this node makes no backup now: {refusal}")
         return
     made = None
@@ -92,6 +92,14 @@ def scheduled(world: World, store: Store, settings: Settings, tell: Tell, second
                 tell,
             )
     remember(settings, copies_of(own_backups(store, settings), second, settings, tell), "" if made else gap, listed)
+
+
+def is_first_follower(node: Node) -> bool:
+    """This one does not leave a cluster's first backup to an observer: in a new cluster, observers are about to vote."""
+    if node.quorum is None:
+        return False
+    voters = {voter.id for voter in node.quorum.configuration.voters}
+    return node.server_id == min(voters & node.quorum.serving - {node.quorum.leader}, default=-1)
 
 
 def is_kept(world: World, settings: Settings, date: float) -> bool:
