@@ -83,6 +83,10 @@ def test_health_and_end_of_a_wait(case: str) -> None:
         assert wanted in "; ".join(map(str, found)) and bool(wanted) == bool(found)
 
 
+def test_the_tolerance_counts_a_failure_that_the_leader_has_not_reported_yet() -> None:
+    assert overview.status(cluster(LEADS, FOLLOWS, ALONE)).endswith("2 of 3 instances are known to serve; 0 more may fail")
+
+
 def test_the_policy_still_says_what_a_wait_looks_for() -> None:
     assert verdict.WORSE in inspect.getsource(canary) and verdict.CRASHES in inspect.getsource(rules)
 

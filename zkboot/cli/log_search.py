@@ -21,6 +21,7 @@ from zkboot.text import SECONDS, instant_in_ms, of_instant, readable
 ASIDE = re.compile(r"\S+ \S+ \[myid:\S*\] (TRACE|DEBUG|INFO) |\s+(at |\.\.\. \d+ more)")
 # Of cloud-init's units only these lines matter: zkboot's own, its problems with the settings, and what sounds like trouble.
 OF_THE_BOOT = re.compile(r"^[-\d]+T[:\d]+Z |zkboot[:.]|warn|error|critical|fail|traceback|cannot|not found|denied|killed", re.I)
+REQUEST = "zkboot-request"  # each command that comes through Run Command has its own unit, with a random end
 AGAIN = 2.0  # with --follow: seconds between two requests for new events
 LATE = 300_000  # with --follow: milliseconds by which an event may arrive late and still be shown
 
@@ -141,4 +142,4 @@ def _wanted(asked: Asked, told: StoredEvent) -> bool:
 
 def _parts(told: StoredEvent) -> tuple[str, str]:
     instance, _, unit = told.stream.partition("/")
-    return instance, unit
+    return instance, REQUEST if unit.startswith(REQUEST) else unit

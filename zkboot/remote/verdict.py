@@ -52,6 +52,9 @@ def of_ensemble(facts: Facts) -> dict[str, Any]:
     leader = max((one for one in told if "Tolerance" in one), key=lambda one: one["Time"], default={})
     later = [one.get("Quorum") for one in told if one and one["Time"] > leader.get("Time", 0)]
     found = {"Quorum": 0} if 1 not in later and 2 * later.count(0) > leader.get("Voters", 0) else dict(leader)
+    if "Voters" in found:  # a member may have ended since
+        spare = sum(member.serves and not member.observer for member in facts.members) - (found["Voters"] // 2 + 1)
+        found["Tolerance"] = min(found["Tolerance"], max(spare, 0))
     ages = [one["BackupAge"] + facts.now - one["Time"] for one in told if "BackupAge" in one]
     return found | {"Halted": any(one.get("Halted") for one in told), "BackupAge": min(ages, default=None)}
 

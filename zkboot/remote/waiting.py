@@ -9,6 +9,7 @@ from zkboot.remote.facts import Facts
 from zkboot.text import span
 
 AGAIN = 10.0  # seconds between two looks
+CONFIRMING = "all seems done, and is checked once more"
 APPLY = 120.0  # seconds before the wait in which a failed launch still counts: the apply has caused it
 
 
@@ -21,7 +22,7 @@ def wait(look: Callable[[], Facts], tell: Callable[[str], None], timeout: float)
     since = (facts.now - APPLY, facts.now)
     while True:
         causes = [obstacle.problem for obstacle in verdict.obstacles(facts)][:1]
-        left = "; ".join([*verdict.awaited(facts), *([str(facts.pause)] if facts.pause else []), *causes]) or "a second look"
+        left = "; ".join([*verdict.awaited(facts), *([str(facts.pause)] if facts.pause else []), *causes]) or CONFIRMING
         if time.monotonic() >= end:
             raise UnknownFact(
                 f"cluster {facts.cluster} is not done after {span(timeout)}: {left}", "wait again, or raise --timeout"
