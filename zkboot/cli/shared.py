@@ -95,7 +95,8 @@ def loop(
             measured = clock.monotonic()
             _write_figures(settings, turn)
         terminating = turn.observation is not None and turn.observation.terminating is True
-        quiet = quiet and turn.decision.action == "healthy" and not terminating
+        warns = "WARNING" in turn.sentence or "; could not " in turn.sentence
+        quiet = quiet and turn.decision.action == "healthy" and not terminating and not warns
         if quiet:
             return
         speak(turn.sentence, row=turn.decision.row, action=str(turn.decision.action))

@@ -100,7 +100,7 @@ def measure(settings: "Settings", verdict: Verdict, address: str) -> Iterator[tu
     # A leader may continue for a while although it can commit nothing. So if the turn got no session, a server that says that it
     # serves does not prove a quorum.
     quorum = True if serves and verdict.quorum is not None else verdict.quorum
-    yield "Quorum", None if quorum is None else int(quorum and not (serves and notes.get("stalled")))
+    yield "Quorum", 0 if serves and notes.get("stalled") else None if quorum is None else int(quorum)
     yield "Halted", int(verdict.halted)
     yield "NewGeneration", int(clock.NodeClock().now() - notes.get("went_back", 0) < NEW)
     yield "Impaired", int(bool(notes.get("impaired")))
