@@ -6,7 +6,6 @@ The quick check of each minute calls this, so this module imports nothing slow.
 import fcntl
 import os
 from contextlib import suppress
-from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from zkboot import files
@@ -20,38 +19,30 @@ SHORT = 0.72  # from here on, unsent logs too. A minute at 5,000 transactions a 
 
 
 def purge(settings: "Settings") -> str:
-    """Returns a log message; "" if nothing was deleted. Raises OSError.
-
-    The newest `autopurge_retain` snapshots and their logs always stay, and so does what a backup reads.
-    """
+    """Delete what `policy.purge` names. Returns a log message; "" if nothing was deleted. Raises OSError."""
     node = settings.node
     if not settings.zookeeper.autopurge_interval or (level := max(used(node.data_dir), used(node.log_dir))) < FILLING:
         return ""
+    from zkboot.policy.purge import outdated
     from zkboot.zookeeper import formats
 
     snapshots = formats.named(f"{node.data_dir}/version-2", formats.SNAPSHOT)
-    logs = formats.named(f"{node.log_dir}/version-2", formats.LOG)
-    newest = [zxid for zxid, path in snapshots if formats.is_sealed(path)][-settings.zookeeper.autopurge_retain :]
-    if not newest or not logs:
-        return ""
-    read = [zxid for zxid, path in snapshots if _is_read(path)]
-    needed = min(newest + read)
-    shipped = needed if settings.backup.stream == "off" else sent.last(node.run_dir)
-    outdated = [(log, following.zxid) for log, following in pairwise(logs) if following.zxid <= needed]
-    done = [log.path for log, following in outdated if following <= shipped + 1]
-    oldest = logs[len(done)].zxid
-    for snapshot, following in pairwise(snapshots):
-        epoch = (following.zxid - 1) >> 32 << 32
-        # The last snapshot before an epoch tells the stream which records before it were committed (see `tail`).
-        if snapshot.zxid < newest[0] and snapshot.zxid not in read and (snapshot.zxid > epoch or oldest > epoch + 1):
-            done.insert(0, snapshot.path)
+    logs = dict(formats.named(f"{node.log_dir}/version-2", formats.LOG))
+    sealed = [zxid for zxid, path in snapshots if formats.is_sealed(path)]
+    old = outdated(
+        [zxid for zxid, _ in snapshots],
+        list(logs),
+        retained=set(sealed[-settings.zookeeper.autopurge_retain :]),
+        read={zxid for zxid, path in snapshots if _is_read(path)},
+        shipped=float("inf") if settings.backup.stream == "off" else sent.last(node.run_dir),
+    )
+    done = [path for zxid, path in snapshots if zxid in old.snapshots] + [logs[zxid] for zxid in old.sent]
     for path in done:
         files.remove(path)
     unsent = 0
-    for log, _ in outdated:
-        if log.zxid >= oldest and used(node.log_dir) >= SHORT:
-            files.remove(log.path)
-            unsent += 1
+    while unsent < len(old.unsent) and used(node.log_dir) >= SHORT:
+        files.remove(logs[old.unsent[unsent]])
+        unsent += 1
     if not done and not unsent:
         return ""
     warning = f"; this member had not sent {unsent} of them to the stream" if unsent else ""
