@@ -9,7 +9,7 @@ from tests.sim.test_guards import leader_last
 from zkboot import model
 from zkboot.errors import Denied
 from zkboot.loop import pause
-from zkboot.loop.turn import plan
+from zkboot.loop.turn import plan, turn
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.health import crowded_zone
 
@@ -58,6 +58,17 @@ def test_a_member_does_not_leave_the_ensemble_to_a_stuck_one(directed: Director,
     server(nodes[0]).gray, nodes[1].machine.lifecycle = "stuck", "Terminating:Wait"
     directed.run(30)
     assert "stays until" in nodes[1].said and "0 more may fail" in nodes[2].said and nodes[2].files.notes["mute"] == 1
+
+
+def test_the_leader_knows_a_stuck_observer_and_misses_no_voter(directed: Director, nodes: list[Node]) -> None:
+    leader, spare = nodes[2], directed.another(4)
+    directed.wait(lambda: "serves as observer" in spare.said, "a spare")
+    pause.begin(leader.world, "c", 3600)
+    server(spare).gray = "stuck"
+    seen = turn(leader.world, leader.settings).observation
+    assert seen is not None and isinstance(seen.quorum, model.Quorum) and seen.quorum.serving == {1, 2, 3}
+    assert not leader.files.notes["mute"]
+    assert not leader.files.notes["healthy"], "only a full turn gives the observer its DNS record back"
 
 
 def test_a_server_that_is_stuck_after_each_start_is_restarted_less_and_less(directed: Director, nodes: list[Node]) -> None:

@@ -153,13 +153,13 @@ def _gather(settings: Settings) -> Facts:
 
 
 def _writes_come_back(settings: Settings, facts: Facts) -> bool:
-    """Take this server's pulse, and note it for the next check. The leader also tries the other voters."""
+    """Take this server's pulse, and note it for the next check. The leader also tries the other members."""
     address, path = facts.state["address"], f"{settings.node.state_dir}/state.json"
     own = pulse.take(settings, address)
     if own is None or facts.configuration is None:
         return True  # it refuses this client, and a full turn would learn no more
-    voters = facts.configuration.voters if own.mode is Mode.LEADER else ()
-    others = (pulse.take(settings, voter.address) for voter in voters if voter.address != address)
+    members = facts.configuration.servers if own.mode is Mode.LEADER else ()
+    others = (pulse.take(settings, member.address) for member in members if member.address != address)
     well = not own.symptom(last_pulse(facts.state)) and all(other is None or other.seconds is not None for other in others)
     with suppress(Busy, OSError), node_lock(settings.node.state_dir, 0.0, print, NodeClock()):
         noted = _read_json(path) | {"pulse": own._asdict()} | ({} if well else {"healthy": False})

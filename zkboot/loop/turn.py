@@ -141,7 +141,7 @@ def carry_out(world: World, settings: Settings, notes: Notes, found: Seen, decis
     chores, done = do_chores(context)
     if decision.action is Action.HEALTHY:
         allow_quick_checks(notes, view)
-        notes.state["healthy"] = done and not (seen.vitals.symptom or seen.vitals.cures or notes.state.get("mute"))
+        notes.state["healthy"] = done and not (seen.vitals.symptom or seen.vitals.cures) and all(seen.vitals.others.values())
         notes.save()
     return sentence + chores
 

@@ -44,12 +44,12 @@ def own_vitals(notes: Notes, server: Process, pulse: Pulse | None, start_limit: 
 
 
 def with_others(world: World, view: ClusterView, peers: Mapping[str, Peer | None]) -> Observation:
-    """The observation with the pulses of the other voters that say that they serve, if these matter."""
-    voters = [v for v in health.voters_to_try(view) if (peer := peers.get(v.address)) and peer.mode in SERVING]
-    if not voters:
+    """The observation with the pulses of the other members that say that they serve, if these matter."""
+    members = [one for one in health.members_to_try(view) if (peer := peers.get(one.address)) and peer.mode in SERVING]
+    if not members:
         return view.seen
-    pulses = zip(voters, parallel.read(lambda voter: pulse_of(world, voter.address), voters, len(voters)), strict=True)
-    vitals = view.seen.vitals._replace(others={voter.id: pulse.seconds is not None for voter, pulse in pulses if pulse})
+    pulses = zip(members, parallel.read(lambda one: pulse_of(world, one.address), members, len(members)), strict=True)
+    vitals = view.seen.vitals._replace(others={one.id: pulse.seconds is not None for one, pulse in pulses if pulse})
     quorum = health.working(view.quorum, vitals, view.leads) if view.quorum else view.seen.quorum
     return view.seen._replace(vitals=vitals, quorum=quorum)
 
@@ -62,6 +62,7 @@ def note_vitals(notes: Notes, view: ClusterView, decision: Decision) -> None:
         notes.mark("stuck")
     state["tries"] = vitals.tries + (decision.action in TRIES) if UNWELL in decision.conditions else 0
     state["impaired"] = health.impaired(view)
-    state["mute"] = len(vitals.others.keys() - view.quorum.serving) if view.quorum else 0
+    tried = {voter.id for voter in health.known_voters(view)} & vitals.others.keys()
+    state["mute"] = len(tried - view.quorum.serving) if view.quorum else 0
     if view.group is not None and view.record is not None:
         state["crowded"] = bool(health.crowded_zone(view))

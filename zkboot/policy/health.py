@@ -23,19 +23,20 @@ def known_voters(w: ClusterView) -> tuple[Server, ...]:
     return known.voters if known else ()
 
 
-def voters_to_try(w: ClusterView) -> list[Server]:
-    """The other voters, if the decision depends on whether a write through them comes back."""
+def members_to_try(w: ClusterView) -> list[Server]:
+    """The other members, if the decision depends on whether a write through them comes back."""
     vitals, created = w.seen.vitals, w.record is not None and w.record.state is State.CREATED
     counts = (
         w.quorum is not None and created and (w.leads or w.seen.terminating is True or lasting(w, UNWELL, w.seen.limits.start))
     )
     compares = vitals.symptom is Symptom.MUTE or (vitals.symptom is Symptom.STALLED and w.seen.server.mode is not Mode.LEADER)
-    return [v for v in known_voters(w) if v.address != w.seen.me.address] if counts or compares else []
+    members = w.quorum.configuration.servers if w.quorum and counts else known_voters(w) if compares else ()
+    return [member for member in members if member.address != w.seen.me.address]
 
 
 def working(quorum: Quorum, vitals: Vitals, leads: bool) -> Quorum:
-    """The quorum, in which a voter serves only if its write came back. An overloaded leader cannot blame its followers."""
-    mute = {voter for voter, answered in vitals.others.items() if not answered}
+    """The quorum, in which a member serves only if its write came back. An overloaded leader cannot blame its followers."""
+    mute = {member for member, answered in vitals.others.items() if not answered}
     return quorum if leads and vitals.symptom else quorum._replace(serving=quorum.serving - mute)
 
 
