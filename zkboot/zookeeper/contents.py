@@ -5,14 +5,16 @@ The rules are those of `FileTxnSnapLog.restore`, `FileSnap.deserialize`, `FileTx
 as damage.
 """
 
+import operator
 import os
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from types import MappingProxyType
 from typing import NamedTuple
 
 from zkboot import files
 from zkboot.errors import Damaged, UnknownFact
-from zkboot.zookeeper import formats, tree, txnlog
+from zkboot.zookeeper import blocks, formats, tree, txnlog
 
 ATTEMPTS = 3
 CURRENT_EPOCH = "currentEpoch"
@@ -185,12 +187,31 @@ class Reader:
 
     def _follow(self, path: str, zxid: int) -> tuple[int, Damaged | None]:
         """The same as `_replay`, for a single log."""
-        way = self._read_parts.pop(path, None)
+        way = self._read_parts.pop(path, None) or self._skim(path, zxid)
         if way is not None and way.since <= zxid:
             reached, damage = self._read_on(path, max(zxid, way.last.zxid), way.since, way.last)
             if damage is None:  # on damage, read the whole log again: its server may have truncated it, for example
                 return reached, None
         return self._read_on(path, zxid, zxid, None)
+
+    def _skim(self, path: str, since: int) -> LogPart | None:
+        """Most of a long log, verified in blocks, which is much quicker. It stops before anything unusual.
+
+        The last records are left out: `txnlog` must have seen them to know a tear behind them.
+        """
+        found, zxid, offset = None, since, formats.LOG_HEADER.size
+        with suppress(Damaged), open(path, "rb") as file:
+            for block in blocks.of_log(file, path, formats.PIECE):
+                new = block.between(since) if zxid == since else block
+                if new.transactions and not follows(new.after + 1, zxid, self._lost):
+                    break
+                if block.size > self.largest and max(map(operator.sub, block.edges[1:], block.edges)) > self.largest:
+                    break
+                if block.size >= 2 * txnlog.BUFFERED:
+                    first = next(block.between(block.after, block.after + 1).records())
+                    found = LogPart(since, first._replace(offset=offset, end=offset + first.end - first.offset))
+                zxid, offset = max(zxid, block.last), offset + block.size
+        return found
 
     def _read_on(self, path: str, zxid: int, since: int, last: formats.Record | None) -> tuple[int, Damaged | None]:
         try:

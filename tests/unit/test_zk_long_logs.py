@@ -1,0 +1,54 @@
+"""A long log is read in blocks. The result is that of reading it record by record."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.unit.zk_data import LOG_HEADER, record, write_snapshot
+from zkboot.errors import UnknownFact
+from zkboot.zookeeper import contents, formats, txnlog
+
+E1, LARGEST = 1 << 32, 5000
+RECORDS = [record(E1 + number, b"x" * 1000) for number in range(1, 201)]
+FAULTS = {
+    "none": lambda at: RECORDS[at:],
+    "a gap": lambda at: RECORDS[at + 1 :],
+    "records twice": lambda at: RECORDS[at // 2 :],
+    "a wrong byte": lambda at: [RECORDS[at].replace(b"xx", b"xy"), *RECORDS[at + 1 :]],
+    "an unfinished end": lambda at: [RECORDS[at][:100]],
+    "a tear": lambda at: [RECORDS[at][:100], *RECORDS[at - 3 :]],
+    "zeros": lambda at: [bytes(100), *RECORDS[at:]],
+    "too long": lambda at: [record(E1 + at + 1, bytes(LARGEST)), *RECORDS[at + 1 :]],
+    "a new epoch": lambda at: [record(2 * E1 + number, bytes(1000)) for number in range(1, 99)],
+}
+
+
+@pytest.fixture(autouse=True)
+def small_blocks(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(formats, "PIECE", 4 * txnlog.BUFFERED)
+
+
+def read(folder: Path, records: list[bytes]) -> contents.Contents | str:
+    (folder / f"version-2/log.{E1 + 1:x}").write_bytes(b"".join([LOG_HEADER, *records, bytes(1000)]))
+    try:
+        return contents.Reader(str(folder), str(folder), LARGEST).read()
+    except UnknownFact as error:
+        return str(error)
+
+
+@pytest.mark.parametrize("snapshot", [0, 70])
+@pytest.mark.parametrize("fault", FAULTS)
+def test_blocks_hide_no_fault(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, fault: str, snapshot: int) -> None:
+    write_snapshot(tmp_path / "version-2", E1 + snapshot)
+    logs = [RECORDS[:at] + FAULTS[fault](at) for at in (5, 31, 32, 69, 70, 71, 126, 198)]
+    quick = [read(tmp_path, log) for log in logs]
+    monkeypatch.setattr(contents.Reader, "_skim", lambda *_: None)
+    assert quick == [read(tmp_path, log) for log in logs]
+
+
+def test_only_the_end_is_read_record_by_record(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    write_snapshot(tmp_path / "version-2", E1)
+    made, make = [], formats.Record
+    monkeypatch.setattr(formats, "Record", lambda *fields: made.append(fields) or make(*fields))
+    assert read(tmp_path, RECORDS).zxid == E1 + len(RECORDS)
+    assert len(made) < len(RECORDS) / 3
