@@ -17,7 +17,7 @@ from zkboot.loop.observe import learn
 from zkboot.loop.pause import Pause
 from zkboot.loop.turn import Turn, plan
 from zkboot.loop.vitals import pulse_of
-from zkboot.model import Mode, Quorum, Record, Server, Unknown
+from zkboot.model import Mode, Pulse, Quorum, Record, Server, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terms import tolerance
 from zkboot.settings.keys import Settings
@@ -40,7 +40,7 @@ class Figures(NamedTuple):
     connections: int | None = None
     uptime: float | None = None  # seconds
     refused: int = 0  # connections refused since its start, because one address had too many
-    mismatches: int = 0  # transactions since its start after which the digest of its tree was not the leader's
+    mismatches: int = 0  # transactions since its start after which its tree was not the leader's; 0 if they agree now
     stalls: bool = False  # it says that it serves, but a test write through it did not return
 
 
@@ -108,13 +108,15 @@ def gather(world: World, settings: Settings, store: Store) -> Status:
         days = tls_folder.days(settings.node.conf_dir, NodeClock().now())
         stream, backup = streamed(settings), age_file.read(settings.node.state_dir)
     levels = {server.id: claims[server.id].tls for server in servers if server.id in claims}
+    figures = ask(servers, settings.timing.ask_timeout)
     pulses = parallel.read(lambda server: pulse_of(world, server.address), servers, len(servers))
-    stalling = {server.id for server, pulse in zip(servers, pulses, strict=True) if pulse and pulse.seconds is None}
+    figures = {server.id: with_pulse(figures[server.id], pulse) for server, pulse in zip(servers, pulses, strict=True)}
+    stalling = {server_id for server_id, own in figures.items() if own.stalls}
     if seen and isinstance(quorum, Quorum):  # only the leader's turn tries the other servers
         turn = turn._replace(observation=seen._replace(quorum=quorum._replace(serving=quorum.serving - stalling)))
     return Status(
         turn,
-        servers={n: own._replace(stalls=n in stalling) for n, own in ask(servers, settings.timing.ask_timeout).items()},
+        servers=figures,
         tls=TlsStatus(
             levels, wish.named(settings.zookeeper, levels.values()), days, wish.why_off(settings.zookeeper, levels.values())
         ),
@@ -123,6 +125,14 @@ def gather(world: World, settings: Settings, store: Store) -> Status:
         stream=stream,
         drill_failure=backup.drill if backup else None,
     )
+
+
+def with_pulse(own: Figures, later: Pulse | None) -> Figures:
+    """A server never forgets a mismatch. But its tree differs now only if the test write was one more."""
+    if later is None:
+        return own
+    agrees = later.seconds is not None and later.mismatches == own.mismatches
+    return own._replace(stalls=later.seconds is None, mismatches=0 if agrees else own.mismatches)
 
 
 def streamed(settings: Settings) -> Stream | None:
