@@ -16,12 +16,12 @@ LEADER = {"zk_server_state": "leader", "zk_quorum_size": "3", "zk_synced_followe
 
 @pytest.fixture
 def measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
-    def measure(notes: dict[str, Any], **answer: str) -> dict[str, Any]:
+    def measure(notes: dict[str, Any], quorum: bool | None = True, **answer: str) -> dict[str, Any]:
         (tmp_path / "state.json").write_text(json.dumps(notes))
         monkeypatch.setattr(figures, "_ask_own", lambda *_: LEADER | answer)
         node = Node(**dict.fromkeys(("conf_dir", "data_dir", "state_dir", "run_dir"), str(tmp_path)))
         settings = Settings("orders", Aws("orders"), node=node, zookeeper=Zookeeper(heap="1g"))
-        return dict(figures.measure(settings, figures.HEALTHY, "127.0.0.1"))
+        return dict(figures.measure(settings, figures.HEALTHY._replace(quorum=quorum), "127.0.0.1"))
 
     return measure
 
@@ -35,6 +35,7 @@ def test_only_a_server_through_which_a_write_comes_back_counts(measured: Any) ->
     assert measured({"pulse": {"seconds": 0.004}}).items() >= {"Quorum": 1, "Tolerance": 1, "Pulse": 4, "Impaired": 0}.items()
     stuck = {"pulse": {"seconds": None}, "stalled": True, "impaired": "answers no write"}
     assert measured(stuck).items() >= {"Quorum": 0, "Pulse": round(1000 * Timing().client_timeout / 3, 1), "Impaired": 1}.items()
+    assert measured(stuck, quorum=None)["Quorum"] == 0, "a stuck leader does not tell its members"
     assert measured({"mute": 1})["Tolerance"] == 0
 
 
