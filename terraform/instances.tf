@@ -83,7 +83,7 @@ locals {
       log_group = aws_cloudwatch_log_group.this.name
       proxy     = try(var.http_proxy.url, null)
     })
-    zookeeper = merge(try(var.settings.zookeeper, {}), var.prometheus == null ? {} : { metrics_port = local.metrics_port })
+    zookeeper = merge(try(var.settings.zookeeper, {}), var.prometheus == null ? {} : { metrics_port = local.metrics_port }, local.load_balancer_settings)
     dns       = var.dns == null ? null : { name = var.dns.name, zone_id = local.zone_id }
     node = merge(try(var.settings.node, {}), {
       volume       = var.data_volume == null ? null : local.volume_mount

@@ -51,6 +51,23 @@ variable "load_balancer" {
   default     = false
 }
 
+variable "load_balancer_addresses" {
+  description = "The load balancer's addresses, if you want to choose them: for each zone, a free address of its first subnet in `subnet_ids`, such as { eu-west-1a = \"10.0.0.10\", … }. The members' certificates get them too. You can add a zone later. Any other change replaces the load balancer, and its name."
+  type        = map(string)
+  default     = {}
+  nullable    = false
+
+  validation {
+    condition     = alltrue([for address in var.load_balancer_addresses : can(cidrnetmask("${address}/32"))])
+    error_message = "load_balancer_addresses must contain IPv4 addresses, such as \"10.0.0.10\"."
+  }
+
+  validation {
+    condition     = var.load_balancer || length(var.load_balancer_addresses) == 0
+    error_message = "load_balancer_addresses needs a load balancer: set load_balancer = true."
+  }
+}
+
 variable "dns" {
   description = "A DNS name for clients that stays when members are replaced, such as zk.orders.internal. It leads to all members that serve; zk-1.orders.internal and so on lead to one each. The leader writes these records, so the instances must reach Route 53. Give your hosted zone's `zone_id`, or set `create_zone`: the module then creates the private zone orders.internal, which hides all other names of that domain in the VPC. The VPC needs DNS support and DNS hostnames. null makes no name."
   type = object({

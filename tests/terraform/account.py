@@ -22,6 +22,7 @@ import pytest
 from moto.autoscaling.models import FakeAutoScalingGroup
 from moto.core import DEFAULT_ACCOUNT_ID
 from moto.ec2.models import ec2_backends
+from moto.elbv2.models import AvailabilityZone, ELBv2Backend
 from werkzeug.serving import make_server
 
 from tests.lab import gateway, monitoring
@@ -111,11 +112,25 @@ def opened(folder: Path, program: str, stack: Stack) -> Iterator[Account]:
         yield Account(f"http://127.0.0.1:{int(server.stdout.readline())}", folder, program, stack)
 
 
+def remember_chosen_addresses() -> None:
+    """moto forgets a load balancer's chosen addresses, so each plan would replace it."""
+    create, chosen = ELBv2Backend.create_load_balancer, {}
+
+    def remembering(backend: ELBv2Backend, **given: Any) -> Any:
+        for mapping in given["subnet_mappings"]:
+            chosen[mapping["SubnetId"]] = [{"PrivateIPv4Address": mapping["PrivateIPv4Address"]}]
+        return create(backend, **given)
+
+    ELBv2Backend.create_load_balancer = remembering
+    AvailabilityZone.load_balancer_addresses = property(lambda zone: chosen.get(zone.subnet_id))
+
+
 def serve() -> None:
     """Print the port, and answer until the standard input is closed."""
     image = ec2_backends[DEFAULT_ACCOUNT_ID][REGION].register_image(name="zkboot-1")
     image.architecture = "x86_64"  # moto ignores it in RegisterImage
     FakeAutoScalingGroup.capacity_reservation_specification = {"CapacityReservationPreference": "default"}  # as in AWS
+    remember_chosen_addresses()
     moto = partial(gateway.run, gateway.Moto())
 
     def application(environ: dict[str, Any], start_response: Any) -> list[bytes]:

@@ -67,6 +67,18 @@ def test_an_upgrade_destroys_nothing_also_with_all_changes_at_once(stack: Stack,
 
 
 @pytest.mark.long
+def test_a_load_balancer_with_chosen_addresses_stays_through_all_changes(stack: Stack, tmp_path: Path) -> None:
+    addresses = "{ for subnet in aws_subnet.this : subnet.availability_zone => cidrhost(subnet.cidr_block, 10) }"
+    chosen = {MODULE: f"load_balancer_addresses = {addresses}"}
+    with opened(tmp_path, "terraform", stack) as account:
+        account.use_module()
+        account.edit(chosen)
+        account.destroys(*APPLY)
+        account.edit(chosen, *CHANGES.values())
+        assert account.destroys(*PLAN) == []
+
+
+@pytest.mark.long
 class TestOneStack:
     """These tests follow each other in one state."""
 
