@@ -62,6 +62,7 @@ def configuration(address: str, port: int = CLIENT_PORT, **more: Any) -> tuple[i
     `more` are options of the client. Raises kazoo's errors.
     """
     with client(address, 5.0, port, **more) as session:
+        session.add_auth_async("digest", "reader:reader").get(timeout=5.0)  # as docs/clients.md says
         return parse(session.get("/zookeeper/config")[0].decode())
 
 
