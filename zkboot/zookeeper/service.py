@@ -23,6 +23,7 @@ KILL_SECONDS = 10.0
 SYSTEMCTL_SECONDS = 60.0
 SINCE = "InactiveExitTimestampMonotonic"  # when the unit's last start began
 NO_SYSTEMD = 'use the image (make ami), or set it to "process"'
+KILLED = ("final-sigkill", "failed", "dead")  # the states of a unit whose processes have had SIGKILL
 SHOWN = ("LoadState", "ActiveState", "MainPID", SINCE)
 
 LOG_BYTES = 64 << 20  # if the log is larger, a start begins a new log and keeps the previous one
@@ -278,11 +279,26 @@ class Systemd:
 
     def start(self) -> None:
         """Start the unit, also from a failed state. A second call while it starts does no harm: systemd merges the jobs."""
+        self._expect_no_remains()
         jvm.write_arguments(self._settings)
         self._systemctl("start", UNIT)
 
     def stop(self) -> None:
-        self._systemctl("stop", UNIT)
+        try:
+            self._systemctl("stop", UNIT)
+        finally:
+            self._expect_no_remains()
+
+    def _expect_no_remains(self) -> None:
+        """No signal ends a thread that waits for a disk. systemd gives up after a minute, and the process keeps its ports."""
+        lines = self._systemctl("show", "--property=SubState,TasksCurrent", UNIT).splitlines()
+        shown = dict(line.partition("=")[::2] for line in lines)
+        tasks = shown.get("TasksCurrent", "")  # "[not set]" if the unit has no cgroup
+        if shown.get("SubState") in KILLED and tasks.isdecimal() and int(tasks):
+            raise UnknownFact(
+                "the server still exists after SIGKILL, so its disk probably hangs",
+                "see the volumes' status checks in EC2; zkboot starts the server when the disk answers",
+            )
 
     def check(self) -> None:
         jvm.jars(self._settings)
