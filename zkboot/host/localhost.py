@@ -9,6 +9,7 @@ side first, as `echo srvr | socat - tcp:localhost:2181` does.
 
 import asyncio
 import contextlib
+import socket
 import sys
 from asyncio import StreamReader, StreamWriter
 from collections.abc import Iterable
@@ -20,6 +21,8 @@ from zkboot.zookeeper import configuration
 
 LOOPBACK = ("127.0.0.1", "::1")
 PIECE = 1 << 16  # bytes
+# The kernel's buffers count against the unit's memory limit. By default they grow to megabytes for each client that reads slowly.
+BUFFER = 2 * PIECE
 AGAIN = 0.5  # seconds until the next check whether the server listens
 
 
@@ -68,6 +71,8 @@ async def _listens(address: str, port: int) -> bool:
 async def _copy(source: StreamReader, target: StreamWriter) -> None:
     """Copy until the source has sent everything. The other direction continues, unless the connection broke."""
     try:
+        for option in (socket.SO_RCVBUF, socket.SO_SNDBUF):
+            target.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, option, BUFFER)
         while piece := await source.read(PIECE):
             target.write(piece)
             await target.drain()
