@@ -7,7 +7,6 @@ container provides network and udev.
 import fcntl
 import hashlib
 import os
-import platform
 import shutil
 import subprocess
 import tempfile
@@ -17,6 +16,7 @@ from pathlib import Path
 from tests.cache import CACHE
 from tests.lab.errors import NotPossibleHere
 from tests.lab.full import apt
+from tests.lab.full.architectures import X86, Architecture
 from tests.lab.isolation import outside
 
 RELEASE = "trixie"
@@ -51,15 +51,15 @@ def cache() -> Path:
     return CACHE
 
 
-def ensure(tell: Callable[[str], None]) -> Path:
+def ensure(tell: Callable[[str], None], architecture: Architecture = X86) -> Path:
     """Return the root folder, and make it if it does not exist. Raises NotPossibleHere with the last output of mmdebstrap."""
-    inputs = repr((RELEASE, PACKAGES, FILES, LINKS, GONE, apt.leniency(), platform.machine()))
+    inputs = repr((RELEASE, PACKAGES, FILES, LINKS, GONE, apt.leniency(), architecture.name))
     folder = cache() / f"debian-13-{hashlib.sha256(inputs.encode()).hexdigest()[:12]}"
     with locked(folder):
         if not folder.exists():
-            tell(f"making a Debian 13 root with mmdebstrap in {folder} (about a minute, once)")
+            tell(f"making a Debian 13 root with mmdebstrap in {folder} (minutes, once)")
             with outside():
-                _make(folder)
+                _make(folder, architecture)
     return folder
 
 
@@ -77,13 +77,14 @@ class locked:
         os.close(self._held)
 
 
-def _make(folder: Path) -> None:
+def _make(folder: Path, architecture: Architecture) -> None:
     with tempfile.TemporaryDirectory(prefix="zkboot-lab-") as work:
         sources = Path(work) / "debian.sources"
         sources.write_text(apt.sources(apt.mirrors(), RELEASE))
         part = folder.with_name(folder.name + ".part")
         shutil.rmtree(part, ignore_errors=True)
-        command = ["mmdebstrap", "--quiet", "--variant=minbase", "--mode=root", f"--include={','.join(PACKAGES)}"]
+        command = [*architecture.prefix, "mmdebstrap", "--quiet", "--variant=minbase", "--mode=root", "--skip=check/qemu"]
+        command += [f"--architectures={architecture.debian}", f"--include={','.join(PACKAGES)}"]
         command += [f"--aptopt={line.rstrip(';')}" for line in apt.leniency()]
         done = subprocess.run([*command, RELEASE, str(part), str(sources)], capture_output=True, text=True, cwd="/", check=False)
     if done.returncode:

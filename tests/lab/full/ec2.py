@@ -21,6 +21,7 @@ from moto.ec2.responses import EC2Response
 from moto.ec2.utils import random_ami_id
 
 from tests.lab.autoscaling import set_state
+from tests.lab.full.architectures import X86, Architecture
 from tests.lab.full.machine import FullMachine
 
 Layers = tuple[Path, ...]
@@ -33,6 +34,7 @@ class Image(NamedTuple):
     owner: str
     layers: Layers
     tags: Mapping[str, str]
+    architecture: Architecture = X86
 
 
 class Ec2:
@@ -58,7 +60,7 @@ class Ec2:
             name=image.name,
             owner_id=image.owner,
             virtualization_type="hvm",
-            architecture="x86_64",
+            architecture=image.architecture.name,
             root_device_type="ebs",
             root_device_name="/dev/xvda",
             region_name=f"{backend.region_name}a",

@@ -14,6 +14,7 @@ from typing import Any
 
 from tests.lab.errors import LabError
 from tests.lab.full import base
+from tests.lab.full.architectures import X86, Architecture
 from tests.lab.full.ec2 import Image
 from tests.lab.full.proxy import Proxy
 from tests.lab.full.region import FullRegion
@@ -30,26 +31,26 @@ LAST_LINES = 25
 Tell = Callable[[str], None]
 
 
-def ensure(tell: Tell) -> Image:
+def ensure(tell: Tell, architecture: Architecture = X86) -> Image:
     """Return the image of this checkout, and build it if the cache does not have it. No region may be open. Raises LabError."""
-    root = base.ensure(tell)
-    folder = base.cache() / f"image-{state(root)}"
+    root = base.ensure(tell, architecture)
+    folder = base.cache() / f"image-{state(root.name)}"
     with base.locked(folder):
         if not (folder / "image.json").exists():
             tell("building the image with Packer (a few minutes; again only when packer/ or zkboot/ change)")
             shutil.rmtree(folder, ignore_errors=True)
-            built = build(root, folder, tell)
+            built = build(root, folder, tell, architecture=architecture)
             (folder / "image.json").write_text(json.dumps(built, indent=1))
             forget_old()
     os.utime(folder)
     os.utime(root)
     told = json.loads((folder / "image.json").read_text())
-    return Image(told["name"], ACCOUNT, (root, folder / "disk"), told["tags"])
+    return Image(told["name"], ACCOUNT, (root, folder / "disk"), told["tags"], architecture)
 
 
-def state(root: Path) -> str:
-    """Return a hash of all files that the image is built from."""
-    digest = hashlib.sha256(root.name.encode())
+def state(basis: str) -> str:
+    """Return a hash of all files that the image is built from, and of a text that stands for the rest."""
+    digest = hashlib.sha256(basis.encode())
     for file in files():
         digest.update(f"{file.relative_to(CHECKOUT)} {os.access(file, os.X_OK)}\n".encode())
         digest.update(file.read_bytes())
@@ -64,10 +65,10 @@ def files() -> Iterator[Path]:
                 yield file
 
 
-def build(root: Path, folder: Path, tell: Tell, *arguments: str) -> dict[str, Any]:
+def build(root: Path, folder: Path, tell: Tell, *arguments: str, architecture: Architecture = X86) -> dict[str, Any]:
     """Let Packer build the image, copy the disk of the new AMI to `folder`, and return the AMI's description."""
     with FullRegion() as region:
-        with building(region, root, tell) as chosen:
+        with building(region, root, tell, architecture) as chosen:
             call(["packer/build", *chosen, *arguments], environment(region), tell)
         manifest = json.loads((CHECKOUT / "build/ami.json").read_text())
         made = next(run for run in manifest["builds"] if run["packer_run_uuid"] == manifest["last_run_uuid"])
@@ -80,15 +81,16 @@ def build(root: Path, folder: Path, tell: Tell, *arguments: str) -> dict[str, An
 
 
 @contextmanager
-def building(region: FullRegion, root: Path, tell: Tell) -> Iterator[list[str]]:
+def building(region: FullRegion, root: Path, tell: Tell, architecture: Architecture = X86) -> Iterator[list[str]]:
     """Let the region build images inside this block, and yield what Packer must be told for it."""
     with outside():
         call(["packer/prepare"], os.environ, tell)
     tarball = distribution()
-    region.register(Image(base.NAME, base.OWNER, (root,), {}))
+    region.register(Image(base.NAME.replace(X86.debian, architecture.debian), base.OWNER, (root,), {}, architecture))
     proxy = Proxy(f"{region.network.PREFIX}.0.2", base.cache() / "packages")
     variables = {
         "region": REGION,
+        "architecture": architecture.name,
         "endpoint": region.endpoint,
         "skip_region_validation": "true",
         "connection": "private_ip",

@@ -55,6 +55,9 @@ class InstanceMetadata(Metadata):
             "services/domain": "amazonaws.com",
             "security-groups": "\n".join(group.name for group in instance.security_groups),
         }
+        mac = instance.nics[0].mac_address
+        card = {"mac": mac, "device-number": "0", "subnet-ipv4-cidr-block": instance.nics[0].subnet.cidr_block}
+        meta |= {f"network/interfaces/macs/{mac}/{name}": value for name, value in card.items()}
         if instance.key_name:
             (key,) = instance.ec2_backend.describe_key_pairs([instance.key_name])
             meta |= {"public-keys": f"0={instance.key_name}", "public-keys/0/openssh-key": key.material_public.decode()}

@@ -17,6 +17,8 @@ from moto.iam.models import iam_backends
 from moto.logs.models import logs_backends
 
 from tests.lab.full import cgroups, commands, ec2, figures, loop, rights, tags
+from tests.lab.full.architectures import ARM
+from tests.lab.full.arm_builder import ArmBuilder
 from tests.lab.full.machine import FullMachine
 from tests.lab.full.metadata import InstanceMetadata, Switchboard
 from tests.lab.full.network import Bridge
@@ -132,7 +134,15 @@ class FullRegion(Region):
         attached = (instance.block_device_mapping.get(device) for device in (DATA_DEVICE, LOG_DEVICE))
         data, log = (volume.volume_id if volume else "" for volume in attached)
         hostname = instance.private_dns_name.partition(".")[0]
-        return FullMachine(site, hostname, self.ec2.layers[instance.image_id], data, log)
+        return self._hardware(instance, site, hostname, data, log)
+
+    def _hardware(self, instance: Instance, site: Site, hostname: str, data: str, log: str) -> FullMachine:
+        """Return the kind of machine that runs this instance. `data` and `log` are the ids of its volumes."""
+        layers = self.ec2.layers[instance.image_id]
+        if instance.architecture == ARM.name:
+            (key,) = instance.ec2_backend.describe_key_pairs([instance.key_name])
+            return ArmBuilder(site, hostname, layers, key.material_public.decode())
+        return FullMachine(site, hostname, layers, data, log)
 
     # Terminations
 
