@@ -47,6 +47,10 @@ lab-shell: ## Open a shell in an instance of a running lab: I=1, or the beginnin
 lab-down: ## Stop the lab and remove all its files
 	@$(RUN) tests.lab.full down
 
+.PHONY: vm
+vm: venv zookeeper ## Boot the image in QEMU: power cuts, memory limits, a disk that hangs (root, Linux; an hour; continues after a stop); ARCH=arm64 ONLY=boot,cuts AGAIN=1
+	@$(RUN) tests.vm $(call option,--arch,ARCH) $(if $(call on,AGAIN),--again) $(call option,--only,ONLY)
+
 .PHONY: wheel
 wheel: venv ## Build what the image needs into build/ami: zkboot's wheel and its locked dependencies
 	@packer/prepare

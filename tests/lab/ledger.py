@@ -45,13 +45,19 @@ class Ledger:
     If the block ends without an error, the ledger reads everything back. It raises LabError if it cannot read (an unread write is
     not a lost write).
     `earlier` holds the ledgers that the same ensemble had before. Their writes are checked again, and this ledger is added to the
-    list.
+    list. For an ensemble on slow machines, `slower` multiplies the client's time limits.
     """
 
     def __init__(
-        self, group: Group, file: Path | None = None, earlier: "list[Ledger] | None" = None, pause: float = PAUSE
+        self,
+        group: Group,
+        file: Path | None = None,
+        earlier: "list[Ledger] | None" = None,
+        pause: float = PAUSE,
+        slower: float = 1,
     ) -> None:
         self._pause = pause
+        self._slower = slower
         self.name = f"{time.time_ns():x}"
         self.report: Report | None = None
         self.kept: set[int] = set()  # the numbers of the writes that the last check found
@@ -78,7 +84,8 @@ class Ledger:
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         ended = self._now()
         self._ended.set()
-        self._thread.join()
+        if kind is not KeyboardInterrupt:  # the writer may wait long for a machine that is off
+            self._thread.join()
         if kind is None:
             if self._error is not None:
                 raise LabError("the ledger's writer failed") from self._error
@@ -167,7 +174,7 @@ class Ledger:
         from kazoo.handlers.threading import KazooTimeoutError
 
         try:
-            client.create_async(self._path(number), self._value(number)).get(timeout=ANSWER)
+            client.create_async(self._path(number), self._value(number)).get(timeout=ANSWER * self._slower)
         except NoNodeError:
             self._make_root(client)
             return False
@@ -180,7 +187,7 @@ class Ledger:
         from kazoo.handlers.threading import KazooTimeoutError
 
         try:
-            client.create_async(f"{ROOT}/{self.name}", makepath=True).get(timeout=ANSWER)
+            client.create_async(f"{ROOT}/{self.name}", makepath=True).get(timeout=ANSWER * self._slower)
         except (KazooException, KazooTimeoutError):
             return
 
@@ -202,11 +209,15 @@ class Ledger:
         from kazoo.client import KazooClient
         from kazoo.retry import KazooRetry
 
-        again = KazooRetry(max_tries=-1, delay=RECONNECT, backoff=1, interrupt=self._ended.is_set)
+        again = KazooRetry(max_tries=-1, delay=RECONNECT * self._slower, backoff=1, interrupt=self._ended.is_set)
         while not (hosts := self._hosts()) and not self._ended.wait(PAUSE):
             pass
         client = KazooClient(
-            ",".join(hosts) or "127.0.0.1:1", timeout=SESSION, connection_retry=again, logger=QUIET, **self._options
+            ",".join(hosts) or "127.0.0.1:1",
+            timeout=SESSION * self._slower,
+            connection_retry=again,
+            logger=QUIET,
+            **self._options,
         )
         client.start_async()
         try:
@@ -226,21 +237,21 @@ class Ledger:
         from kazoo.exceptions import KazooException
         from kazoo.handlers.threading import KazooTimeoutError
 
-        deadline = time.monotonic() + READ_BACK
+        deadline = time.monotonic() + READ_BACK * self._slower
         why: BaseException | None = None
         while time.monotonic() < deadline:
-            client = KazooClient(",".join(self._hosts()), timeout=SESSION, logger=QUIET, **self._options)
+            client = KazooClient(",".join(self._hosts()), timeout=SESSION * self._slower, logger=QUIET, **self._options)
             try:
-                client.start(timeout=15)
-                client.create_async(f"{ROOT}/{self.name}-read", makepath=True, sequence=True).get(timeout=10)
-                client.sync_async(ROOT).get(timeout=10)
+                client.start(timeout=15 * self._slower)
+                client.create_async(f"{ROOT}/{self.name}-read", makepath=True, sequence=True).get(timeout=10 * self._slower)
+                client.sync_async(ROOT).get(timeout=10 * self._slower)
                 return tuple(self._missing(client)), sum(ledger._lose_sight(client) for ledger in self._earlier)
             except (KazooException, KazooTimeoutError) as error:
                 why = error
             finally:
                 client.stop()
                 client.close()
-        raise NotReached(f"{self.acknowledged} acknowledged writes could not be read back within {READ_BACK:g} s: {why!r}")
+        raise NotReached(f"{self.acknowledged} acknowledged writes could not be read back within the time limit: {why!r}")
 
     def _missing(self, client: Any) -> Iterator[int]:
         from kazoo.exceptions import NoNodeError
@@ -248,7 +259,7 @@ class Ledger:
         answers = [(number, client.get_async(self._path(number))) for number in self._acknowledged]
         for number, answer in answers:
             try:
-                value, _ = answer.get(timeout=30)
+                value, _ = answer.get(timeout=30 * self._slower)
             except NoNodeError:
                 yield number
                 continue
@@ -260,7 +271,7 @@ class Ledger:
         from kazoo.exceptions import NoNodeError
 
         try:
-            there = {int(name) for name in client.get_children_async(f"{ROOT}/{self.name}").get(timeout=30)}
+            there = {int(name) for name in client.get_children_async(f"{ROOT}/{self.name}").get(timeout=30 * self._slower)}
         except NoNodeError:
             there = set()
         gone = self.kept - there

@@ -128,9 +128,12 @@ def chosen(parser: argparse.ArgumentParser, cases: Iterable[C], only: str) -> li
     return [case for name, case in named.items() if name.startswith(words)]
 
 
-def play_all(console: Console, results: Results[Played], cases: list[C], play: Callable[[C], Played]) -> None:
-    """Play the cases that have not succeeded with this code yet, in order. Raises Stopped, and keeps the results until then."""
-    code, known = digest(), results.kept()
+def play_all(console: Console, results: Results[Played], cases: list[C], play: Callable[[C], Played], built: str = "") -> None:
+    """Play the cases that have not succeeded with this code yet, in order. Raises Stopped, and keeps the results until then.
+
+    If the machines run an image instead of the checkout, `built` is its digest.
+    """
+    code, known = built or digest(), results.kept()
     left = unplayed(known, cases, code)
     earlier = sum(case.name in known and known[case.name].code != code for case in cases)
     if earlier:
@@ -141,7 +144,7 @@ def play_all(console: Console, results: Results[Played], cases: list[C], play: C
         try:
             for number, case in enumerate(left, len(cases) - len(left) + 1):
                 progress.update(task, description=case.name)
-                code = digest()  # computed for each case, because the machines run the checkout's present code
+                code = built or digest()  # computed for each case, because the machines run the checkout's present code
                 outcome = play(case)
                 results.keep(outcome._replace(code=code))
                 console.print(f"{number:4}/{len(cases)}  {outcome.line}", soft_wrap=True)

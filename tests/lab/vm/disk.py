@@ -1,0 +1,104 @@
+"""The root volume of a virtual machine: the lab's image, Debian's cloud kernel, and a few files of the lab.
+
+The volume trusts the lab's CA and the lab's SSH key. Never make an AMI of it.
+"""
+
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Callable
+from pathlib import Path
+
+from tests.lab.errors import LabError
+from tests.lab.full import apt, base
+from tests.lab.full.architectures import Architecture
+from tests.lab.full.ec2 import Image
+from tests.lab.isolation import outside
+
+PARTITION = "5a4b0001-01"
+DATA_SLOT, LOG_SLOT = "1f", "1e"  # on the PCI bus, as in EC2
+TRUSTED = ("etc/ssl/certs/ca-certificates.crt", "opt/zkboot/lib/*/site-packages/botocore/cacert.pem")
+# QEMU cannot give a disk EBS's model name, nor the field with the device's name that amazon-ec2-utils reads.
+AS_EBS = f"""\
+ACTION=="remove", GOTO="lab_end"
+SUBSYSTEM!="block", GOTO="lab_end"
+SUBSYSTEMS=="nvme", ENV{{ID_MODEL}}="Amazon Elastic Block Store"
+SUBSYSTEMS=="nvme", ENV{{.EBS}}="disk/by-id/nvme-Amazon_Elastic_Block_Store_$env{{ID_SERIAL_SHORT}}"
+KERNEL=="nvme*n1", SYMLINK+="$env{{.EBS}} $env{{.EBS}}_1"
+KERNEL=="nvme*n1p*", SYMLINK+="$env{{.EBS}}-part%n"
+KERNELS=="0000:00:{DATA_SLOT}.0", SYMLINK+="sdf"
+KERNELS=="0000:00:{LOG_SLOT}.0", SYMLINK+="sdg"
+LABEL="lab_end"
+"""
+# Unlike in a container, cloud-init finds out by itself that this is EC2, and sets up the network. An RSA key would take minutes.
+CLOUD_INIT = """\
+datasource: {Ec2: {metadata_urls: ["http://169.254.169.254"]}}
+locale: false
+ssh_genkeytypes: [ed25519]
+system_info: {default_user: {name: admin}}
+"""
+FILES = {
+    "etc/fstab": f"PARTUUID={PARTITION} / ext4 rw,discard,errors=remount-ro 0 1\n",
+    "etc/udev/rules.d/61-lab.rules": AS_EBS,
+    "etc/cloud/cloud.cfg.d/95_lab.cfg": CLOUD_INIT,
+    "etc/ssh/sshd_config.d/lab.conf": "AuthorizedKeysFile .ssh/authorized_keys /etc/ssh/lab.pub\nUsePAM no\n",
+}
+# The packages are only unpacked, so no program of their architecture runs.
+UNPACK = """
+mmdebstrap --quiet --variant=extract --skip=check/qemu "$@" all debian.sources
+mkdir kernel
+cd all
+cp --archive --link --parents boot usr/lib/modules usr/lib/sysctl.d/50-default.conf ../kernel
+depmod --basedir ../kernel/usr "$(ls usr/lib/modules)"
+"""
+PACK = f"""
+mkdir work tree
+mount -t overlay -o "lowerdir=$1,upperdir=files,workdir=work" volume tree
+systemctl --quiet --root=tree enable systemd-networkd.service
+truncate --size=8G root.img
+printf 'label-id: 0x{PARTITION[:8]}\\nstart=1MiB\\n' | sfdisk --quiet root.img
+mkfs.ext4 -q -F -d tree -E offset=1048576 root.img 8191M
+"""
+
+
+def with_kernel(image: Image, tell: Callable[[str], None]) -> Image:
+    """Return the image with one more layer, which has the kernel. The cache keeps this layer."""
+    layer = base.cache() / f"debian-13-kernel-{image.architecture.debian}"
+    with base.locked(layer):
+        if not layer.exists():
+            tell(f"downloading Debian's cloud kernel to {layer}")
+            with outside():
+                _download(image.architecture, layer)
+    layer.touch()
+    return image._replace(layers=(*image.layers, layer))
+
+
+def _download(architecture: Architecture, layer: Path) -> None:
+    with tempfile.TemporaryDirectory(dir=layer.parent) as work:
+        Path(work, "debian.sources").write_text(apt.sources(apt.mirrors(), base.RELEASE))
+        options = [f"--aptopt={line.rstrip(';')}" for line in apt.leniency()]
+        options += [f"--architectures={architecture.debian}"]
+        options += [f"--include=linux-image-cloud-{architecture.debian},linux-sysctl-defaults"]
+        _script(Path(work), UNPACK, *options, base.RELEASE)
+        shutil.move(f"{work}/kernel", layer)
+
+
+def make(image: Image, certificate: str, folder: Path) -> None:
+    """Write what a machine needs into the folder: root.img, vmlinuz, and root's SSH key. `certificate` is that of a CA."""
+    _script(folder, 'cp "$1"/boot/vmlinuz-* vmlinuz; ssh-keygen -q -t ed25519 -N "" -f key', str(image.layers[-1]))
+    files = FILES | {"etc/ssh/lab.pub": (folder / "key.pub").read_text()}
+    for layer in image.layers:
+        lists = [file for pattern in TRUSTED for file in layer.glob(pattern)]
+        files |= {str(file.relative_to(layer)): f"{file.read_text()}\n{certificate}" for file in lists}
+    for name, text in files.items():
+        (folder / "files" / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / "files" / name).write_text(text)
+    _script(folder, PACK, ":".join(map(str, reversed(image.layers))))
+
+
+def _script(folder: Path, script: str, *arguments: str) -> None:
+    """Run a script whose mounts end with it. Raises LabError."""
+    command = ["unshare", "--mount", "sh", "-ec", script, "sh", *arguments]
+    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise LabError(f"the root volume could not be made ({done.returncode}):\n{done.stderr}")
