@@ -8,6 +8,7 @@ import pytest
 
 from tests.cli.schema import checked
 from tests.lab import ensemble
+from tests.lab.faults import Fault, deny
 from tests.lab.group import Group
 from tests.lab.settings import NO_AUTO_RESTORE
 from tests.remote.laptop import CLUSTER, LOG_GROUP, Agents, Typed, account, shipped_metrics, zkboot
@@ -126,11 +127,18 @@ def test_a_restore_goes_to_the_transaction_that_was_shown(zk: Group, monkeypatch
 
 
 def test_a_halt_ends_the_wait_and_is_answered_once(zk: Group, agents: Agents) -> None:
+    """The last write is only in what the members send when they shut down."""
+    assert zk.leader().zkboot("backup").returncode == 0
+    old = zk.living
+    no_segments = Fault(
+        deny, tuple(one.instance_id for one in old), "s3:PutObject", only=lambda e: e["PATH_INFO"].endswith(".gz")
+    )
+    zk.region.gateway.add(no_segments)
     with client(zk) as session:
         session.create("/kept")
-    assert zk.leader().zkboot("backup").returncode == 0
-    for machine in list(zk.living):
-        zk.region.lose(machine)
+    for machine in old:
+        zk.region.terminate(machine)
+    assert zkboot("status").code != 0, "their last metrics are still fresh"
     halted = zkboot("status", "--wait", "--timeout", "5m")
     assert halted.code == 4 and "zkboot restore" in halted.err, halted
     done("restore", *CONFIRM)

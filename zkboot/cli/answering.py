@@ -74,8 +74,10 @@ def answer(given: Namespace, parse: Callable[[list[str]], Namespace]) -> int:
     way.expect_allowed(request.argv)
     options.config, options.set = given.config, given.set
     options.operator = operator = Operator(request, settings, document)
-    if request.before:
+    if request.before and getattr(options, "before", None):
         options.before = request.before
+    elif request.before:  # unlike --before, the end includes what members sent when they shut down
+        options.end = request.before
     try:
         if document is not Document.LOOK:
             accept_once(request, settings.node.run_dir, time.time())

@@ -159,7 +159,7 @@ def history(options: Namespace) -> int:
     since = moment.point_of(options.since)
     settings, store, cluster_id = _past(options)
     told = history.read(store, settings, cluster_id, options.path, options.below, since)
-    print_as(options, told, lambda told: past.history(told, options.below), past.history_json)
+    print_as(options, told, lambda told: past.history(told, options.below, options.cluster), past.history_json)
     return DONE if told.events else FAILED
 
 
@@ -259,7 +259,7 @@ def restore(options: Namespace) -> int:
     differences into the ensemble. If a client changes one of these znodes meanwhile, nothing is written.
     """
     from zkboot.restore import whole
-    from zkboot.restore.moment import point_of
+    from zkboot.restore.moment import Point, point_of
 
     if options.to is not None:
         return _restore_to(options)
@@ -273,7 +273,8 @@ def restore(options: Namespace) -> int:
         raise UsageError("--abort has no dry run", "`zkboot status` shows the command that is in progress")
     if options.abort:
         return new_generation(options, "restore", "")
-    asked = whole.Asked(options.name, point_of(options.before), options.adopt_cluster_id)
+    end = Point(zxid=point_of(getattr(options, "end", None)).zxid)
+    asked = whole.Asked(options.name, point_of(options.before), options.adopt_cluster_id, end)
     with nothing_done(), advice_on_damage("nothing was done; zkboot backups lists the other backups"):
         chosen = whole.choose(world(settings), bucket_of(settings), settings, asked, speaker(options))
     if options.dry_run:

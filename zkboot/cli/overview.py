@@ -10,6 +10,12 @@ from zkboot.remote.clusters import Cluster
 from zkboot.remote.facts import Facts, Member
 from zkboot.text import readable, span, table
 
+WARNINGS = {  # by the metric that is 1
+    "Impaired": "a server is stuck, was just restarted for that, or its tree differs",
+    "DrillFailed": "the last test restore failed",
+    "ZoneMajority": "the loss of one zone would end the quorum",
+}
+
 
 def status(facts: Facts) -> str:
     told = _status(facts)
@@ -28,9 +34,9 @@ def status(facts: Facts) -> str:
         lines.append(f"{facts.pause}: no node changes the ensemble by itself; `zkboot resume` ends this")
     if told["changes"]:
         lines.append(f"under way: {'; '.join(told['changes'])}")
-    for metric in ("Impaired", "DrillFailed", "ZoneMajority"):
+    for metric, warning in WARNINGS.items():
         if senders := [member.id for member in facts.members if member.metrics.get(metric)]:
-            lines.append(f"WARNING: the metric {metric} is 1 on {', '.join(senders)}; add --instance {senders[0]} to see why")
+            lines.append(f"WARNING: {warning}; add --instance {senders[0]} for details")
     lines += [problem["error"] for problem in told["problems"]]
     serving = f"{sum(member.serves for member in facts.members)} of {facts.desired} instances are known to serve"
     more = "" if told["tolerance"] is None else f"; {told['tolerance']} more may fail"

@@ -33,7 +33,7 @@ def seen(path: str, found: Moment, tree: dict[str, Znode]) -> Seen:
     return Seen(path, found, tree.get(path), tuple(sorted(name for name in children if "/" not in name)))
 
 
-def history(told: History, below: bool) -> str:
+def history(told: History, below: bool, cluster: str | None = None) -> str:
     path, backup = readable(told.path), told.whole.manifest.name
     gap = f", because {told.whole.gap}" if told.whole.gap else ""
     until = f"The bucket has all changes up to {span(told.whole.age)} ago{gap}."
@@ -47,7 +47,8 @@ def history(told: History, below: bool) -> str:
         lines.append(f"From before backup {backup}, only the first and the last change of each znode are known.")
     lines.append(until)
     if last.what != "created":
-        lines.append(f"As it was before the last change: zkboot show {shlex.quote(readable(last.path))} --before 0x{last.zxid:x}")
+        again = f"zkboot show {shlex.quote(readable(last.path))} --before 0x{last.zxid:x}"
+        lines.append(f"As it was before the last change: {again}{f' --cluster {cluster}' if cluster else ''}")
     return "\n".join(lines)
 
 

@@ -115,7 +115,7 @@ def members_of(groups: Sequence[Any]) -> Iterator[Member]:
 def _living(settings: Settings, members: list[Member], metrics: Mapping[str, list[dict[str, Any]]]) -> Iterator[Member]:
     """The members that EC2 has not terminated, with their metrics if they run.
 
-    A group notices only after minutes that an instance has ended, and then lists it until its termination hook times out.
+    A group notices only after minutes that an instance has ended, and then lists it until its termination hook has ended.
     """
     with asking("ec2:DescribeInstances", settings.cluster):
         paginator = clients(settings.aws).client("ec2").get_paginator("describe_instances")

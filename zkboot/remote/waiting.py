@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable
 
-from zkboot.errors import Denied, UnknownFact
+from zkboot.errors import Denied, Halted, UnknownFact
 from zkboot.remote import verdict
 from zkboot.remote.facts import Facts
 from zkboot.text import span
@@ -21,7 +21,7 @@ def wait(look: Callable[[], Facts], tell: Callable[[str], None], timeout: float)
     facts, end = look(), time.monotonic() + timeout
     since = (facts.now - APPLY, facts.now)
     while True:
-        causes = [obstacle.problem for obstacle in verdict.obstacles(facts)][:1]
+        causes = ["halted" if isinstance(one, Halted) else one.problem for one in verdict.obstacles(facts)][:1]
         left = "; ".join([*verdict.awaited(facts), *([str(facts.pause)] if facts.pause else []), *causes]) or CONFIRMING
         if time.monotonic() >= end:
             raise UnknownFact(

@@ -36,6 +36,7 @@ class Asked(NamedTuple):
     name: str | None
     before: Point | None  # None: the end
     adopt: bool  # the backup of another cluster is allowed
+    end: Point = moment.END  # the end as it was when an operator on another machine confirmed it
 
 
 class Chosen(NamedTuple):
@@ -90,7 +91,8 @@ def choose(world: World, store: Store, settings: Settings, asked: Asked, tell: T
     by = os.uname().nodename
     listed = catalogue.read(store, settings.backup.prefix)
     recorded = records.read(world.store, settings.cluster)
-    point = asked.before or moment.END
+    to_the_end = asked.before in (None, moment.END)
+    point = asked.before if asked.before and not to_the_end else asked.end
     if recorded and point == moment.END:
         point = interrupted(recorded[0], world.metadata.me().instance_id)
     own = recorded[0].cluster_id if recorded else world.store.secret(settings.aws.witness)
@@ -98,7 +100,7 @@ def choose(world: World, store: Store, settings: Settings, asked: Asked, tell: T
     if manifest.cluster_id != own and not asked.adopt:
         raise Refused(foreign(manifest, settings.cluster, own))
     found = None if asked.name else moment_of(store, settings, point, manifest.cluster_id)
-    if found is not None and recorded and asked.before in (None, moment.END):
+    if found is not None and recorded and to_the_end:
         found = with_rests(world, store, settings, found, point)
     if found is not None:
         entry, manifest = found.entry, found.manifest
@@ -138,7 +140,7 @@ def moment_of(store: Store, settings: Settings, point: Point, cluster_id: str) -
 
 
 def with_rests(world: World, store: Store, settings: Settings, end: moment.Moment, point: Point) -> moment.Moment:
-    """The end, with what members sent when they shut down, as far as the policy counts it or the `interrupted` restore did."""
+    """The end, with what members sent when they shut down, as far as the policy counts it or an earlier run did."""
     if point.zxid is not None:
         last = point.zxid - 1
     else:
