@@ -44,7 +44,7 @@ def main() -> int:
     parser.add_argument("--ami", default="", help="an image that has Session Manager's agent; without it, one is built")
     parser.add_argument("--type", default="t3.small", help="the type of all instances (t3.small)")
     parser.add_argument("--tags", type=tags, default={}, help="more tags for all that is made: KEY=VALUE, with commas")
-    parser.add_argument("--boundary", type=boundary, help="the ARN of the permissions boundary for the instances' roles")
+    parser.add_argument("--boundary", type=boundary, help="the ARN of the permissions boundary for all roles")
     parser.add_argument(
         "--packer", action="append", type=shlex.split, default=[], help="more arguments for Packer; may be given again"
     )

@@ -12,8 +12,10 @@ from typing import NamedTuple
 from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.aws_check.errors import CheckError
+from tests.aws_check.laptop import OPERATOR, VIEWER
 from tests.aws_check.leftovers import Item
 from tests.aws_check.scene import Scene
+from zkboot.errors import HALTED
 from zkboot.monitoring import metrics
 from zkboot.record.store import report_key
 
@@ -107,6 +109,16 @@ def rights(scene: Scene) -> tuple[str, bool | None]:
     return "; ".join(refused) or "no call was refused", not refused
 
 
+def policies(scene: Scene) -> tuple[str, bool | None]:
+    """The stories have shown what the policies allow. These two commands only read."""
+    if scene.laptop.not_assumed:
+        return f"the commands ran with your own rights: {scene.laptop.not_assumed}", None
+    tries = ((VIEWER, "config"), (OPERATOR, "restore", "--dry-run"))
+    said = [scene.laptop.run(*one, codes=range(HALTED + 1)) for one in tries]
+    refused = sum("ssm:SendCommand" in text and "need this permission" in text for text in said)
+    return f"{refused} of {len(tries)} were refused", refused == len(tries)
+
+
 def journals(scene: Scene) -> tuple[str, bool]:
     pages = scene.logs.get_paginator("describe_log_streams").paginate(logGroupName=f"/zkboot/{scene.stack.name}")
     streams = [stream["logStreamName"] for page in pages for stream in page["logStreams"]]
@@ -139,8 +151,8 @@ def last_reports(scene: Scene) -> tuple[str, bool]:
         reports = (scene.s3.get_object(Bucket=scene.bucket, Key=key, VersionId=version["VersionId"]) for version in newest)
         return any(json.load(report["Body"]).get("last") for report in reports)
 
-    sent = sum(map(is_last, scene.terminated))
-    return f"{sent} of {len(scene.terminated)} sent it", sent == len(scene.terminated)
+    sent = sum(map(is_last, scene.ended))
+    return f"{sent} of {len(scene.ended)} sent it", sent == len(scene.ended)
 
 
 def successor_first(scene: Scene) -> tuple[str, bool]:
@@ -167,6 +179,7 @@ FRESH = (
 )
 AT_THE_END = (
     Assumption("rights", "The policy that Terraform attaches is enough: no call of a member is refused.", rights),
+    Assumption("policies", "IAM refuses a viewer the commands of an operator, and an operator those of a rescuer.", policies),
     Assumption("journals", "The journal of each member arrives in the log group.", journals),
     Assumption("figures", "CloudWatch extracts the metrics from the journals.", figures),
 )
@@ -182,6 +195,7 @@ AFTER = {  # the story of this name
         Assumption("successor-first", "An instance refresh takes no member before its successor serves.", successor_first),
         Assumption("zones", "After an instance refresh, three members are still in three zones.", spread),
     ),
+    "halt": (Assumption("last-report-at-stop", "While EC2 stops a member, it sends its last report too.", last_reports),),
 }
 DESTROYED = "`terraform destroy` leaves nothing but the image and the parameters in Systems Manager."
 

@@ -51,7 +51,7 @@ def check(asked: Asked) -> bool:
     where = f"The emulated region at {emulated}" if emulated else f"Account {who.number}, region {who.region}"
     print(f"{where}. The check makes all this in a network of its own, with the tag {TAG}:")
     print(f"  {'' if asked.ami else 'an image, '}an ensemble of three to five {asked.instance_type}, and one more for a client")
-    print("  a bucket, a log group, and roles for the instances")
+    print("  a bucket, a log group, and roles for the instances and the operator")
     price = "It costs nothing here." if emulated else cost.sentence()
     print(f"{price} At the end everything is removed, also after Ctrl-C.")
     if missing is None:
@@ -156,7 +156,7 @@ class Check:
         outputs = self.stack.apply(ami=ami)
         scene = Scene(self.stack, outputs, self.narrator.moves)
         scene.start_client()
-        scene.until_serving(3)
+        scene.until_done(3)
         self.told(Played(EMPTY, self.narrator.seconds - began))
         self.found(assumptions.look(assumptions.FRESH, scene))
         try:
@@ -168,7 +168,7 @@ class Check:
 
     def tell(self, stories: list[Story], scene: Scene) -> None:
         for story in stories:
-            self.begin(story.title.capitalize())
+            self.begin(story.title[0].upper() + story.title[1:])
             self.told(self.one(story, scene))
             self.found(assumptions.look(assumptions.AFTER.get(story.name, ()), scene))
 

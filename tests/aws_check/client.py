@@ -2,19 +2,23 @@
 
 It writes all the time and remembers each acknowledged write. The image has what it needs: Python, boto3 and kazoo.
 
-    client.py write CLUSTER REGION    writes until it is stopped
-    client.py tell SINCE              how the ensemble and the writes are, with the longest gap since then; as JSON
-    client.py check                   which acknowledged writes are missing; as JSON
+    client.py write CLUSTER REGION         writes until it is stopped
+    client.py tell SINCE                   how the ensemble and the writes are, with the longest gap since then; as JSON
+    client.py check                        which acknowledged writes are missing; as JSON
+    client.py create|delete|exists PATH    whether the znode exists afterwards
+    client.py connects [REGION PARAMETER]  whether a member gives a session: in plain text, or with this certificate
 """
 
 import json
 import logging
 import re
 import socket
+import ssl
 import sys
 import threading
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
@@ -69,7 +73,28 @@ def client(**more: Any) -> Any:
     connect = handler.create_connection
     handler.create_connection = lambda *given, **options: connect(*given, **{**options, "timeout": CONNECT})
     files = dict.fromkeys(("ca", "certfile", "keyfile"), str(CERTIFICATE))
-    return KazooClient(HOSTS.read_text(), timeout=10.0, handler=handler, use_ssl=True, check_hostname=True, **files, **more)
+    return KazooClient(
+        HOSTS.read_text(), timeout=10.0, handler=handler, check_hostname=True, **{"use_ssl": True, **files, **more}
+    )
+
+
+@contextmanager
+def connected(seconds: float, **more: Any) -> Iterator[Any]:
+    one = client(**more)
+    try:
+        one.start(timeout=seconds)
+        yield one
+    finally:
+        one.stop()
+        one.close()
+
+
+def fetch(ssm: Any, parameter: str, file: Path) -> None:
+    """Fetch a certificate, unless it is here already."""
+    if not file.exists():
+        pem = ssm.get_parameter(Name=parameter, WithDecryption=True)["Parameter"]["Value"]
+        file.touch(mode=0o600)
+        file.write_text(pem)
 
 
 def write(cluster: str, region: str) -> None:
@@ -120,10 +145,7 @@ def prepare(session: Any, cluster: str) -> None:
         try:
             told = ec2.describe_instances(Filters=ours + running)["Reservations"]
             addresses = sorted(found["PrivateIpAddress"] for part in told for found in part["Instances"])
-            if not CERTIFICATE.exists():
-                pem = ssm.get_parameter(Name=f"/zkboot/{cluster}/client", WithDecryption=True)["Parameter"]["Value"]
-                CERTIFICATE.touch(mode=0o600)
-                CERTIFICATE.write_text(pem)
+            fetch(ssm, f"/zkboot/{cluster}/client", CERTIFICATE)
         except (BotoCoreError, ClientError) as error:
             print(f"waiting: {error}", flush=True)
             return False
@@ -160,23 +182,21 @@ def voters() -> list[str]:
     from kazoo.exceptions import KazooException
     from kazoo.handlers.threading import KazooTimeoutError
 
-    reader = client()
     try:
-        reader.start(timeout=5)
-        text = reader.get_async("/zookeeper/config").get(timeout=ANSWER)[0].decode()
+        with connected(5) as reader:
+            text = reader.get_async("/zookeeper/config").get(timeout=ANSWER)[0].decode()
     except (KazooException, KazooTimeoutError):
         return []
-    finally:
-        reader.stop()
-        reader.close()
     return re.findall(r"^server\.\d+=([^:]+):\d+:\d+:participant;", text, re.MULTILINE)
 
 
 def mode_of(address: str) -> str:
     """Return leader or follower, or "" if the server does not serve."""
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    tls.load_verify_locations(CERTIFICATE)
+    tls.load_cert_chain(CERTIFICATE)
     try:
-        with socket.create_connection((address, PORT), 1.0) as connection:
-            connection.settimeout(1.0)
+        with tls.wrap_socket(socket.create_connection((address, PORT), ANSWER), server_hostname=address) as connection:
             connection.sendall(b"srvr")
             answer = b"".join(iter(lambda: connection.recv(4096), b""))
     except OSError:
@@ -191,27 +211,45 @@ def check() -> dict[str, Any]:
 
     numbers, _ = remembered()
     found: list[int] = []
-    reader = client()
-    try:
-        reader.start(timeout=30)
+    with connected(30) as reader:
         reader.create_async(f"{ROOT}/read", makepath=True, sequence=True).get(timeout=30)
         for folder in sorted({path_of(number).rpartition("/")[0] for number in numbers}):
             try:
                 found += map(int, reader.get_children_async(folder).get(timeout=30))
             except NoNodeError:
                 continue
-    finally:
-        reader.stop()
-        reader.close()
     return {"acknowledged": len(numbers), "lost": missing(numbers, found)}
+
+
+def znode(action: str, path: str) -> bool:
+    """A repeated action changes nothing."""
+    with connected(30) as one:
+        if action == "create":
+            one.ensure_path(path)
+        elif action == "delete":
+            one.delete(path, recursive=True)
+        one.sync(path)
+        return one.exists(path) is not None
+
+
+def connects(region: str = "", parameter: str = "") -> bool:
+    import boto3
+    from kazoo.handlers.threading import KazooTimeoutError
+
+    file = FOLDER / "application.pem"
+    if parameter:
+        fetch(boto3.client("ssm", region_name=region), parameter, file)
+    try:
+        with connected(10, use_ssl=bool(parameter), certfile=str(file), keyfile=str(file)):
+            return True
+    except KazooTimeoutError:
+        return False
 
 
 def main(command: str, *arguments: str) -> None:
     logging.getLogger("kazoo").setLevel(logging.CRITICAL)  # it warns of every lost connection, and many are lost here
-    if command == "write":
-        write(*arguments)
-    else:
-        print(json.dumps(tell(float(arguments[0])) if command == "tell" else check()))
+    commands: dict[str, Any] = {"write": write, "tell": lambda since: tell(float(since)), "check": check, "connects": connects}
+    print(json.dumps(commands[command](*arguments) if command in commands else znode(command, *arguments)))
 
 
 if __name__ == "__main__":

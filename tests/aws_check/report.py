@@ -12,7 +12,7 @@ EMULATED = (
     "machine's, with shorter timers than in production, and what is said of AWS is only true of the emulation."
 )
 VERDICTS = {False: "**OTHERWISE**", None: "not looked at", True: "as expected"}  # in the report's order
-LOST = "Acknowledged writes can be lost only where most or all disks are lost at once."
+LOST = "Acknowledged writes can be lost only if most or all disks are lost at once, or an operator goes back in time."
 
 
 class Played(NamedTuple):
@@ -22,7 +22,7 @@ class Played(NamedTuple):
     seconds: float
     gap: float | None = None  # seconds, the longest time without an acknowledged write
     lost: int | None = None
-    may_lose: bool = False  # all or most disks were lost at once
+    may_lose: bool = False  # see LOST
 
     @property
     def well(self) -> bool:

@@ -6,6 +6,7 @@ import os
 import shlex
 import time
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -13,9 +14,11 @@ import boto3
 from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.aws_check import credentials
-from tests.aws_check.errors import CheckError
-from tests.aws_check.shell import CommandFailed, Shell
+from tests.aws_check.errors import CheckError, CommandFailed
+from tests.aws_check.laptop import VIEWER, Laptop
+from tests.aws_check.shell import Shell
 from tests.aws_check.stack import Stack
+from zkboot.errors import DONE
 
 CLIENT = Path(__file__).with_name("client.py")
 THERE = "/root/client.py"
@@ -32,6 +35,7 @@ class Instance(NamedTuple):
     address: str
     state: str  # InService, Pending:Wait, ...
     zone: str = ""
+    on: bool = True
 
 
 class Told(NamedTuple):
@@ -42,6 +46,15 @@ class Told(NamedTuple):
     silent: float | None
     gap: float | None
     voters: Mapping[str, str]
+
+
+def client_line(*words: str) -> str:
+    endpoint = os.environ.get("AWS_ENDPOINT_URL")
+    return shlex.join([*(["env", f"AWS_ENDPOINT_URL={endpoint}"] if endpoint else []), PYTHON, THERE, *words])
+
+
+def ids(instances: Iterable[Instance]) -> list[str]:
+    return sorted(instance.id for instance in instances)
 
 
 def healed(size: int, instances: Iterable[Instance], told: Told) -> bool:
@@ -59,39 +72,36 @@ def healed(size: int, instances: Iterable[Instance], told: Told) -> bool:
 class Scene:
     """The applied stack. `moves` gets a line that says how it is, at each look."""
 
-    def __init__(self, stack: Stack, outputs: Mapping[str, str], moves: Callable[[str], None]) -> None:
+    def __init__(self, stack: Stack, outputs: Mapping[str, Any], moves: Callable[[str], None]) -> None:
         self.stack = stack
         self.group_name, self.bucket, self.client = outputs["group"], outputs["bucket"], outputs["client"]
         session = boto3.Session(region_name=stack.region)
         self.ec2, self.autoscaling, self.s3 = (session.client(name) for name in ("ec2", "autoscaling", "s3"))
         self.logs, self.cloudwatch = session.client("logs"), session.client("cloudwatch")
         self.shell = Shell(session.client("ssm"))
+        self.laptop = Laptop(stack, outputs["roles"], session.client("sts"))
         self.fewest = 0  # in service at the same time, since the story began
-        self.terminated: list[str] = []  # the instances that a story has terminated last
+        self.ended: list[str] = []  # the instances that a story has stopped or terminated last
         self._moves = moves
 
     # The client
 
     def start_client(self) -> None:
         script = base64.b64encode(CLIENT.read_bytes()).decode()
-        endpoint = os.environ.get("AWS_ENDPOINT_URL", "")
-        given = f"--setenv=AWS_ENDPOINT_URL={shlex.quote(endpoint)}" if endpoint else ""
-        unit = f"systemd-run --quiet --unit=zkboot-check --property=Restart=always --property=RestartSec=1 {given}"
-        write = f"{PYTHON} {THERE} write {self.stack.name} {self.stack.region}"
+        unit = "systemd-run --quiet --unit=zkboot-check --property=Restart=always --property=RestartSec=1"
+        write = client_line("write", self.stack.name, self.stack.region)
         self.shell.run(self.client, f"echo {script} | base64 --decode >{THERE} && {unit} {write}")
 
     def tell(self, since: float = 0.0) -> Told:
-        return Told(**self._asked(f"tell {since}"))
+        return Told(**self.ask("tell", str(since)))
 
     def lost(self) -> set[int]:
         """Return the numbers of the acknowledged writes that are missing now."""
-        return {number for first, last in self._asked("check")["lost"] for number in range(first, last + 1)}
+        return {number for first, last in self.ask("check")["lost"] for number in range(first, last + 1)}
 
-    def _asked(self, question: str) -> dict[str, Any]:
-        found: dict[str, Any] = self.until(
-            lambda: json.loads(self.shell.run(self.client, f"{PYTHON} {THERE} {question}", 600)), "the client answers"
-        )
-        return found
+    def ask(self, *words: str) -> Any:
+        """Return the answer of client.py."""
+        return json.loads(self.until(lambda: self.shell.run(self.client, client_line(*words), 600), "the client answers"))
 
     # The group
 
@@ -113,6 +123,7 @@ class Scene:
                 instance.get("PrivateIpAddress", ""),
                 states[instance["InstanceId"]],
                 instance["Placement"]["AvailabilityZone"],
+                instance["State"]["Name"] != "stopped",
             )
             for instance in found
             if instance["State"]["Name"] != "terminated"
@@ -130,14 +141,30 @@ class Scene:
         voters = self.tell().voters
         return [instance for instance in self.instances() if voters.get(instance.address) == mode]
 
+    def wait(self, code: int = DONE) -> str:
+        """Return the output of `zkboot status --wait`, which must end with this exit code."""
+
+        def count() -> None:
+            with suppress(BotoCoreError, ClientError):
+                self.fewest = min(self.fewest, sum(instance.state == "InService" for instance in self.instances()))
+
+        return self.laptop.run(VIEWER, "status", "--wait", "--timeout", f"{DEADLINE / 60:g}m", codes=[code], meanwhile=count)
+
+    def until_done(self, size: int, without: Iterable[str] = ()) -> None:
+        """Follow a change with `zkboot status --wait`. Raises CheckError unless the group and the client then agree with it."""
+        self.wait()
+        group = self.instances()
+        told = self.until(lambda: (told := self.tell()).voters and told, "the client has a session")
+        if not healed(size, group, told._replace(silent=0.0)) or set(without) & set(ids(group)):
+            raise CheckError(f"`zkboot status --wait` has ended too early: the group has {group}, the voters are {told.voters}.")
+        self.until_serving(size)
+
     def until_serving(self, size: int, without: Iterable[str] = ()) -> None:
-        """Wait until exactly `size` instances serve, and none of `without` is among them."""
+        """Wait until exactly `size` instances serve, and none of `without`. The client sees that sooner than the metrics."""
         gone = set(without)
 
         def reached() -> bool:
             group = self.instances()
-            serving = [instance for instance in group if instance.state == "InService"]
-            self.fewest = min(self.fewest, len(serving))
             told = self.tell()
             modes = " · ".join(f"{instance.id} {told.voters.get(instance.address) or instance.state}" for instance in group)
             self._moves(f"{modes}   {told.acknowledged} writes")

@@ -5,7 +5,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from tests.aws_check.errors import CheckError
+from tests.aws_check.errors import CommandFailed
 
 DOCUMENT = "AWS-RunShellScript"
 RUNNING = ("Pending", "InProgress", "Delayed", "Cancelling")
@@ -13,12 +13,8 @@ LOOK_EVERY = 0.5  # seconds
 REGISTERS = 600.0  # seconds until the agent of a new instance must have registered
 NOT_REGISTERED = (
     "The agent of Systems Manager does not run on {}. "
-    'The image needs it: make ami ARGS="-var session_manager=true". If the image has it, see the instance\'s system log.'
+    "The image needs it: session_manager = true in image.pkrvars.hcl. If the image has it, see the instance's system log."
 )
-
-
-class CommandFailed(CheckError):
-    """A command on an instance failed, or did not arrive in time."""
 
 
 class Shell:

@@ -3,15 +3,16 @@
 import fcntl
 import json
 import os
+import shlex
 import shutil
 import signal
 import subprocess
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from tests.aws_check.errors import CheckError
+from tests.aws_check.errors import CommandFailed
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 CHECKS = CHECKOUT / "build/aws-check"
@@ -85,7 +86,7 @@ class Stack:
         command = [str(BUILD), "-var=session_manager=true", *arguments, *(f"-var={variable}" for variable in fixed)]
         kept = MANIFEST.read_bytes() if MANIFEST.exists() else None
         try:
-            self._run(command, CHECKOUT, defaults=defaults)
+            self.run("packer build", command, variables={**defaults, **os.environ})
             told = json.loads(MANIFEST.read_text())
         finally:
             if kept is None:
@@ -102,17 +103,17 @@ class Stack:
         file.write_text(json.dumps(chosen, indent=1))
         return chosen
 
-    def apply(self, **variables: Any) -> dict[str, str]:
+    def apply(self, **variables: Any) -> dict[str, Any]:
         """Apply the stack with these variables besides the earlier ones, and return its outputs."""
         self.choose(**variables)
         return self._apply()
 
-    def _apply(self, *arguments: str) -> dict[str, str]:
+    def _apply(self, *arguments: str) -> dict[str, Any]:
         if not (self._root / ".terraform.lock.hcl").exists():
             self._terraform("init", "-input=false")
         self._terraform("apply", "-input=false", "-auto-approve", *arguments)
         outputs = json.loads(self._terraform("output", "-json"))
-        return {name: str(output["value"]) for name, output in outputs.items()}
+        return {name: output["value"] for name, output in outputs.items()}
 
     def changes(self) -> str:
         """Return what a second plan would change, or "" for nothing."""
@@ -129,14 +130,23 @@ class Stack:
         """Remove the folder, once nothing of the check is left in AWS."""
         shutil.rmtree(self.folder)
 
-    def _terraform(self, *arguments: str, accepted: tuple[int, ...] = (0,)) -> str:
-        return self._run(["terraform", *arguments], self._root, accepted)
+    def _terraform(self, *arguments: str, accepted: Container[int] = (0,)) -> str:
+        return self.run(f"terraform {arguments[0]}", ["terraform", *arguments], accepted, where=self._root)
 
-    def _run(self, command: list[str], where: Path, accepted: tuple[int, ...] = (0,), defaults: Mapping[str, str] = {}) -> str:
-        """Run a command and return its output, which the log has too. Ctrl-C ends it in order. Raises CheckError."""
-        environment = {**defaults, **os.environ, **QUIET, "AWS_REGION": self.region}
+    def run(
+        self,
+        what: str,
+        command: list[str],
+        accepted: Container[int] = (0,),
+        variables: Mapping[str, str] = {},
+        *,
+        where: Path = CHECKOUT,
+        meanwhile: Callable[[], None] = lambda: None,
+    ) -> str:
+        """Run a command and return its output, which the log has too. Ctrl-C ends it in order. Raises CommandFailed."""
+        environment = {**os.environ, **variables, **QUIET, "AWS_REGION": self.region}
         with open(self.log, "a+", encoding="utf-8", errors="replace") as log:
-            log.write(f"\n$ {' '.join(command)}\n")
+            log.write(f"\n$ {shlex.join(command)}\n")
             log.flush()
             began = log.tell()
             # In a session of its own: Ctrl-C at the terminal reaches this process only.
@@ -155,6 +165,7 @@ class Stack:
                     with suppress(subprocess.TimeoutExpired):
                         process.wait(LOOK_EVERY)
                     self.moves(self.log.read_text(errors="replace").rstrip().rpartition("\n")[2])
+                    meanwhile()
             except BaseException:
                 with suppress(ProcessLookupError):
                     os.killpg(process.pid, signal.SIGINT)
@@ -164,8 +175,7 @@ class Stack:
             said = log.read()
         if process.returncode not in accepted:
             last = "\n".join([line for line in said.splitlines() if WAITING not in line][-LAST_LINES:])
-            what = "packer build" if command[0] == str(BUILD) else " ".join(command[:2])
-            raise CheckError(f"{what} failed ({process.returncode}):\n{last}\nAll it said: {self.log}")
+            raise CommandFailed(f"{what} ended with {process.returncode}:\n{last}\nAll it said: {self.log}")
         return said
 
 

@@ -4,14 +4,12 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
+from tests.aws_check import operating
 from tests.aws_check.errors import CheckError
-from tests.aws_check.scene import Instance, Scene
+from tests.aws_check.operating import back_up
+from tests.aws_check.scene import Instance, Scene, ids
 
 BOOT = "cat /proc/sys/kernel/random/boot_id"
-CHANGED = 50_000  # another snap_count, which replaces all members
-# With these properties a server follows the leader, but only the first two clients get a session.
-BAD = {"connection_throttle_tokens": 2, "connection_throttle_fill_time": 2_000_000_000}
-WORSE = "not as good as the others"
 
 
 def nothing(scene: Scene) -> None:
@@ -19,7 +17,7 @@ def nothing(scene: Scene) -> None:
 
 
 class Story(NamedTuple):
-    """One story. `minutes` is how long it takes in AWS, about. With `may_lose`, all or most disks are lost at once.
+    """One story. `minutes` is how long it takes in AWS, about. With `may_lose`, lost writes are no failure.
 
     The time of `prepare` does not count as healing.
     """
@@ -52,14 +50,6 @@ def early(scene: Scene) -> None:
     scene.until_serving(3, ids(lost + new))
 
 
-def grow(scene: Scene) -> None:
-    scale(scene, 5)
-
-
-def shrink(scene: Scene) -> None:
-    scale(scene, 3)
-
-
 def reboot(scene: Scene) -> None:
     """Reboot two at once. They keep their places in the group, or the story fails."""
     before, two = ids(scene.instances()), [scene.leader(), scene.followers()[0]]
@@ -82,12 +72,6 @@ def majority(scene: Scene) -> None:
     scene.until_serving(3, ids(two))
 
 
-def back_up(scene: Scene) -> None:
-    one = scene.followers()[0].id
-    scene.until(lambda: "verified" in scene.shell.run(one, "zkboot backup", 600), "a backup is verified")
-    scene.until(lambda: "due" not in scene.shell.run(one, "zkboot status | grep ^stream"), "the stream goes on from the backup")
-
-
 def restore(scene: Scene) -> None:
     """Lose all instances with their disks. The next ones restore the backup, and what the members sent after it."""
     three = scene.instances()
@@ -95,49 +79,29 @@ def restore(scene: Scene) -> None:
     scene.until_serving(3, ids(three))
 
 
-def change(scene: Scene) -> None:
-    old = ids(scene.instances())
-    scene.stack.apply(snap_count=CHANGED)
-    scene.until_serving(3, old)
-
-
-def back(scene: Scene) -> None:
-    """Apply a bad setting, see that only the first new instance gets it, and apply the former setting."""
-    old = ids(scene.instances())
-    scene.stack.apply(extra=BAD)
-    (canary,) = scene.until(lambda: [one.id for one in scene.instances() if one.id not in old], "a new instance is launched")
-    scene.until(lambda: WORSE in scene.shell.run(canary, "zkboot plan || true"), f"{canary} finds itself worse than the others")
-    if ids(scene.instances()) != sorted([*old, canary]):
-        raise CheckError("Auto Scaling has replaced a member although the first new instance is worse.")
-    scene.stack.apply(extra={})
-    scene.until_serving(3, [*old, canary])
-
-
-def scale(scene: Scene, size: int) -> None:
-    scene.autoscaling.set_desired_capacity(AutoScalingGroupName=scene.group_name, DesiredCapacity=size)
-    scene.until_serving(size)
-
-
 def end(scene: Scene, instances: list[Instance]) -> None:
-    scene.terminated = ids(instances)
-    scene.ec2.terminate_instances(InstanceIds=scene.terminated)
-
-
-def ids(instances: list[Instance]) -> list[str]:
-    return sorted(instance.id for instance in instances)
+    scene.ended = ids(instances)
+    scene.ec2.terminate_instances(InstanceIds=scene.ended)
 
 
 STORIES = (
     Story("kill", "the leader is killed", 1, kill),
     Story("terminate", "an instance is terminated and replaced", 4, terminate),
     Story("early", "a successor is terminated while it boots", 6, early),
-    Story("grow", "the group goes from 3 to 5", 3, grow),
-    Story("shrink", "the group goes from 5 to 3", 3, shrink),
+    Story("grow", "the group goes from 3 to 5", 4, partial(operating.scale, size=5)),
+    Story("shrink", "the group goes from 5 to 3", 4, partial(operating.scale, size=3)),
     Story("reboot", "2 of 3 are rebooted at once", 3, reboot),
     Story("majority", "2 of 3 are terminated at once", 6, majority, may_lose=True),
     Story("restore", "all are terminated, and the data come back from the bucket", 7, restore, True, back_up),
-    Story("change", "a changed setting replaces all members, one by one", 9, change),
-    Story("back", "a bad setting stops at the first instance, and the next apply goes back", 13, back),
+    Story("change", "a changed setting replaces all members, one by one", 10, operating.change),
+    Story("back", "a bad setting stops at the first instance, and the next apply goes back", 15, operating.back),
+    Story("look", "an operator finds who fills the tree", 1, operating.look, prepare=back_up),
+    Story("znode", "a deleted znode is brought back", 1, operating.znode, prepare=back_up),
+    Story("rewind", "all data goes back to an earlier moment", 4, operating.rewind, True, back_up),
+    Story("halt", "all are stopped, and an operator answers the halt", 9, operating.halt, True, operating.without_auto_restore),
+    Story("tls", "one apply requires TLS", 12, operating.require_tls),
+    Story("revoke", "a client gets a certificate, which is then revoked", 3, operating.revoke),
+    Story("restart", "the servers restart in order, with a new super password", 5, operating.restart),
 )
 
 

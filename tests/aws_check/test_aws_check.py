@@ -18,11 +18,11 @@ from moto import mock_aws
 from tests.aws_check import assumptions, before, client, estimate, scene, stack, stories
 from tests.aws_check.before import Account, Room
 from tests.aws_check.client import longest_gap, missing
-from tests.aws_check.errors import CheckError
+from tests.aws_check.errors import CheckError, CommandFailed
 from tests.aws_check.leftovers import TAG, Item, Region
 from tests.aws_check.report import Played, Report
 from tests.aws_check.scene import Instance, Scene, Told, healed
-from tests.aws_check.shell import CommandFailed, Shell
+from tests.aws_check.shell import Shell
 from tests.lab.full.figures import extracted
 from tests.lab.full.tags import ending
 from zkboot.monitoring import metrics
@@ -269,7 +269,7 @@ def test_a_last_report_is_found_also_after_it_was_deleted(aws: None) -> None:
     for instance, report in (("i-0", "{}"), ("i-1", "{}"), ("i-0", '{"last": true}')):
         s3.put_object(Bucket="check", Key=f"control/{NAME}/reports/{instance}.json", Body=report)
     s3.delete_object(Bucket="check", Key=f"control/{NAME}/reports/i-0.json")
-    here = SimpleNamespace(s3=s3, bucket="check", stack=SimpleNamespace(name=NAME), terminated=["i-0", "i-1", "i-2"])
+    here = SimpleNamespace(s3=s3, bucket="check", stack=SimpleNamespace(name=NAME), ended=["i-0", "i-1", "i-2"])
     assert assumptions.last_reports(cast(Scene, here)) == ("1 of 3 sent it", False)
 
 

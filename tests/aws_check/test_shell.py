@@ -8,7 +8,8 @@ import pytest
 from moto import mock_aws
 
 from tests.aws_check import shell
-from tests.aws_check.shell import CommandFailed, Shell
+from tests.aws_check.errors import CommandFailed
+from tests.aws_check.shell import Shell
 from tests.lab.full import commands
 from tests.lab.full.machine import FullMachine
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.aws_check.stories import BAD
+from tests.aws_check.operating import BAD
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region

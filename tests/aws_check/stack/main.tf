@@ -38,7 +38,7 @@ variable "tags" {
 }
 
 variable "permissions_boundary" {
-  description = "The permissions boundary of both roles."
+  description = "The permissions boundary of all roles."
   type        = string
   default     = null
 }
@@ -48,10 +48,16 @@ variable "instance_type" {
   type        = string
 }
 
-variable "snap_count" {
-  description = "A setting to change: all members are then replaced."
+variable "auto_restore" {
+  description = "The setting ensemble.auto_restore."
   type        = number
-  default     = 100000
+  default     = null
+}
+
+variable "tls" {
+  description = "The setting zookeeper.tls."
+  type        = string
+  default     = null
 }
 
 variable "extra" {
@@ -115,16 +121,21 @@ data "aws_availability_zones" "available" {
 
 data "aws_region" "current" {}
 
+data "aws_caller_identity" "current" {}
+
 data "aws_service_principal" "ec2" {
   service_name = "ec2"
 }
 
 locals {
+  account   = data.aws_caller_identity.current.account_id
+  partition = split(":", data.aws_caller_identity.current.arn)[1]
+
   zones = slice(sort(data.aws_ec2_instance_type_offerings.zones.locations), 0, 3)
   tags  = merge(var.tags, { "zkboot:check" = var.name })
   named = merge(local.tags, { Name = "zkboot-${var.name}" })
 
-  # Systems Manager runs the check's commands on the instances. Its agent uses the first or the second way, by its version.
+  # Systems Manager runs the check's commands on the client. Its agent uses the first or the second way, by its version.
   commands = {
     Sid    = "RunCommands"
     Effect = "Allow"
@@ -201,18 +212,40 @@ module "zookeeper" {
   session_manager  = true
   advice           = false
   settings = merge(var.settings, {
+    ensemble = { auto_restore = var.auto_restore }
     zookeeper = merge(try(var.settings.zookeeper, {}), {
-      snap_count = var.snap_count
-      extra      = merge(try(var.settings.zookeeper.extra, {}), var.extra)
+      tls   = var.tls
+      extra = merge(try(var.settings.zookeeper.extra, {}), var.extra)
     })
   })
   tags = local.tags
 }
 
-resource "aws_iam_role_policy" "members" {
-  name   = "check"
-  role   = module.zookeeper.role_name
-  policy = jsonencode({ Version = "2012-10-17", Statement = [local.commands] })
+# The operator.
+
+resource "aws_iam_role" "operators" {
+  for_each = toset(["viewer", "operator", "rescuer"])
+
+  name                  = "zkboot-${var.name}-${each.key}-${data.aws_region.current.region}"
+  tags                  = local.named
+  permissions_boundary  = var.permissions_boundary
+  force_detach_policies = true
+  assume_role_policy = jsonencode({
+    Version = "2012-10-17"
+    Statement = [{
+      Effect    = "Allow"
+      Principal = { AWS = "arn:${local.partition}:iam::${local.account}:root" }
+      Action    = "sts:AssumeRole"
+    }]
+  })
+}
+
+resource "aws_iam_role_policy" "operators" {
+  for_each = aws_iam_role.operators
+
+  name   = each.key
+  role   = each.value.id
+  policy = module.zookeeper.policies[each.key]
 }
 
 # The client.
@@ -250,8 +283,12 @@ resource "aws_iam_role_policy" "client" {
   for_each = {
     certificate = module.zookeeper.client_policy
     check = jsonencode({
-      Version   = "2012-10-17"
-      Statement = [local.commands, { Sid = "FindMembers", Effect = "Allow", Action = "ec2:DescribeInstances", Resource = "*" }]
+      Version = "2012-10-17"
+      Statement = [
+        local.commands,
+        { Sid = "FindMembers", Effect = "Allow", Action = "ec2:DescribeInstances", Resource = "*" },
+        { Sid = "OwnCertificate", Effect = "Allow", Action = "ssm:GetParameter", Resource = "arn:${local.partition}:ssm:*:${local.account}:parameter/zkboot/${var.name}/clients/*" },
+      ]
     })
   }
 
@@ -290,6 +327,10 @@ output "group" {
 
 output "bucket" {
   value = module.zookeeper.bucket
+}
+
+output "roles" {
+  value = { for name, role in aws_iam_role.operators : name => role.arn }
 }
 
 output "client" {
