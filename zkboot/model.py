@@ -139,6 +139,13 @@ class Replacement(NamedTuple):
     at: float
 
 
+class Restart(NamedTuple):
+    """A rolling restart, by instance ids. Instances that are no living members do not count."""
+
+    waiting: tuple[str, ...] = ()  # `zkboot restart` has asked for these
+    current: str = ""  # only this one may stop its server now
+
+
 class Record(NamedTuple):
     """The cluster's record (`control/<cluster>/record.json`), changed only by compare-and-set."""
 
@@ -157,6 +164,7 @@ class Record(NamedTuple):
     intent: Intent | None = None
     origin: Origin | None = None  # an older zkboot drops it; writes may then have been lost
     replacement: Replacement | None = None  # the last one; an older zkboot drops it
+    restart: Restart = Restart()  # an older zkboot drops it, which ends the restart
 
 
 class Data(NamedTuple):
@@ -236,6 +244,7 @@ class Report(NamedTuple):
     tls: int = 0  # how far its server uses TLS (`zkboot.tls.levels`)
     observers: bool = False  # its zkboot knows the observers' group
     last: bool = False  # written at a shutdown: `data` is whole, and all that its server has ever logged
+    tls_wish: int | None = None  # the level that its settings ask for; None if its zkboot knows no rolling restarts
 
 
 class DiskState(StrEnum):
@@ -272,7 +281,7 @@ class Level(IntEnum):
     PLAIN = 0  # accepts and makes plain-text connections
     TAKES = 1  # accepts both, makes plain-text connections
     SPEAKS = 2  # accepts both, makes TLS connections
-    ALONE = 3
+    ALONE = 3  # accepts and makes only TLS connections
 
 
 class Mode(StrEnum):
@@ -342,7 +351,7 @@ class Vitals(NamedTuple):
     """Whether servers work, whatever they say. "Lately" is within ten times `Limits.start`."""
 
     symptom: Symptom = Symptom.NONE  # of this node's server
-    others: Mapping[int, bool] = {}  # whether a test write came back, by the id of each other voter that was tried
+    others: Mapping[int, bool] = {}  # whether a test write came back, by the id of each other member that was tried
     cures: int = 0  # how often this node's server was restarted for a symptom, if it had one lately
     tries: int = 0  # attempts to start it since it last served
     idle: float = float("inf")  # seconds since it last loaded or copied data
@@ -475,6 +484,7 @@ class Observation(NamedTuple):
     starts: int = 0  # starts of this node's server that followed each other within `Limits.start`
     since_start: float = float("inf")  # seconds since the last of them
     since_report: float = float("inf")  # seconds since this node last wrote a report that was due
+    tls_wish: Level = Level.PLAIN  # the level that this node's settings ask for
 
 
 class Action(StrEnum):
@@ -505,6 +515,7 @@ class Action(StrEnum):
     RESTORE = "restore"
     STOP_STUCK = "stop stuck"  # stop a server that says that it serves, and does not work
     REPLACE = "replace"  # ask Auto Scaling to replace this instance
+    ROLL = "rolling restart"  # stop a healthy server in its turn
     MEND = "mend"  # a torn log
     ARCHIVE = "archive"  # a damaged disk
 
@@ -534,3 +545,4 @@ class Decision(NamedTuple):
     hook: str = ""  # the lifecycle hook to extend
     whole: bool = False  # the next generation begins with every acknowledged write
     pausable: bool = False  # a pause holds it back
+    tls: Level = Level.PLAIN  # of this server after a rolling restart

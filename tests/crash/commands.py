@@ -56,6 +56,17 @@ def the_cluster_is_paused(scene: Scene) -> None:
     scene.typed(typing, "resume")
 
 
+def the_servers_are_restarted(scene: Scene) -> None:
+    zk = scene.zk
+    before = {machine: machine.server_pid for machine in zk.living}
+    scene.arm(*zk.living)
+    scene.typed(zk.followers()[0], "restart", *confirm(zk))
+    scene.until_met()
+    scene.until(lambda: "restart" not in record(zk), "all have had their turn")
+    scene.until_serving(3)
+    assert all(machine.server_pid != pid for machine, pid in before.items())
+
+
 # --- adoption
 
 

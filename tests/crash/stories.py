@@ -88,6 +88,7 @@ OF_BACKUPS: dict[str, Story] = {
 OF_CHANGES: dict[str, Story] = {
     "unwanted canary": Story(departures.a_canary_is_not_wanted_any_more, ("abandon",)),
     "certificate": Story(tls.a_certificate_is_renewed, ("write certificate",)),
+    "restart": Story(commands.the_servers_are_restarted, ("ask for restart", "begin restart", "stop", "end restart")),
     "switch TLS": Story(tls.tls_is_switched_on_and_off, ("claim", "configure", "start", "reconfigure"), at_all=True),
     "incurable": Story(damage.a_volume_never_comes_back, ("note replacement", "set unhealthy"), fresh=True),
 }

@@ -2,17 +2,16 @@
 
 import json
 import time
+from functools import partial
 
 from tests.crash.scene import Scene
 from tests.lab.settings import merged
 from tests.scenarios.story import between_turns, every_write_kept, have_it_look
 from tests.scenarios.test_authority import authorities, presents
-from tests.scenarios.test_tls import client_file, levels
-from zkboot.tls.levels import WANTED_LEVEL
+from tests.scenarios.test_tls import client_file, has_switched
 from zkboot.tls.parameters import MEMBERS
 
 DAY = 86_400.0
-TO_TLS, TO_PLAIN_TEXT = ("on",) * 3, ("off",) * 3  # each refresh changes the level by 1
 
 
 def a_certificate_is_renewed(scene: Scene) -> None:
@@ -38,8 +37,7 @@ def a_certificate_is_renewed(scene: Scene) -> None:
 def tls_is_switched_on_and_off(scene: Scene) -> None:
     """Require certificates for a while. Then refresh the machines to plain text, and back to TLS alone."""
     require_certificates(scene)
-    refresh(scene, *TO_PLAIN_TEXT)
-    refresh(scene, *TO_TLS)
+    refresh(scene, "off", "on")
 
 
 def require_certificates(scene: Scene) -> None:
@@ -60,5 +58,5 @@ def refresh(scene: Scene, *wishes: str) -> None:
         zk.refresh()
         scene.until(lambda: zk.last_refresh()["Status"] == "Successful", f'all machines are replaced for tls = "{wish}"')
         scene.until_met()
+        scene.until(partial(has_switched, zk, wish), "the members have restarted")
         scene.until_serving(3)
-    assert levels(zk) == [WANTED_LEVEL[wishes[-1]]] * 3

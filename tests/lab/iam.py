@@ -130,7 +130,8 @@ def _resources(service: str, action: str, region: str, fields: Mapping[str, Any]
     if service == "ssm":
         names = [fields["Name"]] if "Name" in fields else fields.get("Names", [])
         context = {"ssm:Overwrite": str(fields["Overwrite"]).lower()} if "Overwrite" in fields else {}
-        return tuple(f"arn:{PARTITION}:ssm:{here}:parameter/{name.lstrip('/')}" for name in names) or ("*",), context
+        paths = (name.lstrip("/").partition(":")[0] for name in names)  # a version is no part of the ARN
+        return tuple(f"arn:{PARTITION}:ssm:{here}:parameter/{path}" for path in paths) or ("*",), context
     if service == "logs" and "logGroupName" in fields:
         stream = fields.get("logStreamName", "")
         return (f"arn:{PARTITION}:logs:{here}:log-group:{fields['logGroupName']}:log-stream:{stream}",), {}

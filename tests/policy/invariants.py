@@ -23,7 +23,8 @@ class Invariant(NamedTuple):
 
 
 ALL: list[tuple[Invariant, frozenset[Action]]] = []
-EVERY = frozenset(Action) - {Action.MEND, Action.ARCHIVE, Action.STOP_STUCK, Action.REPLACE}  # repairs have their own
+# Repairs and rolling restarts have their own.
+EVERY = frozenset(Action) - {Action.MEND, Action.ARCHIVE, Action.STOP_STUCK, Action.REPLACE, Action.ROLL}
 STARTS = (Action.START, Action.RESTART)
 PASSIVE = (Action.WAIT, Action.HALT, Action.HEALTHY)
 NEW_GENERATION = (Action.RESEED, Action.RESTORE)

@@ -19,7 +19,7 @@ from tests.patching import everywhere
 from tests.policy.facts import Facts
 from tests.policy.invariants import breaks, by_action
 from tests.policy.proof import INVARIANTS, TOTAL
-from tests.policy.scenery import Situation, observe
+from tests.policy.scenery import Among, Situation, observe
 from tests.policy.space import (
     PIECES,
     alone_first_creation,
@@ -27,20 +27,29 @@ from tests.policy.space import (
     among_ailing,
     among_canaries,
     among_newcomers,
+    among_restarting,
     among_what_others_built,
     crossed,
     piece,
 )
 from zkboot import policy
 from zkboot.model import Action, Backup, DiskState, Holds, Mode, Observation, Record, Unknown
-from zkboot.policy import decide, majority_lost, member, no_quorum, terminating
+from zkboot.policy import decide, health, majority_lost, member, no_quorum, terminating
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.shared import not_adopted, say
 from zkboot.policy.table import BY_NUMBER, ROWS, Row
 from zkboot.policy.terms import ADOPTED, TOO_FEW, absent
 
 STRIDE, MOST, DRAWN = 67, 45, 3_000
-SMALL = (among_ailing, alone_first_creation, alone_what_others_built, among_canaries, among_newcomers, among_what_others_built)
+SMALL = (
+    among_restarting,
+    among_ailing,
+    alone_first_creation,
+    alone_what_others_built,
+    among_canaries,
+    among_newcomers,
+    among_what_others_built,
+)
 Patch = tuple[object, str, object]
 
 
@@ -451,6 +460,12 @@ HAND_MADE: tuple[Mutant, ...] = (
             and (not w.seen.server.running or no_quorum.stuck(w))
         ),
     ),
+    helper("a member restarts while another one is down", "unsettled", lambda w: not health.is_calm(w)),
+    helper("a member restarts whatever its disk holds", "unfit", nothing),
+    helper("two members restart at once", "ahead", lambda w: w.leads and len(w.to_restart) > 1),
+    helper("the leader restarts first", "ahead", lambda w: w.record.restart.current in w.to_restart - {w.seen.me.instance_id}),
+    helper("a restart takes all steps of TLS at once", "next_level", lambda w: w.seen.tls_wish),
+    word("a member switches TLS alone", "behind_in_tls", lambda w: {w.seen.me.instance_id} if w.wishes_other_tls else set()),
     row_is("row 13 does not count the instances", 13, nothing),
 )
 # No later row handles the situations of these rows. Without these rows there is no decision, and this missing decision is what
@@ -476,7 +491,7 @@ def subsample() -> list[Tried]:
         decision = decide(seen)
         key = decision.row, decision.action, *Facts(seen).unknown, kind_of(decision.reason), built_by_others(seen)
         strata[key] += 1
-        if strata[key] <= MOST:
+        if strata[key] <= MOST or (isinstance(s, Among) and s.levels):  # a restart that waits has no reason of its own
             chosen.append(Tried(seen, decision))
     return chosen
 

@@ -26,6 +26,7 @@ from zkboot.model import (
     Identity,
     Instance,
     Intent,
+    Level,
     Limits,
     Me,
     Mode,
@@ -35,6 +36,7 @@ from zkboot.model import (
     Record,
     Replacement,
     Report,
+    Restart,
     Role,
     Scope,
     Server,
@@ -189,6 +191,10 @@ class Among(NamedTuple):
     others_write: bool = True  # a test write through another voter comes back
     ailing: str = "no"  # how long this node's server has been stuck or down
     replaced: str = "never"  # when another member asked for its replacement
+    waiting: tuple[int, ...] = ()  # the servers that `zkboot restart` has named
+    restarting: int = 0  # the server that has begun its restart
+    levels: tuple[int, ...] = ()  # of TLS: of this node, and of the others
+    wishes: tuple[int | None, ...] = ()  # the same for what the settings ask for
     never_vote: tuple[int, ...] = ()  # the servers whose instances are in the observers' group
 
 
@@ -436,7 +442,18 @@ def silence_of(server: str) -> dict[str, ConditionAge]:
 
 
 def observe(s: Situation) -> Observation:
-    return observe_alone(s) if isinstance(s, Alone) else with_vitals(s, observe_among(s))
+    return observe_alone(s) if isinstance(s, Alone) else with_restart(s, with_vitals(s, observe_among(s)))
+
+
+def with_restart(s: Among, seen: Observation) -> Observation:
+    if not s.levels or not isinstance(seen.record, Record):
+        return seen
+    restart = Restart(tuple(map(instance_id, s.waiting)), instance_id(s.restarting) if s.restarting else "")
+    members = {i: claim._replace(tls=s.levels[i != 1]) for i, claim in seen.record.members.items()}
+    record = seen.record._replace(restart=restart, members=members)
+    if not isinstance(seen.reports, Unknown):
+        seen = seen._replace(reports={i: r._replace(tls_wish=s.wishes[i != ME.instance_id]) for i, r in seen.reports.items()})
+    return seen._replace(record=record, tls_wish=Level(s.wishes[0] or 0))
 
 
 def with_vitals(s: Among, seen: Observation) -> Observation:

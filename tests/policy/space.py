@@ -485,6 +485,27 @@ def among_ailing(record: str) -> Iterator[Among]:
         yield Among(record=record, server=server, terminating=taken, symptom=symptom, others_write=others, ailing=ailing)
 
 
+def among_restarting(record: str) -> Iterator[Among]:
+    """Yield each state of a rolling restart while all is well, and each thing that must hold one back."""
+    well = Among(record=record, reports="all", waiting=(1,), levels=(0, 0), wishes=(0, 0))
+    for server in ("follows", "leads"):
+        due = well._replace(server=server)
+        yield from (due._replace(voters=("serves", other)) for other in ("silent", "dead", "terminating"))
+        yield from (due._replace(observers=(other,), desired=4) for other in ("silent", "spare"))
+        yield from (due._replace(desired=4), due._replace(newcomer=True), due._replace(lifecycle="Pending:Wait"))
+        yield from (due._replace(group="unknown"), due._replace(reports="unknown"), due._replace(terminating="unknown"))
+        yield from (due._replace(disk="damaged"), due._replace(disk="unknown"))
+        yield due._replace(symptom=Symptom.DIFFERS, ailing="short")
+    for levels, wishes, waiting, restarting, server in product(
+        ((2, 1), (1, 1), (1, 2), (3, 3)),
+        ((3, 3), (3, 0), (3, None), (0, 0)),
+        ((), (1,), (2,), (1, 2)),
+        (0, 1, 2, 77),
+        ("follows", "leads"),
+    ):
+        yield well._replace(levels=levels, wishes=wishes, waiting=waiting, restarting=restarting, server=server)
+
+
 class Part(NamedTuple):
     """A part of the space: one enumeration over some records."""
 
@@ -533,6 +554,7 @@ PARTS: tuple[Part, ...] = (
         ("created, seed other", "creating, seed me, started"),
     ),
     Part("quorum: what others built is taken in", among_what_others_built, ("created, seed other", "created, seed me")),
+    Part("quorum: rolling restarts", among_restarting, ("created, seed other",)),
     Part("quorum: servers that are half dead", among_ailing, ("created, seed other",)),
     Part("quorum: newcomers", among_newcomers, ("created, seed other", "reseeding, seed other, started")),
     Part(

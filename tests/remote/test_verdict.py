@@ -9,7 +9,7 @@ from tests.cli.schema import checked
 from tests.cli.situation import DATA, IDENTITY, RECORD
 from zkboot.cli import overview
 from zkboot.errors import UnknownFact, UsageError
-from zkboot.model import Holds, Report, State
+from zkboot.model import Holds, Report, Restart, State
 from zkboot.policy import canary, rules
 from zkboot.remote import run_command, verdict, waiting
 from zkboot.remote.facts import Activity, Facts, Member, Refresh
@@ -70,7 +70,10 @@ CASES = {
     "no S3 yet": (launching("MidLifecycleAction", 900, RecordUnknown=True), "degraded", "launching", ""),
     "no S3": (launching("MidLifecycleAction", 600, RecordUnknown=True), "degraded", "launching", "a way to S3"),
     "no AWS": (launching("MidLifecycleAction", 0)._replace(mute=("i-3",)), "degraded", "launching", "a way to AWS"),
-    "TLS is not there": (WELL._replace(tls_steps=2), "healthy", "TLS", "zookeeper.tls"),
+    "restarting": (WELL._replace(record=RECORD._replace(restart=Restart(("i-1", "i-9"), "i-2"))), "healthy", "2 to restart", ""),
+    "the leader has just stopped": (WELL._replace(recorded=960), "healthy", "not confirmed", ""),
+    "TLS is on its way": (WELL._replace(tls_steps=2), "healthy", "TLS", ""),
+    "TLS is not there": (WELL._replace(tls_steps=2, tls_holdouts=("i-1",)), "healthy", "TLS", "zookeeper.tls"),
 }
 
 

@@ -24,6 +24,7 @@ from tests.scenarios.test_operator import adopt, stop_server
 from zkboot.errors import ZkbootError
 from zkboot.model import Level
 from zkboot.tls import authority, parameters
+from zkboot.tls.levels import WANTED_LEVEL
 from zkboot.tls.parameters import MEMBERS
 from zkboot.zookeeper import membership
 
@@ -63,11 +64,40 @@ def test_a_living_ensemble_changes_over_and_back(region: Region) -> None:
     zk.wait_serving(3)
     assert is_heard(zk)
     with every_write_kept(zk) as ledger:
-        for wish, level in (("on", 1), ("on", 2), ("on", 3), ("off", 2), ("off", 1), ("off", 0)):
-            with ledger.event(f"{wish}, to level {level}"):
-                replace_all(zk, merged(zk.plan.settings, {"zookeeper": {"tls": wish}}))
-            assert levels(zk) == [level] * 3
-            assert is_heard(zk) == (level < Level.SPEAKS)
+        for wish in ("on", "off"):
+            with ledger.event(wish):
+                switch(zk, wish)
+            assert is_heard(zk) == (wish == "off")
+
+
+@pytest.mark.long
+def test_one_refresh_requires_certificates_and_one_ends_that(region: Region) -> None:
+    zk = region.group(3, settings=PATIENT)
+    zk.wait_serving(3)
+    with ensemble.client(zk.leader().address) as plain:
+        plain.create("/kept")
+    switch(zk, "required")
+    file = client_file(zk)
+    for machine in zk.living:
+        with pytest.raises(KazooException), ensemble.client(machine.address) as plain:
+            plain.get("/kept")
+        with ensemble.client(machine.address, use_ssl=True, ca=file, certfile=file, keyfile=file) as known:
+            assert known.exists("/kept")
+    switch(zk, "off")
+    with ensemble.client(zk.leader().address) as plain:
+        assert plain.exists("/kept") and record(zk)["schema"] == 1
+
+
+def switch(zk: Group, wish: str) -> None:
+    """Do what one `terraform apply` does, and wait until the members have restarted."""
+    zk.new_version(merged(zk.plan.settings, {"zookeeper": {"tls": wish}}))
+    zk.refresh()
+    zk.wait_until(lambda: zk.last_refresh()["Status"] == "Successful", "the refresh is over", LONG)
+    zk.wait_until(lambda: has_switched(zk, wish), f"all serve with tls = {wish}", LONG)
+
+
+def has_switched(zk: Group, wish: str) -> bool:
+    return levels(zk) == [WANTED_LEVEL[wish]] * 3 and "restart" not in record(zk) and all(zk.modes().values())
 
 
 def is_heard(zk: Group) -> bool:

@@ -11,7 +11,7 @@ from tests.sim.simulation import Simulation
 from zkboot.loop import repeat
 from zkboot.loop.turn import say_nothing
 from zkboot.migrate import adopt
-from zkboot.operator import commands
+from zkboot.operator import commands, restart
 from zkboot.record import documents
 from zkboot.restore.moment import TooEarly
 from zkboot.tls.levels import WANTED_LEVEL
@@ -155,6 +155,16 @@ class Faults:
     def stop_instances(self) -> None:
         for node in self.some():
             self.sim.stop_instance(node, self.a_while())
+
+    def rolling_restart(self, own: random.Random) -> None:
+        """Type `zkboot restart`, and let it come some way. If TLS changes in this schedule, all get the same setting."""
+        if not (nodes := self.sim.living()):
+            return
+        typing, wish = own.choice(nodes), own.choice(list(WANTED_LEVEL))
+        for node in nodes if self.wishes else ():
+            node.wish = wish
+        self.sim.command(typing, "restart", lambda: restart.begin(typing.world, typing.settings, lambda effect: None))
+        self.sim.run(own.uniform(0, 10))
 
     def half_dead(self) -> None:
         for node in self.some():

@@ -17,11 +17,12 @@ from zkboot.world import World
 READS = ("get ", "list ", "secret ", "describe", "taken", "process", "ask", "pulse", "view", "disk read", "read manifest")
 RECORD = "put control/c/record.json"
 JOINS, SEEDS = {Action.JOIN, Action.REJOIN}, {Action.CREATE, Action.SEED}
+STOPS = {Action.STOP, Action.STOP_STUCK, Action.ROLL}
 # For each effect: the actions that always have it, and those that may have it.
 EFFECTS: dict[str, tuple[set[Action], set[Action]]] = {
     "server start": ({Action.START, Action.RESTART, *JOINS}, SEEDS),
     "server stop": (
-        {Action.STOP, Action.STOP_STUCK, Action.RESTART, Action.LEAVE, Action.LET_GO, Action.RESEED, Action.RESTORE, *JOINS},
+        {*STOPS, Action.RESTART, Action.LEAVE, Action.LET_GO, Action.RESEED, Action.RESTORE, *JOINS},
         {Action.OBEY, Action.REPORT, *SEEDS},
     ),
     "rewind": (set(), {Action.SEED}),
@@ -31,7 +32,7 @@ EFFECTS: dict[str, tuple[set[Action], set[Action]]] = {
     "reconfigure request": ({Action.RECONFIGURE, Action.LEAVE}, set()),
     "prove request": ({Action.PROVE}, {Action.REJOIN}),
     RECORD: (
-        {Action.REPLACE, Action.ADOPT, Action.SET_CREATED, Action.RESEED, Action.RESTORE, *SEEDS},
+        {Action.ROLL, Action.REPLACE, Action.ADOPT, Action.SET_CREATED, Action.RESEED, Action.RESTORE, *SEEDS},
         {Action.WITHDRAW, *JOINS},
     ),
 }

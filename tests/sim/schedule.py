@@ -33,10 +33,12 @@ CHANGES_TLS = 4  # in one of so many schedules, the operator changes the setting
 NEW_IMAGES = 7  # in one of so many schedules, the image changes again and again, so that there are canaries
 ORDERLY = 5  # in one of so many schedules, EC2 shuts instances down in order before it stops or terminates them
 GRAY = 11  # in one of so many schedules, servers get half dead, and members soon ask for their replacement
+RESTARTS = 13  # in one of so many schedules, a rolling restart begins before each fault
 FORGETFUL = 0.3  # the share of schedules in which EC2 soon forgets terminated instances
 PARTS = (
     *(f"fault {number}" for number in range(MOST_FAULTS)),
     *ODDS,
+    "restarts",
     "dropped",
     "slow",
     "slow ends",
@@ -125,6 +127,8 @@ class Schedule:
             # Each fault has its own random numbers, so it stays the same when another fault is left out.
             self.faults.random = random.Random(f"chaos {self.seed} {number}")
             seconds = self.faults.random.expovariate(1 / self.faults.random.choice((0.5, 4, 15)))
+            if self.seed % RESTARTS == 8 and "restarts" not in self.left_out:
+                self.faults.rolling_restart(random.Random(f"restart {self.seed} {number}"))
             if f"fault {number}" not in self.left_out:
                 self.faults.strike(few)
             sim.run(seconds)

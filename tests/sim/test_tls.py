@@ -12,16 +12,16 @@ def test_a_record_that_is_lost_during_the_change_is_written_again_with_each_memb
     sim.arrived = lambda node: setattr(node, "wish", "on" if len(sim.nodes) > 3 else "off")
     try:
         create(sim, 3)
-        for _ in range(4):  # one more than a whole refresh
+        for _ in range(2):
             replace_oldest(sim)
         before = levels(sim)
-        assert sorted(before.values()) == [1, 1, 2]
+        assert sorted(before.values()) == [0, 1, 1]
         sim.bucket.delete(records.record_key(sim.settings.cluster))
         sim.ledger.records.clear()
         sim.run(600.0, lambda: sim.ledger.record is not None)
         assert levels(sim) == before
-        for _ in range(6):
-            replace_oldest(sim)
+        replace_oldest(sim)
+        sim.run(600.0, lambda: set(levels(sim).values()) == {3})
         assert set(levels(sim).values()) == {3}
     finally:
         sim.close()

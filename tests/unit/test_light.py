@@ -59,6 +59,7 @@ def test_a_healthy_member_ends_its_turn_here(facts: quick_check.Facts) -> None:
         (FOLLOWER._replace(state={}, generation={}), "the disk's generation was not seen created"),
         (FOLLOWER._replace(state=FOLLOWER.state | {"created": 2}), "the disk's generation was not seen created"),
         (FOLLOWER._replace(state=FOLLOWER.state | {"healthy": False}), "the last full turn found more to do"),
+        (FOLLOWER._replace(state=FOLLOWER.state | {"restart_due": True}), "a rolling restart is due"),
         (FOLLOWER._replace(stored=False), "the disk has no snapshot or no transaction log"),
         (FOLLOWER._replace(certificate_days=13.0), "a certificate was not renewed in time"),
         (FOLLOWER._replace(state=FOLLOWER.state | {"let_in": False}), "the launch hook is not known to be done"),

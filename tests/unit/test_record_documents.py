@@ -20,6 +20,7 @@ from zkboot.model import (
     Record,
     Replacement,
     Report,
+    Restart,
     Role,
     Scope,
     Server,
@@ -61,6 +62,7 @@ reports = st.builds(
     etag=st.just(""),
     modified=st.just(0.0),
     tls=st.integers(0, 3),
+    tls_wish=st.none() | st.integers(0, 3),
 )
 records = st.builds(
     Record,
@@ -77,6 +79,7 @@ records = st.builds(
     members=st.dictionaries(server_ids, st.builds(Claim, words, addresses, words, instants, st.integers(0, 3)), max_size=4),
     source=st.just("") | words,
     intent=st.none() | st.builds(Intent, st.sampled_from(documents.COMMANDS), words, st.just("") | words, instants),
+    restart=st.builds(Restart, st.lists(words, max_size=3).map(tuple), st.just("") | words),
     replacement=st.none() | st.builds(Replacement, words, instants),
     origin=st.none() | st.builds(Origin, instants, counts, st.booleans()),
 )

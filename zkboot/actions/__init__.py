@@ -12,6 +12,7 @@ from zkboot.actions.context import ActionContext
 from zkboot.actions.lost_record import adopt
 from zkboot.actions.members import abandon, ask_for_replacement, join, leave, let_go, let_in, reconfigure, rejoin
 from zkboot.actions.promises import obey, report_disk, withdraw
+from zkboot.actions.rolling import roll
 from zkboot.actions.seeding import create, prove, reseed, restore, seed, set_created
 from zkboot.actions.server import archive_damaged, mend, restart, start_own, stop
 from zkboot.model import Action
@@ -50,6 +51,7 @@ EFFECTS: dict[Action, Callable[[ActionContext], str | None]] = {
     Action.RESTORE: restore,
     Action.REPLACE: ask_for_replacement,
     Action.STOP_STUCK: stop,
+    Action.ROLL: roll,
     Action.MEND: mend,
     Action.ARCHIVE: archive_damaged,
 }

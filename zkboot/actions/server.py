@@ -51,10 +51,14 @@ def prepare_tls(a: ActionContext, record: Record | None) -> str:
     return a.world.tls.prepare(next((Level(claim.tls) for claim in claims if claim.instance_id == a.me.instance_id), None))
 
 
-def start(a: ActionContext, secret: str | None) -> None:
-    """Write the server's configuration and start it."""
+def configure(a: ActionContext, secret: str | None) -> None:
     with step("configure"):
         a.world.disk.prepare_start(super_digest(secret) if secret else None, a.decision.aside)
+
+
+def start(a: ActionContext, secret: str | None) -> None:
+    """Write the server's configuration and start it."""
+    configure(a, secret)
     with step("start"):
         a.world.server.start()
 

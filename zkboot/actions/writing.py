@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 
 from zkboot.actions.context import ActionContext
 from zkboot.errors import Stale, UnknownFact
-from zkboot.model import Claim, DiskState, Holds, Level, Observation, Record, Report, Unknown
+from zkboot.model import Claim, DiskState, Holds, Level, Observation, Record, Report, Restart, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.reports import report_of
 from zkboot.policy.terms import id_of
@@ -12,14 +12,16 @@ from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.tls.levels import for_new_member
-from zkboot.tls.wish import wished
+from zkboot.tls.wish import of_newcomer
 from zkboot.world import World
 
 
-def replace_record(a: ActionContext, new: Record, name: str) -> None:
-    """Write the record by compare-and-set, only if it is still the revision that this turn observed."""
+def replace_record(a: ActionContext, new: Record, name: str) -> ActionContext:
+    """Write the record, only if it is still the revision that this turn observed. Returns the context with the new record."""
     with step(name):
-        records.replace(a.world.store, a.settings.cluster, new, a.etag)
+        record, etag = records.replace(a.world.store, a.settings.cluster, new, a.etag)
+    seen = a.seen._replace(record=record)
+    return a._replace(seen=seen, view=ClusterView(seen), etag=etag)
 
 
 def amend_record(a: ActionContext, change: Callable[[Record], Record], name: str) -> Record:
@@ -47,7 +49,7 @@ def stage(record: Record) -> Record:
 
     Everything but the claims, the revision, what an older zkboot drops, and `started`, which only the seed itself changes.
     """
-    return record._replace(revision=0, nonce="", started=False, members={}, origin=None, replacement=None)
+    return record._replace(revision=0, nonce="", started=False, members={}, origin=None, replacement=None, restart=Restart())
 
 
 def write_report(a: ActionContext, holds: Holds) -> Report:
@@ -78,7 +80,7 @@ def report_membership(world: World, settings: Settings, seen: Observation, view:
         return
     now = disk.identity, disk.data.for_report.committed, disk.archives, world.tls.level(), True
     told = report and report.data and (report.identity, report.data.committed, report.archives, report.tls, report.observers)
-    if told != now:
+    if told != now or (report and report.tls_wish != seen.tls_wish):
         with step("report membership"):
             put_report(world, settings, seen, view, Holds.DATA)
 
@@ -116,13 +118,13 @@ def with_claim(a: ActionContext, record: Record) -> Record:
     server_id = held if held is not None else next(free, None)
     if server_id is None:
         raise Stale(f"waiting: no server id from {first} to 255 is free; lower ensemble.id_offset")
-    return record._replace(members={**members, server_id: own_claim(a, members)})
+    return record._replace(members={**members, server_id: own_claim(a, members, record.restart.current)})
 
 
-def own_claim(a: ActionContext, beside: Mapping[int, Claim]) -> Claim:
+def own_claim(a: ActionContext, beside: Mapping[int, Claim], restarting: str = "") -> Claim:
     """This node's claim. Its TLS level fits the other members, which must understand its server."""
     others = [Level(claim.tls) for claim in beside.values() if claim.instance_id != a.me.instance_id]
-    level = for_new_member(wished(a.settings.zookeeper, [claim.tls for claim in beside.values()]), others)
+    level = for_new_member(of_newcomer(a.settings.zookeeper, beside.values(), restarting), others)
     return Claim(a.me.instance_id, a.me.address, a.me.zone, a.view.group.date if a.view.group else 0.0, level)
 
 

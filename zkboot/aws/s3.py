@@ -79,6 +79,16 @@ class S3Store:
             except ssm.exceptions.ParameterNotFound:
                 return None
 
+    def former_secret(self, name: str) -> str | None:
+        """The value before the present one; None if there was none. Raises UnknownFact."""
+        with asking("ssm:GetParameter", f"the parameter {name}"):
+            ssm = self._clients.client("ssm")
+            try:
+                version = ssm.get_parameter(Name=name)["Parameter"]["Version"]
+            except ssm.exceptions.ParameterNotFound:
+                return None
+        return self.secret(f"{name}:{version - 1}") if version > 1 else None
+
     def create_secret(self, name: str, value: str) -> bool:
         with asking("ssm:PutParameter", f"the parameter {name}"):
             ssm = self._clients.client("ssm")

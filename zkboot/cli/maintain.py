@@ -1,12 +1,65 @@
-"""The commands for the certificates of clients."""
+"""The commands for rolling restarts, and for the certificates of clients."""
 
 import json
 from argparse import Namespace
 
-from zkboot.cli.command import CONFIRM, FROM_ANYWHERE, Document, Group, OnMember, command, option
+from zkboot.cli.command import CONFIRM, FROM_ANYWHERE, Document, Group, OnMember, command, one_of, option
 from zkboot.cli.shared import confirm, settings_of, speaker, world
-from zkboot.errors import DONE, UsageError, ZkbootError
+from zkboot.errors import DONE, Stale, UsageError, ZkbootError
 from zkboot.text import table
+
+RESTART = OnMember(Document.OPERATE, "--abort --confirm", lambda options: not options.new_password)
+
+
+@command(
+    Group.REPAIR,
+    "zkboot restart --cluster orders",
+    one_of(
+        option("--new-password", "with --cluster: first replace the super password in SSM"),
+        option("--abort", "cancel the restarts that have not begun"),
+    ),
+    CONFIRM,
+    on_member=RESTART,
+)
+def restart(options: Namespace) -> int:
+    """Restart the servers, one after the other and the leader last.
+
+    The command returns at once, and the members go on by themselves, only while all of them serve. `zkboot status --cluster NAME
+    --wait` follows them. While a restart is under way, the command changes nothing.
+    """
+    from zkboot.operator import restart as rolling
+
+    if options.new_password:
+        return _with_new_password(options)
+    settings, speak = settings_of(options), speaker(options)
+    if options.abort:
+        speak(rolling.abort(world(settings), settings))
+    else:
+        speak(rolling.begin(world(settings), settings, lambda effect: confirm(options, settings, effect)))
+    return DONE
+
+
+def _with_new_password(options: Namespace) -> int:
+    """Write the password with the operator's credentials, then let a member begin the restart."""
+    from zkboot.aws.s3 import S3Store
+    from zkboot.cli import sending
+    from zkboot.operator import restart as rolling
+    from zkboot.remote import verdict
+    from zkboot.remote.facts import gather
+
+    if not options.cluster:
+        raise UsageError("the nodes' role may not change the super password", "use your own credentials, and add --cluster NAME")
+    settings, speak = settings_of(options), speaker(options)
+    confirm(options, settings, "replaces the super password, and restarts all servers one after the other")
+    facts = gather(settings)
+    if awaited := [str(facts.pause)] if facts.pause else verdict.awaited(facts):
+        raise Stale(f"nothing was done, because the cluster is not at rest ({'; '.join(awaited)})", rolling.LATER)
+    rolling.expect_able(S3Store(settings), settings.cluster, [member.id for member in facts.members])
+    rolling.replace_password(settings)
+    again = f"zkboot restart --cluster {settings.cluster}"
+    speak(f"{settings.aws.secret} has a new password. The old one works until the servers restart; if that fails, run `{again}`")
+    options.confirm = settings.cluster
+    return sending.send(options, ["restart", *["--json"] * options.json], RESTART)
 
 
 @command(

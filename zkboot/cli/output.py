@@ -30,6 +30,7 @@ def status(told: Status) -> str:
         _crowded_zone(seen),
         _doubts(told),
         _refusals(seen, told.servers),
+        (f"rolling restart: still to restart are {', '.join(sorted(seen.to_restart))}",) if seen.to_restart else (),
         told.tls.lines() if told.tls else (),
         _reports(seen),
         _group(seen),

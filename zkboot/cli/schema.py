@@ -31,7 +31,9 @@ KEYS: Mapping[type, str] = {
     model.Scope: "account region vpc group",
     model.Limits: "max_voters id_offset staleness start consistency auto_restore report backups ports canary",
     model.Ports: "client quorum election",
-    model.Record: "revision nonce cluster_id scope generation state seed started created zk_epoch members source intent origin",
+    model.Record: "revision nonce cluster_id scope generation state seed started created zk_epoch members source intent origin"
+    " restart",
+    model.Restart: "waiting current",
     model.Origin: "at zxid whole",
     model.Claim: "instance_id address zone claimed tls",
     model.Intent: "command instance_id source requested",

@@ -52,7 +52,9 @@ def world(settings: Settings) -> "World":
         store=store,
         group=AutoScaling(settings, metadata),
         metadata=metadata,
-        server=NodeServer(settings, tls, lambda: store.secret(settings.aws.secret)),
+        server=NodeServer(
+            settings, tls, lambda: store.secret(settings.aws.secret), lambda: store.former_secret(settings.aws.secret)
+        ),
         disk=NodeDisk(settings),
         clock=NodeClock(),
         backups=NodeBackups(backups, settings, copy),

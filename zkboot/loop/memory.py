@@ -40,6 +40,7 @@ class Noted(TypedDict, total=False):
     out_of_memory: float
     audited: float  # this and what follows is for the quick check
     healthy: bool
+    restart_due: bool  # this member has a rolling restart ahead
     let_in: bool  # the launch hook is completed
     created: int  # the generation
     server_id: int

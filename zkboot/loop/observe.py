@@ -22,6 +22,7 @@ from zkboot.model import (
     Foreign,
     Group,
     Identity,
+    Level,
     Me,
     Mode,
     Observation,
@@ -34,13 +35,14 @@ from zkboot.model import (
     Symptom,
     Unknown,
 )
-from zkboot.policy import canary, losses, plan, reported
+from zkboot.policy import canary, losses, plan, reported, rolling
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.table import BY_NUMBER
 from zkboot.policy.terms import PARAMETER, majority, unclaimed
 from zkboot.policy.trust import damaged_if_foreign, deleted_beneath, is_ours, is_outdated
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
+from zkboot.tls.wish import wished
 from zkboot.world import Peer, World
 from zkboot.zookeeper.fourletter import WHITELIST
 
@@ -117,6 +119,7 @@ def observe(world: World, settings: Settings, notes: Notes) -> Seen:
         starts=notes.state.get("starts", 0),
         since_start=notes.since("started"),
         since_report=notes.since("reported"),
+        tls_wish=tls_wish(world, settings),
     )
     if record is None:
         # The record is written before all other traces of a cluster. So these count only if there is still no record afterwards.
@@ -129,12 +132,35 @@ def observe(world: World, settings: Settings, notes: Notes) -> Seen:
             seen = seen._replace(record=again)
         elif again:
             return observe(world, settings, notes)
+    seen = with_wishes(world, settings, seen)
+    note_restart(notes, ClusterView(seen))
     seen = with_backup(world, with_others(world, ClusterView(seen), peers))
     if canary.is_compared(ClusterView(seen)):
         assert isinstance(quorum, Quorum)
         leader = next(s.address for s in quorum.configuration.servers if s.id == quorum.leader)
         seen = seen._replace(comparison=learn(lambda: world.server.compare(me.address, leader)))
     return Seen(seen, etag, peers)
+
+
+def tls_wish(world: World, settings: Settings) -> Level:
+    """Without the setting only this node's own level counts, so that a member in plain text never switches unasked."""
+    level = learn(world.tls.level)
+    return wished(settings.zookeeper, [Level.PLAIN if isinstance(level, Unknown) else level])
+
+
+def with_wishes(world: World, settings: Settings, seen: Observation) -> Observation:
+    """The observation with all reports, if this member could take a step of TLS now. They tell what the others wish."""
+    view = ClusterView(seen)
+    if not view.wishes_other_tls or rolling.unsettled(view):
+        return seen
+    reports = learn(lambda: records.read_reports(world.store, settings.cluster))
+    return seen if isinstance(reports, Unknown) else seen._replace(reports=reports | view.reports)
+
+
+def note_restart(notes: Notes, view: ClusterView) -> None:
+    """Nobody tells a member when its turn has come. So it looks every minute while it has a restart ahead."""
+    if view.record is not None:
+        notes.state["restart_due"] = rolling.is_coming(view)
 
 
 def damaged_if_deleted(disk: Disk, server: Peer | None, notes: Notes, patience: float) -> Disk:

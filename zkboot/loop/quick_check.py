@@ -85,6 +85,8 @@ def doubt(facts: Facts) -> str:
         return "the launch hook is not known to be done"
     if state.get("healthy") is not True:
         return "the last full turn found more to do"
+    if state.get("restart_due"):
+        return "a rolling restart is due"
     if not facts.stored and answer.has_written:
         return "the disk has no snapshot or no transaction log"
     if is_late(facts.certificate_days):

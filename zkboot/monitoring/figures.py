@@ -104,6 +104,7 @@ def measure(settings: "Settings", verdict: Verdict, address: str) -> Iterator[tu
     yield "Halted", int(verdict.halted)
     yield "NewGeneration", int(clock.NodeClock().now() - notes.get("went_back", 0) < NEW)
     yield "Impaired", int(bool(notes.get("impaired")))
+    yield "RestartDue", 1 if notes.get("restart_due") else None
     yield "DiskUsed", _disk_used(settings)
     yield from _backups(settings)
     yield "CertificateDays", _certificate_days(settings)

@@ -39,6 +39,7 @@ METRICS: Mapping[str, Metric] = {
         "Count", "days until this node's certificate expires, or until the CAs must be renewed; not sent without TLS"
     ),
     "Halted": Metric("None", "1 if zkboot has halted and an operator must decide, else 0"),
+    "RestartDue": Metric("None", "1 while this member has a rolling restart ahead; else it is not sent"),
     "NewGeneration": Metric("None", "1 for an hour after a reseed or restore that may have lost writes, else 0"),
     "ZoneMajority": Metric("None", "1 if one zone's failure would end the quorum, although the subnets allow better, else 0"),
     "HeapUsed": Metric("Percent", "the share of the heap that the tree needs, estimated from its znodes and their data"),

@@ -6,7 +6,7 @@ quorum serves. Use a property only if the facts that it needs are known. The pol
 
 from functools import cached_property
 
-from zkboot.model import Holds, Server
+from zkboot.model import Claim, Holds, Server
 from zkboot.policy.survivors import Survivors
 
 
@@ -80,6 +80,32 @@ class ClusterView(Survivors):
         assert self.quorum is not None
         held = [s for s in self.quorum.configuration.servers if s.address == address]
         return address in self.quorum.synced and all(self.server_terminated(s) for s in held)
+
+    # --- rolling restarts
+
+    @cached_property
+    def living_claims(self) -> dict[int, Claim]:
+        """The claims of instances that are not terminated, by server id."""
+        return {i: c for i, c in self.record.members.items() if not self.terminated(c.instance_id)} if self.record else {}
+
+    @cached_property
+    def wishes_other_tls(self) -> bool:
+        """This member's TLS level is not the one that its settings ask for."""
+        return self.claimed_id is not None and self.living_claims[self.claimed_id].tls != self.seen.tls_wish
+
+    @cached_property
+    def behind_in_tls(self) -> frozenset[str]:
+        """The members that are farthest from the TLS level that all wish. After their step, all are at most a level apart."""
+        wish = self.seen.tls_wish
+        steps = {claim.instance_id: abs(wish - claim.tls) for claim in self.living_claims.values()}
+        agreed = all(i in self.reports and self.reports[i].tls_wish == wish for i in steps)
+        return frozenset(i for i, left in steps.items() if agreed and 0 < left == max(steps.values()))
+
+    @cached_property
+    def to_restart(self) -> frozenset[str]:
+        """The members whose restart is due: an operator has asked for it, it was interrupted, or TLS needs it."""
+        named = {*self.record.restart.waiting, self.record.restart.current} if self.record else set()
+        return self.behind_in_tls | (named & {claim.instance_id for claim in self.living_claims.values()})
 
     # --- for sentences
 

@@ -29,8 +29,9 @@ def members_to_try(w: ClusterView) -> list[Server]:
     counts = (
         w.quorum is not None and created and (w.leads or w.seen.terminating is True or lasting(w, UNWELL, w.seen.limits.start))
     )
+    restarts = w.seen.me.instance_id in w.to_restart
     compares = vitals.symptom is Symptom.MUTE or (vitals.symptom is Symptom.STALLED and w.seen.server.mode is not Mode.LEADER)
-    members = w.quorum.configuration.servers if w.quorum and counts else known_voters(w) if compares else ()
+    members = w.quorum.configuration.servers if w.quorum and (counts or restarts) else known_voters(w) if compares else ()
     return [member for member in members if member.address != w.seen.me.address]
 
 

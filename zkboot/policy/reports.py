@@ -25,6 +25,7 @@ def report_of(seen: Observation, view: ClusterView, holds: Holds) -> Report:
         read=seen.date,
         ids=data.ids if data else (),
         observers=True,
+        tls_wish=seen.tls_wish,
         etag=old.etag if old else "",
     )
 

@@ -1,6 +1,7 @@
 """What applies to the decision of any row."""
 
 from zkboot.model import Action, Decision, DiskState, State, Symptom
+from zkboot.policy import rolling
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.health import differs
 from zkboot.policy.member import launching
@@ -9,7 +10,7 @@ from zkboot.policy.terms import UNWELL
 STARTS = 5  # after this many failed starts in a row, the server is started less often
 # What waits during a pause. Everything else only reports, ends what was begun, or stops what must not run.
 HELD = (
-    *(Action.ADOPT, Action.START, Action.REJOIN, Action.RESTART, Action.RECONFIGURE, Action.JOIN),
+    *(Action.ADOPT, Action.START, Action.REJOIN, Action.RESTART, Action.RECONFIGURE, Action.JOIN, Action.ROLL),
     *(Action.CREATE, Action.SEED, Action.RESEED, Action.RESTORE, Action.MEND, Action.ARCHIVE, Action.REPLACE, Action.STOP_STUCK),
 )
 
@@ -39,6 +40,11 @@ def symptoms(w: ClusterView, d: Decision) -> Decision:
     if d.action is not Action.HALT and vitals.out_of_memory:
         d = d._replace(reason=f'{d.reason}; WARNING: the server ran out of memory: see "The heap is full" in the manual')
     return d
+
+
+def restart_waits(w: ClusterView, d: Decision) -> Decision:
+    waits = d.action is Action.HEALTHY and rolling.is_coming(w)
+    return d._replace(reason=f"{d.reason}; its rolling restart waits: {rolling.obstacle(w)}") if waits else d
 
 
 def replace_later(w: ClusterView, d: Decision) -> Decision:

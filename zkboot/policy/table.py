@@ -25,6 +25,7 @@ from zkboot.policy import (
     member,
     no_quorum,
     reports,
+    rolling,
     rules,
     terminating,
 )
@@ -187,6 +188,20 @@ ROWS = named(
         "Loading the data takes time, and a hung server does not recover by itself.",
         member.wait_or_restart,
         awaits=Awaits.SERVERS,
+    ),
+    rolling_restart=Row(
+        27,
+        when(
+            QUORUM,
+            MEMBER,
+            ("`zkboot restart` has named it, or all members wish another TLS level", lambda w: rolling.is_due(w)),
+            ("all members serve, and all instances are in service", lambda w: w.serves and not rolling.unsettled(w)),
+            ("this node is healthy", lambda w: not rolling.unfit(w)),
+            ("no other member restarts, and the leader is the last", lambda w: not rolling.ahead(w)),
+        ),
+        "Name this node in the record, take one step of TLS if that is due, and stop the server. The next turn starts it.",
+        "A server reads its TLS level and the super password only at its start. The others keep the quorum.",
+        rolling.roll,
     ),
     member_serving=Row(
         6,
@@ -362,6 +377,7 @@ RULES = {
     rules.pause: "During a pause, wait instead of starting a server, changing the members or touching the data.",
     rules.crash_loop: "If the server has ended soon after five starts in a row, wait half of `timing.start_limit` for the next.",
     rules.symptoms: "A server with a bad pulse is not healthy. Overload, a tree that differs and a full heap are warnings.",
+    rules.restart_waits: "A healthy member with a rolling restart ahead says what it waits for.",
     rules.replace_later: "The time until a replacement begins again after a pause, and after each request.",
     rules.keep_hook: "Extend the lifecycle hook if this instance cannot go yet, or is new and has data, restores or is paused.",
     rules.mark_replaced: "If the disk's generation was replaced, first note that on the disk: S3 may be away at the next start.",

@@ -28,6 +28,7 @@ from zkboot.model import (
     Record,
     Replacement,
     Report,
+    Restart,
     Scope,
     State,
 )
@@ -37,7 +38,7 @@ from zkboot.zookeeper.configuration import parse, server_line
 SCHEMA = 1
 WITH_TLS = 2  # an older zkboot would drop the members' TLS levels, and could not join them anyway
 
-OPTIONAL = ("origin", "replacement")  # fields of the record that are left out if they have no value
+OPTIONAL = ("origin", "replacement", "restart")  # fields of the record that are left out if they have no value
 COMMANDS = ("reseed", "restore", "create")  # of an intent
 
 Json = dict[str, Any]
@@ -48,6 +49,7 @@ def record_to_json(record: Record) -> bytes:
         {name: value for name, value in record._asdict().items() if name not in OPTIONAL}
         | ({"origin": record.origin._asdict() | {"zxid": hex(record.origin.zxid)}} if record.origin else {})
         | ({"replacement": record.replacement._asdict()} if record.replacement else {})
+        | ({"restart": record.restart._asdict()} if any(record.restart) else {})
         | {
             "scope": record.scope._asdict(),
             "created": list(record.created),
@@ -80,6 +82,7 @@ def report_to_json(report: Report) -> bytes:
             **({"tls": report.tls} if report.tls else {}),
             **({"observers": True} if report.observers else {}),
             **({"last": True} if report.last else {}),
+            **({} if report.tls_wish is None else {"tls_wish": report.tls_wish}),
         },
         SCHEMA,
     )
@@ -177,7 +180,13 @@ def _record(document: Field) -> Record:
         intent=f["intent"].optional(_intent),
         origin=f["origin"].optional(_origin) if "origin" in f else None,
         replacement=f["replacement"].optional(_replacement) if "replacement" in f else None,
+        restart=_restart(f["restart"]) if "restart" in f else Restart(),
     )
+
+
+def _restart(restart: Field) -> Restart:
+    f = restart.fields(*Restart._fields)
+    return Restart(tuple(entry.text() for entry in f["waiting"].items()), f["current"].text_or_empty())
 
 
 def _replacement(replacement: Field) -> Replacement:
@@ -239,6 +248,7 @@ def _report(document: Field) -> Report:
         tls=_tls(f),
         observers="observers" in f and f["observers"].truth(),
         last="last" in f and f["last"].truth(),
+        tls_wish=f["tls_wish"].number(0, max(Level)) if "tls_wish" in f else None,
     )
 
 

@@ -1,4 +1,4 @@
-"""`zkboot clusters`: all clusters of a region. It makes no call for a single cluster, so a hundred need the same four as one."""
+"""`zkboot clusters`: all clusters of a region. It makes no call for a single cluster, so a hundred need only five calls."""
 
 from itertools import product
 from typing import NamedTuple
@@ -11,6 +11,7 @@ from zkboot.settings.keys import Aws
 
 # How the values of all members in one minute become one.
 STATISTICS = {"Quorum": "Maximum", "Tolerance": "Minimum", "Voters": "Maximum", "Halted": "Maximum", "BackupAge": "Minimum"}
+STATISTICS |= {"RestartDue": "Maximum"}
 MOST_QUERIES = 500  # in one GetMetricData
 
 
@@ -35,7 +36,7 @@ def of_region(aws: Aws) -> list[Cluster]:
         health = verdict.health_of(told, desired, in_service)
         tolerance = int(told["Tolerance"]) if "Tolerance" in told and told.get("Quorum") else None
         images = tuple(sorted({versions[member.id] for member in members if member.id in versions}))
-        changes = tuple(verdict.group_changes(members, desired))
+        changes = (*verdict.group_changes(members, desired), *["rolling restart"] * ("RestartDue" in told))
         found.append(Cluster(name, health, tolerance, in_service, desired, images, told.get("BackupAge"), changes))
     return found
 

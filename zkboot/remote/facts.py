@@ -21,6 +21,7 @@ from zkboot.record import store as records
 from zkboot.remote import discovery
 from zkboot.settings.keys import Settings
 from zkboot.tls import wish
+from zkboot.tls.levels import WANTED_LEVEL
 from zkboot.tls.status import TlsStatus
 
 FRESH = 180.0  # seconds: older metrics are unknown, unless timing.recover_interval is longer than a minute
@@ -72,6 +73,8 @@ class Facts(NamedTuple):
     activities: tuple[Activity, ...] = ()  # the newest first
     mute: tuple[str, ...] = ()  # instances that are launching for long, and have never sent a log message
     tls_steps: int = 0  # how often the servers must still restart until they use TLS as the settings ask
+    tls_holdouts: tuple[str, ...] = ()  # members that will not do that by themselves
+    recorded: float = 0.0  # when the record was last written
 
     def launching_for(self, member: Member) -> float:
         """Seconds since the launch of an instance that is not in service yet; else 0."""
@@ -88,6 +91,8 @@ def gather(settings: Settings) -> Facts:
     members = {member.id: member for member in _living(settings, list(members_of(found[cluster])), metrics)}
     record, _ = records.read(store, cluster) or (None, "")
     levels = {number: claim.tls for number, claim in record.members.items() if claim.instance_id in members} if record else {}
+    tls = TlsStatus(levels, wish.named(settings.zookeeper, levels.values()), None)
+    reports = records.read_reports(store, cluster) if tls.refreshes else {}
     facts = Facts(
         cluster,
         now,
@@ -97,7 +102,9 @@ def gather(settings: Settings) -> Facts:
         pause=pause.read(store, cluster),
         refreshes=tuple(one for name in names for one in _refresh(settings, name)),
         activities=tuple(sorted((one for name in names for one in _activities(settings, name)), key=lambda one: -one.time)),
-        tls_steps=TlsStatus(levels, wish.named(settings.zookeeper, levels.values()), None).refreshes,
+        tls_steps=tls.refreshes,
+        tls_holdouts=tuple(i for i, report in reports.items() if i in members and report.tls_wish != WANTED_LEVEL[tls.wish]),
+        recorded=max((entry.modified for entry in store.list(records.record_key(cluster))), default=0.0),
     )
     late = (member for member in facts.members if not member.metrics and facts.launching_for(member) > MUTE)
     mute = (one.id for one in late if not any(logs.read(int((now - facts.launching_for(one)) * 1000), None, one.id)))

@@ -82,6 +82,8 @@ def changes(facts: Facts) -> Iterator[str]:
             yield f"{facts.record.intent.command} on {facts.record.intent.instance_id}"
         if facts.record.state is not State.CREATED:
             yield f"{facts.record.state} generation {facts.record.generation}"
+        if due := {*facts.record.restart.waiting, facts.record.restart.current} & {member.id for member in facts.members}:
+            yield f"{len(due)} to restart"
         if facts.tls_steps:
             yield f"{facts.tls_steps} more steps of TLS"
 
@@ -93,7 +95,7 @@ def awaited(facts: Facts) -> list[str]:
     if (found := health(facts)) is not Health.HEALTHY:
         return [f"the health is {found}"]
     leader = of_ensemble(facts)
-    if leader["Decision"] != "healthy" or any(activity.time > leader["Time"] for activity in facts.activities):
+    if leader["Decision"] != "healthy" or max([facts.recorded, *(one.time for one in facts.activities)]) > leader["Time"]:
         return ["the leader has not confirmed the last change yet"]
     return []
 
@@ -128,9 +130,11 @@ def obstacles(facts: Facts, since: float = 0.0, halts_since: float = 0.0) -> Ite
         ]
         cure = "correct the cause, then apply again or run `aws autoscaling start-instance-refresh`"
         yield ZkbootError(f"{', '.join(outdated)} will not be replaced: {'; '.join(ended) or 'no instance refresh runs'}", cure)
-    elif facts.tls_steps:
-        cure = f"{facts.tls_steps} more instance refreshes are needed"
-        yield ZkbootError("the servers do not use TLS as zookeeper.tls asks yet", cure)
+    elif facts.tls_holdouts:
+        why = "the image is too old, or the members' settings differ"
+        yield ZkbootError(
+            f"{', '.join(facts.tls_holdouts)} cannot switch TLS: {why}", "apply a newer image, with zookeeper.tls set"
+        )
 
 
 def _failed_launches(facts: Facts, since: float, logs: str) -> Iterator[ZkbootError]:

@@ -1,16 +1,13 @@
 """The TLS levels of a member's server.
 
 Two servers understand each other if their levels differ by at most 1. So a running ensemble can change to TLS and back: its
-members are replaced, and each replacement changes the level by 1 ("Upgrading existing non-TLS cluster" in ZooKeeper's
+members are replaced or restarted, and each time changes the level by 1 ("Upgrading existing non-TLS cluster" in ZooKeeper's
 administrator's guide).
 """
 
 from collections.abc import Collection
 
 from zkboot.model import Level
-
-# accepts and makes only TLS connections
-
 
 WANTED_LEVEL = {"off": Level.PLAIN, "on": Level.ALONE, "required": Level.ALONE}  # by the setting zookeeper.tls
 

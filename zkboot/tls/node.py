@@ -15,7 +15,7 @@ from zkboot.policy.names import names_of
 from zkboot.record import store as records
 from zkboot.steps import step
 from zkboot.tls.levels import for_new_member, speaks
-from zkboot.tls.wish import wished
+from zkboot.tls.wish import of_newcomer
 from zkboot.world import Clock, Metadata, Store, Tls
 from zkboot.zookeeper import configuration, tls_folder, zoo_cfg
 from zkboot.zookeeper.tls_folder import Contents, Held
@@ -89,8 +89,9 @@ class NodeTls(Tls):
         if found is None:
             return Level.PLAIN
         me = self._metadata.me().instance_id
-        others = [Level(claim.tls) for claim in found[0].members.values() if claim.instance_id != me]
-        return for_new_member(wished(self._settings.zookeeper, others), others) if others else Level.PLAIN
+        others = [claim for claim in found[0].members.values() if claim.instance_id != me]
+        wish = of_newcomer(self._settings.zookeeper, others, found[0].restart.current)
+        return for_new_member(wish, [Level(claim.tls) for claim in others]) if others else Level.PLAIN
 
     def _certify(self, level: Level | None, held: Held | None) -> str:
         """Update the files on the disk: renew the certificate if necessary, and write the CAs that are trusted now.

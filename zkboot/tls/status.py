@@ -35,7 +35,7 @@ class TlsStatus(NamedTuple):
 
     @property
     def refreshes(self) -> int:
-        """How many more instance refreshes are needed until all servers have the level that the setting asks for."""
+        """How many more rounds of restarts, or instance refreshes, until all servers have the level that the setting asks for."""
         return max((abs(WANTED_LEVEL[self.wish] - level) for level in self.levels.values()), default=0)
 
     def lines(self) -> Iterator[str]:
@@ -49,8 +49,8 @@ class TlsStatus(NamedTuple):
                 who = f"servers {', '.join(servers)} speak" if len(servers) > 1 else f"server {servers[0]} speaks"
                 yield f"TLS: to other members {who} {SPEAKS[level]}"
         if self.refreshes:
-            more = f"{self.refreshes} more instance refresh{'es' if self.refreshes > 1 else ''}"
-            yield f'TLS: zookeeper.tls = "{self.wish}" needs {more}'
+            more = f"{self.refreshes} more rolling restart{'s' if self.refreshes > 1 else ''}"
+            yield f'TLS: zookeeper.tls = "{self.wish}" needs {more}; the members do that once all have this setting'
         if is_late(self.certificate_days):
             yield f"TLS: a renewal is late, with {self.certificate_days:.0f} days left: `sudo zkboot recover` says why"
         elif self.certificate_days is not None:

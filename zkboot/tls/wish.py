@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 
-from zkboot.model import Level
+from zkboot.model import Claim, Level
 from zkboot.settings.keys import Zookeeper
 from zkboot.settings.tls_properties import by_hand
 from zkboot.tls.levels import WANTED_LEVEL
@@ -18,6 +18,12 @@ def wished(zookeeper: Zookeeper, known: Collection[int]) -> Level:
         return WANTED_LEVEL[zookeeper.tls]
     plain = not any(known) if known else any(by_hand(zookeeper))
     return Level.PLAIN if plain else Level.ALONE
+
+
+def of_newcomer(zookeeper: Zookeeper, claims: Collection[Claim], restarting: str) -> Level:
+    """The level that a new member aims at. It does not pass a member that is `restarting`, which may still run a level behind."""
+    same = (Level(claim.tls) for claim in claims if claim.instance_id == restarting)
+    return next(same, wished(zookeeper, [claim.tls for claim in claims]))
 
 
 def named(zookeeper: Zookeeper, known: Collection[int]) -> str:

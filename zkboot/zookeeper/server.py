@@ -1,6 +1,8 @@
 """This node's server and the ensemble: ServerApi on real servers."""
 
 from collections.abc import Callable, Mapping
+from functools import partial
+from typing import TypeVar
 
 from zkboot import files
 from zkboot.errors import SettingsError, UnknownFact
@@ -9,14 +11,23 @@ from zkboot.settings.keys import Settings
 from zkboot.world import PLAIN, Peer, Tls, View
 from zkboot.zookeeper import configuration, fourletter, membership, pulse, service
 
+T = TypeVar("T")
+
 
 class NodeServer:
     """See zkboot.world.ServerApi."""
 
-    def __init__(self, settings: Settings, tls: Tls = PLAIN, password: membership.Password = lambda: None) -> None:
+    def __init__(
+        self,
+        settings: Settings,
+        tls: Tls = PLAIN,
+        password: membership.Password = lambda: None,
+        former_password: membership.Password = lambda: None,
+    ) -> None:
         self._settings = settings
         self._tls = tls
         self._password = password
+        self._former_password = former_password
         self._service = service.of(settings)
         self._port = settings.zookeeper.client_port
         self._timeout = settings.timing.client_timeout
@@ -44,7 +55,8 @@ class NodeServer:
         return {address: peer for (address, _), peer in answers.items()}
 
     def view(self, address: str) -> View:
-        return membership.view(address, self._port, self._timeout, self._tls.to_connect(), self._password)
+        ask = partial(membership.view, address, self._port, self._timeout, self._tls.to_connect())
+        return self._or_former(lambda: ask(self._password), lambda former: ask(lambda: former))
 
     def compare(self, address: str, leader: str) -> Comparison:
         # A server that copies the leader's data during writes counts mismatches until it has these writes too. So only new ones
@@ -63,13 +75,25 @@ class NodeServer:
         )
 
     def reconfigure(self, address: str, password: str, change: Change, done: Callable[[], None] = lambda: None) -> Configuration:
-        return membership.reconfigure(address, self._port, self._timeout, password, change, self._tls.to_connect(), done)
+        tls = self._tls.to_connect()
+        ask = partial(membership.reconfigure, address, self._port, self._timeout, change=change, tls=tls, done=done)
+        return self._or_former(lambda: ask(password), ask)
 
     def prove(self, address: str, password: str, identity: Identity, former: Identity | None = None) -> None:
         membership.prove(address, self._port, self._timeout, password, identity, former, self._tls.to_connect())
 
     def confirm(self, address: str, identity: Identity) -> None:
-        membership.confirm(address, self._port, self._timeout, identity, self._tls.to_connect(), self._password)
+        ask = partial(membership.confirm, address, self._port, self._timeout, identity, self._tls.to_connect())
+        self._or_former(lambda: ask(self._password), lambda former: ask(lambda: former))
+
+    def _or_former(self, ask: Callable[[], T], again: Callable[[str], T]) -> T:
+        """If the super password is refused, ask again with the former one. A server knows only that until it restarts."""
+        try:
+            return ask()
+        except membership.Forbidden:
+            if (former := self._former_password()) is None:
+                raise
+        return again(former)
 
     def _monitored(self, address: str) -> Mapping[str, str]:
         """The server's answer to `mntr`; {} if it does not answer."""

@@ -1,0 +1,49 @@
+"""An operator restarts real servers under writes, from a laptop."""
+
+import pytest
+from kazoo.exceptions import NoAuthError
+from kazoo.security import make_digest_acl
+
+from tests.lab import ensemble
+from tests.lab.machines import Machine
+from tests.remote.laptop import LOG_GROUP, Agents, account, shipped_metrics, zkboot
+from tests.scenarios.story import LONG, every_write_kept, record
+from tests.scenarios.test_tls import password
+from tests.tls.test_clients import CONFIRM, done
+
+WAIT = ("status", "--wait", "--timeout", "5m")
+
+
+def is_super(machine: Machine, word: str) -> bool:
+    with ensemble.client(machine.address) as client:
+        client.add_auth("digest", f"super:{word}")
+        try:
+            return bool(client.get("/zookeeper/config"))
+        except NoAuthError:
+            return False
+
+
+@pytest.mark.long
+def test_one_command_renews_the_super_password(monkeypatch: pytest.MonkeyPatch) -> None:
+    """An ACL hides the configuration. So each member needs the former password, too, until the leader has restarted."""
+    settings = {"aws": {"log_group": LOG_GROUP}, "timing": {"recover_interval": 3}}
+    with account() as region, shipped_metrics(region) as journal:
+        Agents(region, monkeypatch)
+        zk = region.cluster(3, settings=settings, environment=lambda index: {"ZKBOOT_LAB_JOURNAL": journal})
+        done(*WAIT)
+        old, leader, servers = password(zk), zk.leader(), {machine: machine.server_pid for machine in zk.living}
+        with every_write_kept(zk), ensemble.client(leader.address) as admin:
+            admin.add_auth("digest", f"super:{old}")
+            admin.set_acls("/zookeeper/config", [make_digest_acl("ann", "word", all=True)])
+            assert leader.zkboot("restart", "--new-password", *CONFIRM).returncode == zkboot("restart").code == 2
+            with region.signed_in("operator"):
+                assert zkboot("restart", "--new-password", *CONFIRM).code and password(zk) == old and "restart" not in record(zk)
+            with region.signed_in("rescuer"):
+                said = done("restart", "--new-password", *CONFIRM)
+                assert "WARNING" not in said and (new := password(zk)) not in said + old
+                assert zkboot("restart", "--new-password", *CONFIRM).code == 3
+                zk.wait_until(lambda: leader.server_pid != servers[leader], "the leader restarts", LONG)
+                assert all(machine.server_pid != pid for machine, pid in servers.items())
+                done(*WAIT)
+                zk.wait_until(lambda: all(zk.modes().values()), "all serve", LONG)
+        assert [(is_super(machine, new), is_super(machine, old)) for machine in zk.living] == [(True, False)] * 3

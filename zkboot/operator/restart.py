@@ -1,0 +1,70 @@
+"""`zkboot restart`: names all members in the record. They restart by themselves (`zkboot.policy.rolling`)."""
+
+import secrets
+from collections.abc import Callable, Iterable
+
+from zkboot.errors import Stale, ZkbootError
+from zkboot.loop import pause
+from zkboot.loop.memory import Notes
+from zkboot.loop.observe import observe
+from zkboot.model import Record, Restart
+from zkboot.operator.commands import wake_members
+from zkboot.operator.renewal import overwrite
+from zkboot.policy import rolling
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.record import store as records
+from zkboot.settings.keys import Settings
+from zkboot.steps import step
+from zkboot.world import Store, World
+
+LATER = "see `zkboot status`, then run the command again"
+
+
+def begin(world: World, settings: Settings, confirm: Callable[[str], None]) -> str:
+    """Begin a rolling restart, unless one is under way. Returns what to say. Raises ZkbootError if nothing was done."""
+    seen, etag, _ = observe(world, settings, Notes(world))
+    view = ClusterView(seen)
+    if view.record and view.to_restart.intersection(view.record.restart.waiting):
+        said = f"a rolling restart is under way already, with {len(view.to_restart)} to restart"
+    else:
+        if obstacle := rolling.unsettled(view) or pause.read(world.store, settings.cluster):
+            raise Stale(f"nothing was done: {obstacle}", LATER)
+        assert view.record is not None and view.quorum is not None
+        members = sorted(claim.instance_id for claim in view.living_claims.values())
+        expect_able(world.store, settings.cluster, members)
+        few = len(view.quorum.configuration.voters) < 3
+        felt = "WARNING: nobody is served while a voter restarts" if few else "clients reconnect and keep their sessions"
+        confirm(f"restarts all servers one after the other, the leader last; {felt}")
+        _write(world, settings, view.record._replace(restart=view.record.restart._replace(waiting=tuple(members))), etag)
+        said = f"the rolling restart has begun, with {len(members)} to restart"
+    if not wake_members(world, settings, seen):
+        said += "; WARNING: the members could not be told, and may need an hour to notice it"
+    return f"{said}; `zkboot status --cluster {settings.cluster} --wait` follows it"
+
+
+def abort(world: World, settings: Settings) -> str:
+    """A member that has begun its restart finishes it."""
+    record, etag = records.read(world.store, settings.cluster) or (None, "")
+    if record is None or not record.restart.waiting:
+        return "no `zkboot restart` is under way; restarts for TLS wait during `zkboot pause`"
+    _write(world, settings, record._replace(restart=Restart((), record.restart.current)), etag)
+    return "the rolling restart is cancelled; a server that has not restarted keeps its super password"
+
+
+def expect_able(store: Store, cluster: str, members: Iterable[str]) -> None:
+    """Raises ZkbootError if a member would never take its turn."""
+    reports = records.read_reports(store, cluster)
+    if old := [i for i in members if i not in reports or reports[i].tls_wish is None]:
+        raise ZkbootError(f"nothing was done, because zkboot on {', '.join(old)} is too old to restart", "apply a newer image")
+
+
+def replace_password(settings: Settings) -> None:
+    overwrite(settings.aws, settings.aws.secret, secrets.token_hex(32))
+
+
+def _write(world: World, settings: Settings, record: Record, etag: str) -> None:
+    try:
+        with step("ask for restart"):
+            records.replace(world.store, settings.cluster, record, etag)
+    except Stale as error:
+        raise Stale("nothing was done, because the cluster's record has just changed", LATER) from error
