@@ -103,6 +103,16 @@ def test_no_acl_hides_the_members(tmp_path: Path) -> None:
         server.confirm(one.address, IDENTITY)
 
 
+def test_an_ensemble_in_use_does_not_begin_to_hide_its_members(tmp_path: Path) -> None:
+    """A Curator that has taken their addresses would not learn the next ones."""
+    with machines(tmp_path, 1) as (one,):
+        one.create()
+        with membership.session(one.address, 2181, DEADLINE) as anybody:
+            anybody.client.create("/in-use")
+            membership.prove(one.address, 2181, DEADLINE, PASSWORD, IDENTITY, member="CN=member,O=zk")
+            assert one.address.encode() in anybody.client.get("/zookeeper/config")[0]
+
+
 def test_an_ensemble_grows_changes_roles_and_shrinks(tmp_path: Path) -> None:
     with machines(tmp_path, 3, client_timeout=PATIENCE) as (one, two, three):
         one.create()

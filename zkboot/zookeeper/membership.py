@@ -24,6 +24,7 @@ CONFIG_NODE = "/zookeeper/config"
 IDENTITY_NODE = "/zkboot"
 IDENTITY_SCHEMA = 1
 NOBODYS_NODE = f"{IDENTITY_NODE}/none"  # this znode never exists: only the super user could create it
+READER = ("digest", "reader:reader")  # may read a hidden configuration. It is no secret: see Session.hide_configuration
 PLAIN_TEXT: Mapping[str, Any] = {}
 RECONNECT = {"max_tries": -1, "delay": 0.05, "backoff": 2, "max_delay": 0.5, "max_jitter": 0.1}  # seconds; within `timeout` only
 
@@ -54,8 +55,9 @@ class Session:
         from kazoo import exceptions
 
         asked = self.client.get_async(CONFIG_NODE), self.client.get_async(IDENTITY_NODE)
+        identity = self._identity(asked[1])  # first: no request may be under way during a login
         try:
-            return View(self._parse(self.wait(asked[0])[0]), self._identity(asked[1]))
+            return View(self._configuration(asked[0]), identity)
         except exceptions.NoNodeError as error:
             raise UnknownFact(
                 f"{self._address} has no {CONFIG_NODE}:", "upgrade its ensemble to ZooKeeper 3.5 or newer"
@@ -80,6 +82,19 @@ class Session:
             self.wait(self.client.reconfig_async(joining, leaving, None, change.version))
         except tuple(refusals) as error:
             raise Stale(f"reconfiguration of version 0x{change.version:x} refused: {refusals[type(error)]}") from error
+
+    def hide_configuration(self, member: str) -> None:
+        """If the tree is still empty, hide the members' addresses from clients. `member` is the subject of their certificates.
+
+        Curator replaces its connect string by the addresses that it can read, and so never finds an ensemble whose members were
+        all lost. An ensemble in use stays as it is: a Curator that has taken addresses must be able to read the next ones.
+        zkboot 0.7.0 does not know READER, and reads by its certificate.
+        """
+        from kazoo.security import make_acl, make_digest_acl
+
+        if self.wait(self.client.get_async("/"))[1].numChildren == 1:  # /zookeeper
+            readers = [make_acl("x509", member, read=True), make_digest_acl(*READER[1].split(":"), read=True)]
+            self.wait(self.client.set_acls_async(CONFIG_NODE, readers))
 
     def prove(self, identity: Identity, former: Identity | None) -> None:
         """Write the identity znode, which proves the quorum.
@@ -129,6 +144,12 @@ class Session:
         except exceptions.NoNodeError:
             return None
 
+    def _configuration(self, asked: Any) -> Configuration:
+        with suppress(Forbidden):
+            return self._parse(self.wait(asked)[0])
+        self.wait(self.client.add_auth_async(*READER))
+        return self._parse(self.wait(self.client.get_async(CONFIG_NODE))[0])
+
     def _parse(self, body: bytes) -> Configuration:
         try:
             return configuration.resolved(configuration.parse(body.decode(), client_port=self._port))  # no line has a clientPort
@@ -152,7 +173,7 @@ class Session:
         ) as error:
             raise UnknownFact(f"{self._address} closed the connection before it answered") from error
         except exceptions.NoAuthError as error:
-            if not self.client.auth_data:
+            if set(self.client.auth_data) <= {READER}:
                 raise Forbidden(
                     f"an ACL forbids reading {CONFIG_NODE} or {IDENTITY_NODE} at {self._address} without a login",
                     "add world:anyone:r to that ACL (setAcl in zkCli.sh)",
@@ -280,9 +301,12 @@ def prove(
     identity: Identity,
     former: Identity | None = None,
     tls: Mapping[str, Any] = PLAIN_TEXT,
+    member: str = "",
 ) -> None:
-    """See ServerApi.prove."""
+    """See ServerApi.prove. With `member`, a new ensemble hides its configuration first."""
     with session(address, port, timeout, password, tls) as opened:
+        if member:
+            opened.hide_configuration(member)
         opened.prove(identity, former)
 
 

@@ -80,7 +80,10 @@ class NodeServer:
         return self._or_former(lambda: ask(password), ask)
 
     def prove(self, address: str, password: str, identity: Identity, former: Identity | None = None) -> None:
-        membership.prove(address, self._port, self._timeout, password, identity, former, self._tls.to_connect())
+        tls = self._tls.to_connect()
+        # Without a DNS name, clients need the addresses. Without a certificate, an older zkboot could not read them.
+        member = f"CN=member,O={self._settings.cluster}" if tls and self._settings.dns.name else ""
+        membership.prove(address, self._port, self._timeout, password, identity, former, tls, member)
 
     def confirm(self, address: str, identity: Identity) -> None:
         ask = partial(membership.confirm, address, self._port, self._timeout, identity, self._tls.to_connect())
