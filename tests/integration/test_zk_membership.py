@@ -113,6 +113,28 @@ def test_an_ensemble_in_use_does_not_begin_to_hide_its_members(tmp_path: Path) -
             assert one.address.encode() in anybody.client.get("/zookeeper/config")[0]
 
 
+def test_no_request_waits_for_a_server_that_has_stopped(tmp_path: Path) -> None:
+    with machines(tmp_path, 1) as (one,):
+        one.create()
+        with membership.session(one.address, 2181, DEADLINE) as opened:
+            one.server.stop()
+            wait_for("the client to notice", lambda: not opened.client.connected)
+            with pytest.raises(UnknownFact, match="its server has stopped"):
+                opened.view()
+
+
+def test_no_session_waits_for_a_server_that_stops_meanwhile() -> None:
+    listener = socket.create_server(("127.0.0.1", 0))
+
+    def stop_after_one_connection() -> None:
+        with listener:
+            listener.accept()[0].close()
+
+    threading.Thread(target=stop_after_one_connection).start()
+    with pytest.raises(UnknownFact, match="its server has stopped"):
+        membership.view(*listener.getsockname(), DEADLINE)
+
+
 def test_an_ensemble_grows_changes_roles_and_shrinks(tmp_path: Path) -> None:
     with machines(tmp_path, 3, client_timeout=PATIENCE) as (one, two, three):
         one.create()

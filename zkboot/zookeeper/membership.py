@@ -27,6 +27,7 @@ NOBODYS_NODE = f"{IDENTITY_NODE}/none"  # this znode never exists: only the supe
 READER = ("digest", "reader:reader")  # may read a hidden configuration. It is no secret: see Session.hide_configuration
 PLAIN_TEXT: Mapping[str, Any] = {}
 RECONNECT = {"max_tries": -1, "delay": 0.05, "backoff": 2, "max_delay": 0.5, "max_jitter": 0.1}  # seconds; within `timeout` only
+LOOK_AGAIN = 1.0  # seconds without a connection until zkboot looks whether the server has stopped
 
 T = TypeVar("T")
 Password = Callable[[], str | None]  # fetches the super password; None if there is none
@@ -45,6 +46,15 @@ class Session:
         self._port = port
         self._deadline = deadline
         self._timeout = timeout
+
+    def connect(self) -> None:
+        """Raises UnknownFact if the server gives no session in time."""
+        connected = self.client.start_async()
+        while not connected.wait(self._a_while()):
+            if not self._a_while():
+                where = f"{self._address}:{self._port}"
+                raise UnknownFact(f"{where} gave no session within {self._timeout:g} s: it may be without a quorum")
+            self._expect_running()
 
     def renew(self) -> None:
         """Give the next requests the whole timeout again, for work that consists of very many requests."""
@@ -156,12 +166,29 @@ class Session:
         except ValueError as error:
             raise UnknownFact(f"zkboot does not understand the configuration that {self._address} shows: {error}") from error
 
+    def _a_while(self) -> float:
+        """Seconds to wait until the next look; 0 after the deadline."""
+        return min(max(self._deadline - time.monotonic(), 0.0), LOOK_AGAIN)
+
+    def _expect_running(self) -> None:
+        """Raises UnknownFact if the server has stopped, as a leader does that leaves. kazoo would retry until the deadline."""
+        with suppress(OSError):
+            try:
+                socket.create_connection((self._address, self._port), self._a_while()).close()
+            except ConnectionRefusedError as error:
+                raise UnknownFact(f"{self._address} closed the connection: its server has stopped") from error
+
     def wait(self, asked: Any) -> Any:
         """Wait for the answer. Raises UnknownFact if there is none, and kazoo's own error for a refusal that callers handle."""
         from kazoo import exceptions
 
         try:
-            return asked.get(timeout=max(self._deadline - time.monotonic(), 0.0))
+            while seconds := self._a_while():
+                with suppress(self.client.handler.timeout_exception):
+                    return asked.get(timeout=seconds)
+                if not self.client.connected:
+                    self._expect_running()
+            return asked.get(timeout=0.0)
         except self.client.handler.timeout_exception as error:
             raise UnknownFact(f"{self._address} did not answer in time: it may be without a quorum") from error
         except (
@@ -209,7 +236,6 @@ def session(
     on this machine. Raises UnknownFact if the server gives no session in time.
     """
     from kazoo.client import KazooClient
-    from kazoo.handlers.threading import KazooTimeoutError
 
     deadline = time.monotonic() + timeout
     _expect_listener(address, port, timeout)
@@ -224,10 +250,9 @@ def session(
         **tls,
     )
     try:
-        client.start(timeout=timeout)
-        yield Session(client, address, port, deadline, timeout)
-    except KazooTimeoutError as error:
-        raise UnknownFact(f"{address}:{port} gave no session within {timeout:g} s: it may be without a quorum") from error
+        opened = Session(client, address, port, deadline, timeout)
+        opened.connect()
+        yield opened
     finally:
         with suppress(AttributeError):  # kazoo has no socket yet if a signal has ended its start
             client.stop()
