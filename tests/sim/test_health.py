@@ -60,11 +60,15 @@ def test_a_member_does_not_leave_the_ensemble_to_a_stuck_one(directed: Director,
     assert "stays until" in nodes[1].said and "0 more may fail" in nodes[2].said and nodes[2].files.notes["mute"] == 1
 
 
-def test_the_leader_knows_a_stuck_observer_and_misses_no_voter(directed: Director, nodes: list[Node]) -> None:
+@pytest.mark.parametrize("fault", ["stuck", "off"])
+def test_the_leader_watches_an_observer_that_does_not_serve(directed: Director, nodes: list[Node], fault: str) -> None:
     leader, spare = nodes[2], directed.another(4)
     directed.wait(lambda: "serves as observer" in spare.said, "a spare")
     pause.begin(leader.world, "c", 3600)
-    server(spare).gray = "stuck"
+    if fault == "off":
+        directed.sim.power_off(spare)
+    else:
+        server(spare).gray = fault
     seen = turn(leader.world, leader.settings).observation
     assert seen is not None and isinstance(seen.quorum, model.Quorum) and seen.quorum.serving == {1, 2, 3}
     assert not leader.files.notes["mute"]

@@ -16,6 +16,7 @@ from zkboot.loop.observe import NOBODY, Seen, learn, observe
 from zkboot.loop.vitals import note_vitals
 from zkboot.model import Action, Decision, Observation, State, Unknown
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.health import needs_watching
 from zkboot.policy.reports import with_report
 from zkboot.policy.rules import starts_server
 from zkboot.policy.terms import TOO_FEW
@@ -141,7 +142,7 @@ def carry_out(world: World, settings: Settings, notes: Notes, found: Seen, decis
     chores, done = do_chores(context)
     if decision.action is Action.HEALTHY:
         allow_quick_checks(notes, view)
-        notes.state["healthy"] = done and not (seen.vitals.symptom or seen.vitals.cures) and all(seen.vitals.others.values())
+        notes.state["healthy"] = done and not needs_watching(view)
         notes.save()
     return sentence + chores
 

@@ -41,6 +41,12 @@ def working(quorum: Quorum, vitals: Vitals, leads: bool) -> Quorum:
     return quorum if leads and vitals.symptom else quorum._replace(serving=quorum.serving - mute)
 
 
+def needs_watching(w: ClusterView) -> bool:
+    """Whether the next check must be a full turn. Only such a turn of the leader puts a member that is back into DNS."""
+    misses = w.leads and w.quorum is not None and len(w.quorum.serving) < len(w.quorum.configuration.servers)
+    return bool(misses or w.seen.vitals.symptom or w.seen.vitals.cures)
+
+
 # --- a restart
 
 
