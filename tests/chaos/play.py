@@ -31,7 +31,7 @@ SHOWN = 30  # acknowledged writes before everything else, and after it
 SENTENCES = 60  # the most sentences that are kept of each cell
 BEHIND = 3.0  # seconds; writes in this time before a majority's disks are lost may be on no other disk
 UNSENT = 10.2  # seconds; writes in this time before all disks are lost may not be in the bucket
-BACKUPS = (10.0, 20.0)  # seconds from a boot to the first check whether a backup is due, and between checks
+BACKUPS = (10.0, 60.0)  # seconds from a boot to the first check whether a backup is due, and between checks
 LINE = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ) (.*)")
 DULL = re.compile(
     r"healthy|(not )?serving|(this node makes )?no backup|sending |zkboot: |\S+: (no connection|Connection refused)"
