@@ -83,10 +83,18 @@ class Held:
                 if size < 0:
                     self.owners = owners = {path: owner for path, owner in owners.items() if owner != session}
 
-    def skipped(self, epoch: int) -> dict[bytes, int]:
-        """The counters for the generation of this epoch. Each one in between may have begun from the same data."""
+    def skip(self, epoch: int) -> dict[bytes, int]:
+        """Raise the counters for the generation of this epoch: each one in between may have begun from the same data.
+
+        They are changed in place, because a tree may have millions of parents.
+        """
         more = SKIPPED * max((epoch - (self.last >> 32)) // EPOCH_MARGIN, 1)
-        return {path: count + more for path, count in self.counters.items() if not (path + b"/").startswith(b"/zookeeper/")}
+        for path in list(self.counters):
+            if (path + b"/").startswith(b"/zookeeper/"):
+                del self.counters[path]
+            else:
+                self.counters[path] += more
+        return self.counters
 
 
 def write(node: Node, largest: int, epoch: int, now: float, skip: bool, found: contents.Contents | None = None) -> str:
@@ -100,8 +108,12 @@ def write(node: Node, largest: int, epoch: int, now: float, skip: bool, found: c
         return ""
     former = _given_up(node, largest, epoch) if skip else {}
     held = Held(contents.Reader(node.data_dir, node.log_dir, largest), former, found)
-    wanted = {path: max(count, former.get(path, 0)) for path, count in held.skipped(epoch).items()} if skip else {}
-    counters = {path: count for path, count in wanted.items() if 0 < count <= HIGHEST}
+    counters = held.skip(epoch) if skip else {}
+    for path, count in counters.items():
+        counters[path] = max(count, former.get(path, 0))
+    full = sorted(path for path, count in counters.items() if not 0 < count <= HIGHEST)
+    for path in full:
+        del counters[path]
     if not (held.sessions or held.owners or counters):
         return ""
     if logs and os.stat(logs[-1].path).st_size == 0:  # a server accepts an empty file only as its last log
@@ -113,7 +125,7 @@ def write(node: Node, largest: int, epoch: int, now: float, skip: bool, found: c
     said = f"history may have gone back: ended {len(held.sessions)} sessions with {len(held.owners)} ephemeral znodes"
     if skip:
         said += f", and skipped at least {SKIPPED:,} sequence numbers below {len(counters)} parents"
-    if full := sorted(wanted.keys() - counters.keys()):
+    if full:
         example = readable(full[0].decode() or "/")
         said += f". WARNING: {len(full)} counters are at the end of their 32 bits and may repeat, first {example}"
     return said
@@ -124,14 +136,14 @@ def _given_up(node: Node, largest: int, epoch: int) -> dict[bytes, int]:
     archives = Archives(node.data_dir, node.log_dir, node.conf_dir)
     for archive in sorted(archives.whole(), key=lambda archive: archive.zxid, reverse=True):
         with suppress(ZkbootError):  # no restore may fail for the data that it replaces
-            return Held(contents.Reader(*archives.folders(archive.name), largest)).skipped(epoch)
+            return Held(contents.Reader(*archives.folders(archive.name), largest)).skip(epoch)
     return {}
 
 
 def _transactions(held: Held, counters: dict[bytes, int], epoch: int, limit: int) -> Iterator[tuple[int, Operation]]:
     """Each with its session. The ephemeral znodes are deleted first: all of one session may not fit into one record."""
     deleted = ([(DELETE, _string(path))] for path in sorted(held.owners))
-    counted = (_counting(b"%b/zkboot-%d" % (path, epoch), count) for path, count in sorted(counters.items()))
+    counted = (_counting(b"%b/zkboot-%d" % (path, epoch), counters[path]) for path in sorted(counters))
     for body in _multis(chain(deleted, counted), limit):
         yield 0, (MULTI, body)
     for session in sorted(held.sessions):
