@@ -82,8 +82,8 @@ def _with_stream(store: Store, settings: Settings, manifest: Manifest, by: str, 
         tell(f"{difference}; the backup is drilled again without the stream")
         _drill(store, settings, manifest, by, tell)
         raise ZkbootError(
-            f"the backup {manifest.name} is good, but the stream after it is not: {difference}. Make a new backup, from which the"
-            " stream continues: zkboot backup"
+            f"the backup {manifest.name} is good, but the stream after it is not: {difference}. If zkboot status names a tree"
+            " that differs, repair that first. Make a new backup, from which the stream continues: zkboot backup"
         ) from difference
 
 
