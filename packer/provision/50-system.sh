@@ -10,6 +10,7 @@ install -D --mode=0644 --target-directory=/etc/systemd/system "$files"/*.service
 install -D --mode=0755 --target-directory=/usr/local/sbin "$files/zkboot-volume"
 install -D --mode=0644 "$files/volume.rules" /etc/udev/rules.d/90-zkboot-volume.rules
 install -D --mode=0644 "$files/cloud-init-local.conf" /etc/systemd/system/cloud-init-local.service.d/90-zkboot.conf
+install -D --mode=0644 "$files/cloud-final.conf" /etc/systemd/system/cloud-final.service.d/90-zkboot.conf
 install -D --mode=0644 "$files/tmpfiles.conf" /etc/tmpfiles.d/zkboot.conf
 
 step "kernel, journal, network, time"

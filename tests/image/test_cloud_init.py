@@ -1,12 +1,13 @@
 """The image's cloud-init accepts the user data of the stack."""
 
+import re
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from tests.cloudinit.examples import SMALL, every_key, odd
-from tests.image.tools import inside
+from tests.image.tools import PACKER, inside, run
 from tests.lab.user_data import user_data
 
 CHECK = 'printf %s "$1" >/tmp/user-data; cloud-init schema --config-file /tmp/user-data'
@@ -21,3 +22,22 @@ def test_it_is_valid(settings: dict[str, Any], image: Path) -> None:
 def test_what_it_does_not_know_it_refuses(image: Path) -> None:
     done = inside(image, "sh", "-euc", CHECK, "sh", user_data(SMALL).replace("runcmd:", "runcmd: 7\nother:"))
     assert done.returncode != 0, done.stdout
+
+
+@pytest.mark.parametrize("synced", [False, True])
+def test_only_a_first_boot_that_ended_before_the_sync_is_repeated(synced: bool, tmp_path: Path) -> None:
+    """`make vm ONLY=button` plays both with real power cuts."""
+
+    def before(unit: str) -> None:
+        (script,) = re.findall(r"/bin/sh -ec '(.*)'", (PACKER / f"files/{unit}.conf").read_text())
+        here = script.replace("$$", "$").replace("/var/lib/cloud", ".")
+        assert run("sh", "-ec", f"sync() {{ :; }}; {here}", cwd=tmp_path).returncode == 0
+
+    before("cloud-init-local")
+    for folder in ("data", "instances/i-0a1/sem"):
+        (tmp_path / folder).mkdir(parents=True)
+    (tmp_path / "instance").symlink_to("instances/i-0a1")
+    if synced:
+        before("cloud-final")
+    before("cloud-init-local")
+    assert [(tmp_path / name).exists() for name in ("data", "instance", "instances/i-0a1")] == [synced] * 3

@@ -43,6 +43,7 @@ COPIES = {
     "zkboot-volume.service": "etc/systemd/system/zkboot-volume.service",
     "zkboot-volume": "usr/local/sbin/zkboot-volume",
     "zkCli.sh": "usr/local/bin/zkCli.sh",
+    "cloud-final.conf": "etc/systemd/system/cloud-final.service.d/90-zkboot.conf",
     "cloud-init-local.conf": "etc/systemd/system/cloud-init-local.service.d/90-zkboot.conf",
     "volume.rules": "etc/udev/rules.d/90-zkboot-volume.rules",
     "tmpfiles.conf": "etc/tmpfiles.d/zkboot.conf",
