@@ -4,6 +4,7 @@ import hashlib
 import json
 import os
 import shutil
+import signal
 import subprocess
 import tarfile
 import time
@@ -123,6 +124,7 @@ def call(command: list[str], env: Any, tell: Tell) -> None:
         stderr=subprocess.STDOUT,
         text=True,
         errors="replace",
+        process_group=0,
     )
     assert process.stdout is not None
     lines = []
@@ -131,7 +133,7 @@ def call(command: list[str], env: Any, tell: Tell) -> None:
             lines.append(line.rstrip())
             tell(lines[-1])
     except BaseException:
-        process.terminate()
+        os.killpg(process.pid, signal.SIGKILL)  # with Packer and its plugins; the region ends too
         process.wait()
         raise
     if process.wait():
