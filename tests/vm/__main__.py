@@ -30,9 +30,8 @@ class Story(NamedTuple):
 
 # The limits are last, because each later boot would have to read their data.
 STORIES = (
-    *(Story(play.__name__, play) for play in (stories.boot, stories.backup, stories.metadata, stories.hang)),
+    *(Story(play.__name__, play) for play in (stories.boot, stories.backup, stories.button, stories.metadata, stories.hang)),
     *(Story(f"cuts/{number}", stories.cuts) for number in range(1, 6)),
-    Story("button", stories.button),
     *(Story(f"limits/{play.__name__}", play) for play in (limits.metrics, limits.localhost, limits.logs, limits.stream)),
 )
 ABOUT = "Boot the image in QEMU, and play what containers cannot show. Needs root and Linux, and no KVM."

@@ -54,8 +54,9 @@ def peak(member: Member, unit: str) -> str:
 def stream(member: Member) -> str:
     with surviving(member, "zkboot-stream"):
         with ensemble.client(member.machine.address, PATIENCE) as client:
+            client.create("/session")  # the server keeps metrics under each name of the top level
             for _ in range(RECORD_MB):
-                client.create(f"/{secrets.token_hex(MB // 2)}", ephemeral=True)
+                client.create(f"/session/{secrets.token_hex(MB // 2)}", ephemeral=True)
 
         def sent() -> bool:
             return any(int(key.split("-")[-2], 16) >= zxid for key in member.keys("streams"))

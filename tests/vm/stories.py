@@ -85,15 +85,18 @@ def hang(member: Member) -> str:
 
 
 def button(member: Member) -> str:
-    """EC2 terminates the instance under writes. Its successor has all of them, although its first boot loses the power."""
+    """EC2 terminates the instance under writes. Its successor has all of them, although its first boot loses the power twice."""
     old = member.machine
     old.shell("systemctl start zkboot-backup")
     with member.writing() as acknowledged:
         member.region.terminate(old)
         member.wait(lambda: member.machine is not old and member.machine.instructions, "the group launches a successor")
         new = member.machine
-        # The worst moment: cloud-init's notes that its work is done are on the disk, and the files that it wrote are not.
-        member.wait(lambda: new.written(VOLUME), "the successor formats its data volume", 0.2)
+        # One cut before the first sync of cloud-init's files, and one in the user data's commands.
+        member.wait(lambda: "running 'modules:config'" in new.console(), "cloud-init has written its files", 0.1)
+        new.power_cut()
+        new.power_on()
+        member.wait(lambda: new.instructions and new.written(VOLUME), "the successor formats its data volume", 0.2)
         new.power_cut()
         new.power_on()
         member.wait_in_service()

@@ -182,6 +182,9 @@ class VirtualMachine(FullMachine):
             raise LabError(f"{script.strip()}\nfailed on {self} ({done.returncode}):\n{done.stdout}")
         return done.stdout.strip()
 
+    def console(self) -> str:
+        return (self.root / "console.log").read_text(errors="replace")
+
     def last_words(self, count: int = 20) -> str:
         journal = ""
         with suppress(LabError, subprocess.TimeoutExpired):
