@@ -9,7 +9,7 @@ from html import escape
 from pathlib import Path
 
 PICTURE = Path(__file__).with_name("demo.svg")
-SHOWN = ("3/10", "8/10", "9/10", "10/10", "What happened")  # beginnings of the parts in the picture
+SHOWN = ("2/10", "7/10", "9/10", "10/10", "What happened")  # beginnings of the parts in the picture
 
 LINE, CHARACTER, MARGIN = 19, 7.83, 20  # pixels
 BACKGROUND, TEXT, DIM, RED, GREEN = "#0d1117", "#e6edf3", "#8b949e", "#ff7b72", "#3fb950"

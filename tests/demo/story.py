@@ -2,18 +2,20 @@
 
 import logging
 import posixpath
+import re
 import shlex
 import sys
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from typing import NamedTuple
 
 from tests.apps.lab import hosted, judged
 from tests.backup.bucket import VERIFIED, names
 from tests.demo import interrupts
 from tests.demo.narrator import SHORT, Narrator
-from tests.demo.witness import STAMP, Witness
+from tests.demo.witness import Witness
+from tests.gray import faults
 from tests.lab import ensemble
 from tests.lab.errors import LabError
 from tests.lab.group import Group
@@ -27,20 +29,17 @@ from zkboot.settings.keys import Timing, Zookeeper
 from zkboot.stream import segments
 
 DEADLINE = 300.0  # seconds until each state must be reached; an idle machine needs a few
-CHAPTERS = 11
+CHAPTERS = 10
 BACKUPS = (10.0, 20.0)  # seconds from a boot to the first check whether a backup is due, and between checks
 MAY_BE_LOST = 10.0  # seconds of writes, if all disks are lost at once
 MISTAKE = "/configs/limits"  # is deleted by mistake
 ALL_LOST = "all lose power and their disks"
 LOOK_EVERY = 0.2  # seconds between two looks while the region is only watched
-WHAT_IS_FASTER = {
-    "tick_time": "ZooKeeper's tick is {} ms ({})",
-    "recover_interval": "the recovery timer fires every {} s ({})",
-    "turn_pause": "a turn that is not healthy repeats after {} s ({})",
-    "report_interval": "without a quorum reports are written every {} s ({})",
-    "consistency": "EC2 may be wrong for {} s ({})",
-    "start_limit": "a server may take {} s to start ({})",
-}
+# Of all log messages, the story quotes only those that tell a decision or its result.
+QUOTED = re.compile(
+    r"creating cluster|is stuck|joined as server \d+(;|, replacing)|leaves the configuration|with its own data"
+    r"|too few voters remain|history may have gone back|halted"
+)
 
 
 class Healed(NamedTuple):
@@ -95,10 +94,9 @@ class Story:
             self.until_serving(3)
         self.reached(f"one ensemble with mTLS between its members, led by {zk.leader().instance_id}")
         with judged(zk) as judge, self.ledger:
-            self.begin("From here on a client writes, and two applications take locks, elect a leader and watch")
             self.ledger.wait_writing()
-            self.narrator.reached(f"{self.ledger.acknowledged} writes acknowledged so far")
-            self.kill_the_leader(zk)
+            self.narrator.does("from here on a client writes, and two applications take locks, elect a leader and watch")
+            self.hang_the_leader(zk)
             self.terminate_one(zk)
             self.scale(zk, 5)
             self.scale(zk, 3)
@@ -111,6 +109,8 @@ class Story:
         whole = self.account(self.report) and not judge.verdict.faults
         if keep:
             self.look_around(zk)
+        elif whole:
+            self.say_what_is_next()
         return whole
 
     @property
@@ -121,40 +121,41 @@ class Story:
     # The chapters
 
     def introduce(self) -> None:
-        self.narrator.plain(
-            "A region of AWS on this machine: real ZooKeeper, real zkboot; the hardware and the AWS API are emulated. "
-            "“Log messages” of zkboot are quoted, with instance ids shortened."
-        )
-        production = {**Zookeeper()._asdict(), **Timing()._asdict()}
-        lab = {key: value for table in FASTER.values() for key, value in table.items()}
-        faster = [text.format(f"{lab[key]:g}", f"{production[key]:g}") for key, text in WHAT_IS_FASTER.items() if key in lab]
-        self.narrator.plain(f"Faster here than in production (in brackets): {'; '.join(faster)}. Machines boot at once.", "dim")
+        self.narrator.plain("Real ZooKeeper and real zkboot in an emulated AWS region. Some “log messages” of zkboot are quoted.")
+        tick = f"a tick is {FASTER['zookeeper']['tick_time']} ms ({Zookeeper().tick_time})"
+        check = f"zkboot checks every {FASTER['timing']['recover_interval']} s ({Timing().recover_interval:g})"
+        self.narrator.plain(f"Machines boot at once, and timers are shorter than in production: {tick}, {check}.", "dim")
 
-    def kill_the_leader(self, zk: Group) -> None:
-        self.begin("The leader is killed")
+    def hang_the_leader(self, zk: Group) -> None:
+        self.begin("The leader is stuck: it says that it serves, and commits nothing")
         leader = zk.leader()
-        with self.event("the leader is killed"):
-            leader.kill_server()
-            self.narrator.does(f"KILL to the server of {leader.instance_id}, which leads")
+        server = leader.server_pid
+        with self.event("the leader is stuck"), ExitStack() as fault:
+            try:
+                fault.enter_context(faults.stuck(server, faults.REQUESTS_OF_A_LEADER))
+                self.narrator.does(f"one thread of {leader.instance_id} stands still; ZooKeeper elects no other leader for that")
+            except PermissionError:
+                leader.kill_server()
+                self.narrator.does(f"this machine forbids holding a thread (ptrace), so {leader.instance_id} is killed instead")
+            self.until(lambda: leader.server_pid != server, "the stuck server is stopped")
             self.until_serving(3)
-        self.reached(f"{zk.leader().instance_id} leads now, and {leader.instance_id} serves again")
+        self.reached(f"writes go on, {zk.leader().instance_id} leads, and all three serve")
 
     def terminate_one(self, zk: Group) -> None:
-        self.begin("An instance is terminated, and the group launches another")
-        lost = zk.followers()[0]
+        self.begin("The leader's instance is terminated, and the group launches another")
+        lost = zk.leader()
         dead = next(member.id for member in zk.members() if member.address == lost.address)
         with self.event("an instance is terminated and replaced"):
             self.region.terminate(lost)
             self.narrator.does(f"{lost.instance_id} is terminated directly, not by Auto Scaling; its disk is gone with it")
             self.until_serving(3)
-        self.reached(f"server {dead} is out of the ensemble, and another in its place: {self.members(zk)}")
+        self.reached(f"server {dead} is replaced: {self.members(zk)}")
 
     def scale(self, zk: Group, size: int) -> None:
         before = len(zk.living)
         self.begin(f"The group goes from {before} to {size}")
         with self.event(f"the group goes from {before} to {size}"):
             zk.scale(size)
-            self.narrator.does(f"desired capacity: {size}")
             self.until_serving(size)
         self.reached(f"{size} voters: {self.members(zk)}")
 
@@ -182,8 +183,6 @@ class Story:
         self.reached(f"three new machines, with every write: {self.members(zk)}")
 
     def lose_all(self, zk: Group) -> None:
-        written = zk.leader().answer().zxid
-        self.until(lambda: reached(zk) >= written, "the new machines send their transactions")
         self.begin("All three lose power at once, and their disks are gone")
         with self.event(ALL_LOST):
             self.at_once(list(zk.living), self.region.lose)
@@ -209,9 +208,8 @@ class Story:
         with self.event("a deleted znode comes back"):
             command = ("restore", "--path", MISTAKE, *moment, "--confirm", zk.plan.cluster)
             self.narrator.does(f"zkboot {' '.join(command)}")
-            for line in typing.zkboot(*command).stdout.splitlines():
-                stamped = STAMP.fullmatch(line)
-                self.narrator.happens(typing.instance_id, stamped[1] if stamped else line.strip(), quoted=True)
+            if (done := typing.zkboot(*command)).returncode:
+                raise LabError(done.stdout)
             with ensemble.client(zk.leader().address, **zk.client_options) as session:
                 value = session.get(MISTAKE)[0].decode()
         self.reached(f"{MISTAKE} says “{value}” again, and the client wrote on")
@@ -251,6 +249,12 @@ class Story:
             self.narrator.failed(f"acknowledged, and not there: writes {sorted(missing)[:20]}\n{self.region.last_words()}")
         return not missing
 
+    def say_what_is_next(self) -> None:
+        self.narrator.plain("What to type next", "bold")
+        self.narrator.command("make demo KEEP=1        ", "the ensemble stays, and you break it yourself")
+        self.narrator.command("make aws-check          ", "try it in your own AWS account: it says the price and asks first")
+        self.narrator.command("less terraform/README.md", "build your own ensemble")
+
     def look_around(self, zk: Group) -> None:
         """Watch the region until Ctrl-C."""
         name = zk.living[0].instance_id[:SHORT]
@@ -274,7 +278,7 @@ class Story:
         self.narrator.plain("Ctrl-C here stops everything that this demo started.\n", "bold")
         try:
             while True:
-                self.look()
+                self.look(everything=True)
                 threading.Event().wait(LOOK_EVERY)
         except KeyboardInterrupt:
             return
@@ -318,9 +322,10 @@ class Story:
         self.region.wait_until(looked, what, DEADLINE)
         self.look()
 
-    def look(self) -> None:
+    def look(self, everything: bool = False) -> None:
         for who, text, quoted in self.witness.news():
-            self.narrator.happens(who, text, quoted)
+            if everything or QUOTED.search(text):
+                self.narrator.happens(who, text, quoted)
         states = " · ".join(f"{instance} {mode or '–'}" for instance, mode in self.zk.modes().items())
         self.narrator.moves(f"{states}   {self.ledger.acknowledged} writes")
 

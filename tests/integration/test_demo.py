@@ -22,7 +22,7 @@ CHECKOUT = Path(__file__).resolve().parents[2]
 DEADLINE = 1200.0  # seconds; the demo itself takes about one minute on an idle machine
 EVENTS = (
     "3 empty machines become an ensemble",
-    "the leader is killed",
+    "the leader is stuck",
     "an instance is terminated and replaced",
     "the group goes from 3 to 5",
     "the group goes from 5 to 3",
@@ -119,11 +119,14 @@ def test_every_state_is_reached_and_no_write_is_lost(tmp_path: Path) -> None:
         (there, acknowledged) = re.search(r"(\d+) of (\d+) acknowledged writes are there", text).groups()  # type: ignore[union-attr]
         assert int(acknowledged) - int(there) == int(lost) < int(there)
         assert "“joined as server" in text and "replacing" in text and "never two holders" in text
+        assert "is stuck for" in text or "forbids holding a thread" in text
+        assert "nothing was lost" in " ".join(text.split()) and "make aws-check" in text.partition("What to type next")[2]
+        assert len(text.splitlines()) < 100
         assert "\x1b" not in text
         assert running.left() == set() and list(running.home.iterdir()) == []
 
 
-@pytest.mark.parametrize("moment", ["launched at", pytest.param("KILL to the server", marks=pytest.mark.long)])
+@pytest.mark.parametrize("moment", ["creating cluster", pytest.param("stands still", marks=pytest.mark.long)])
 def test_an_interrupt_stops_all_that_was_started_and_leaves_nothing(tmp_path: Path, moment: str) -> None:
     with demo(tmp_path) as running:
         running.until(moment, lambda: moment in running.text or running.process.poll() is not None)
