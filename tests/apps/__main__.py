@@ -19,15 +19,15 @@ from tests.lab.region import Region
 
 FOLDER = CHECKOUT / "build/apps"
 PROGRAMS: tuple[type[Program], ...] = (
-    *(libraries.Kazoo, libraries.Java, libraries.Curator, libraries.CuratorDefaults, libraries.C, libraries.Go),
-    *(libraries.GoDefaults, servers.Kafka, servers.Solr, servers.ClickHouse),
+    *(libraries.Kazoo, libraries.Java, libraries.Curator, libraries.C, libraries.Go),
+    *(libraries.GoDefaults, libraries.GoBalanced, servers.Kafka, servers.Solr, servers.ClickHouse),
 )
 
 
 def available(program: type[Program]) -> bool:
     print(f"preparing {program.name}", flush=True)
     try:
-        return not program.source or bool(built(program.source))
+        return all(built(source) for source in (program.source, *program.needs) if source)
     except NotPossibleHere as error:
         print(f"{program.name} is not tried: {error}", file=sys.stderr)
         return False

@@ -25,9 +25,10 @@ class Fault(NamedTuple):
 
 
 def three(region: Region) -> Group:
-    """Return an ensemble with DNS records and ZooKeeper's timers of production, on which sessions depend."""
-    timers = {"zookeeper": {"tick_time": Zookeeper().tick_time}, "timing": {"start_limit": Timing().start_limit}}
-    zk = region.group(3, settings={"dns": hosted(region), **timers}, backups=(3600.0, 3600.0))
+    """Return an ensemble as the README makes it: with DNS records, TLS, and the timers on which sessions depend."""
+    zookeeper = {"tick_time": Zookeeper().tick_time, "tls": Zookeeper().tls}
+    settings = {"dns": hosted(region), "zookeeper": zookeeper, "timing": {"start_limit": Timing().start_limit}}
+    zk = region.group(3, settings=settings, backups=(3600.0, 3600.0))
     whole(zk, 1)
     return zk
 

@@ -8,8 +8,10 @@ import subprocess
 import time
 from abc import abstractmethod
 from collections.abc import Iterator
+from contextlib import ExitStack
 
 from tests.apps.application import KEPT
+from tests.apps.balancer import load_balancer
 from tests.apps.judge import Judge
 from tests.apps.program import Failed, Place, Program, ask
 
@@ -79,12 +81,7 @@ class Java(Library):
 
 
 class Curator(Java):
-    name, title, kind = "curator", "Curator 5.9, `ensembleTracker(false)`", "curator"
-
-
-class CuratorDefaults(Java):
-    name, title, kind = "curator-defaults", "Curator 5.9, defaults", "defaults"
-    stranded_by = ("terminated",)
+    name, title, kind = "curator", "Curator 5.9, defaults", "curator"
 
 
 class C(Library):
@@ -104,3 +101,16 @@ class Go(Library):
 class GoDefaults(Go):
     name, title, kind = "go-defaults", "go-zookeeper 1.0, defaults", "defaults"
     stranded_by = ("change", "majority", "terminated")
+
+
+class GoBalanced(Go):
+    name, title, kind = "go-balanced", "go-zookeeper 1.0, defaults, load balancer", "defaults"
+    needs = ("haproxy",)
+
+    def start(self) -> None:
+        self._balancer = ExitStack()
+        self._process = self.run(self._balancer.enter_context(load_balancer(self.folder, self.place.in_service)), self._path)
+
+    def stop(self) -> None:
+        super().stop()
+        self._balancer.close()

@@ -29,6 +29,7 @@ class Place(NamedTuple):
     hosts: Path  # the DNS records, in the form of /etc/hosts
     folder: Path
     operator: Callable[[], AbstractContextManager[Any]]  # opens a session with kazoo
+    in_service: Callable[[], set[str]]  # the addresses of the instances that the group has in service
 
 
 def built(source: str) -> Path:
@@ -56,6 +57,7 @@ class Program(ABC):
     name: str
     title: str
     source = ""  # the argument of programs/build
+    needs: tuple[str, ...] = ()  # more such arguments
     stranded_by: tuple[str, ...] = ()  # the faults after which it is known to need a restart
     steps = ""  # what `mend` does
 

@@ -143,12 +143,17 @@ def hosts_file(file: Path, connect: str) -> Iterator[Path]:
         follower.join()
 
 
+def in_service(zk: Group) -> set[str]:
+    ids = {state.instance.id for state in list(zk.asg.instance_states) if state.lifecycle_state == "InService"}
+    return {machine.address for machine in list(zk.machines.values()) if machine.instance_id in ids}
+
+
 def play(zk: Group, programs: Sequence[type[Program]], faults: Sequence[Fault], folder: Path) -> Iterator[list[Cell]]:
     """Yield for each fault the cell of each program. All programs use the ensemble at once. Raises Failed."""
     with ExitStack() as stack:
         connect = stack.enter_context(connect_string(zk))
         hosts = stack.enter_context(hosts_file(folder / "hosts", connect))
-        place = Place(connect, hosts, folder, lambda: ensemble.client(zk.leader().address))
+        place = Place(connect, hosts, folder, lambda: ensemble.client(zk.leader().address), lambda: in_service(zk))
         pool = stack.enter_context(ThreadPoolExecutor(len(programs)))
         running = [stack.enter_context(closing(Busy(program(place)))) for program in programs]
 

@@ -1,17 +1,23 @@
 """`make apps` with kazoo and Curator, and what its cells say."""
 
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
-from kazoo.security import make_acl
+from kazoo.exceptions import NoAuthError
 
 from tests.apps.faults import FAULTS, three
-from tests.apps.libraries import Curator, CuratorDefaults, Kazoo
+from tests.apps.libraries import Curator, Kazoo
 from tests.apps.program import built
 from tests.apps.run import experienced, play
 from tests.lab import ensemble
 from tests.lab.errors import NotPossibleHere
+from tests.lab.machines import CHECKOUT
 from tests.lab.region import Region
+from zkboot.zookeeper import membership
+
+RELEASE = "8c7f8a9"  # 0.7.0
 
 
 @pytest.mark.parametrize(
@@ -33,18 +39,24 @@ def test_kazoo_and_curator_stay_correct_when_a_majority_is_lost_with_writes(tmp_
     except NotPossibleHere as error:
         pytest.skip(f"SKIPPED, NOT PROVED: Curator cannot be built here: {error}")
     with Region() as region:
-        (cells,) = play(three(region), [Kazoo, Curator], [fault for fault in FAULTS if fault.name == "majority"], tmp_path)
+        zk = three(region)
+        (cells,) = play(zk, [Kazoo, Curator], [fault for fault in FAULTS if fault.name == "majority"], tmp_path)
+        for machine in zk.living:
+            with ensemble.client(machine.address) as client, pytest.raises(NoAuthError):
+                client.get("/zookeeper/config")  # so Curator keeps the names
+        without_secrets = membership.view(zk.leader().address, ensemble.CLIENT_PORT, 30.0)
+        assert len(without_secrets.configuration.voters) == 3
     assert all(cell.text.startswith("reconnects") for cell in cells), cells
 
 
 @pytest.mark.long
-def test_curator_with_its_defaults_keeps_the_names_if_it_cannot_read_the_configuration(tmp_path: Path) -> None:
-    """The ACL of docs/clients.md. The lab's own clients read the configuration as the super user."""
+def test_curator_outlives_all_members_and_the_way_back_to_the_former_release(tmp_path: Path) -> None:
+    archive = subprocess.run(["git", "-C", CHECKOUT, "archive", RELEASE, "zkboot", "tests"], capture_output=True, check=True)
+    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive.stdout, check=True)
+    former = ("/usr/bin/env", f"PYTHONPATH={tmp_path}", sys.executable, "-P", "-m", "tests.lab.node")
+    faults = {fault.name: fault for fault in FAULTS}
     with Region() as region:
         zk = three(region)
-        password = region.client("ssm").get_parameter(Name="/zkboot/zk/super", WithDecryption=True)["Parameter"]["Value"]
-        zk.client_options["auth_data"] = [("digest", f"super:{password}")]
-        with ensemble.client(zk.leader().address, **zk.client_options) as client:
-            client.set_acls("/zookeeper/config", [make_acl("world", "anyone")])
-        ((cell,),) = play(zk, [CuratorDefaults], [fault for fault in FAULTS if fault.name == "terminated"], tmp_path)
-    assert cell.text.startswith("reconnects")
+        for (cell,) in play(zk, [Curator], [faults["terminated"], faults["change"]], tmp_path):
+            assert cell.well, cell.text
+            zk.plan = zk.plan._replace(command=former)

@@ -11,11 +11,11 @@ import org.apache.zookeeper.Watcher;
 import org.apache.zookeeper.ZooDefs;
 import org.apache.zookeeper.ZooKeeper;
 
-/** Client HOSTS PATH plain|curator|defaults: a library's user, as tests/apps/libraries.py describes it. */
+/** Client HOSTS PATH plain|curator: a library's user, as tests/apps/libraries.py describes it. */
 public class Client {
     public static void main(String[] arguments) throws Exception {
         String hosts = arguments[0], path = arguments[1], kind = arguments[2];
-        Callable<String> work = kind.equals("plain") ? new Plain(hosts, path) : curator(hosts, path, kind.equals("defaults"));
+        Callable<String> work = kind.equals("plain") ? new Plain(hosts, path) : curator(hosts, path);
         for (Scanner lines = new Scanner(System.in); lines.hasNextLine(); lines.nextLine()) {
             try {
                 System.out.println("ok " + work.call());
@@ -27,9 +27,8 @@ public class Client {
     }
 
     /** Draws its numbers under a lock, so a lock without an owner stops it. */
-    static Callable<String> curator(String hosts, String path, boolean defaults) {
-        var builder = CuratorFrameworkFactory.builder().connectString(hosts).retryPolicy(new RetryOneTime(500));
-        CuratorFramework client = (defaults ? builder : builder.ensembleTracker(false)).build();
+    static Callable<String> curator(String hosts, String path) {
+        CuratorFramework client = CuratorFrameworkFactory.newClient(hosts, new RetryOneTime(500));
         client.start();
         CuratorCache cache = CuratorCache.build(client, path, CuratorCache.Options.SINGLE_NODE_CACHE);
         cache.start();
