@@ -29,11 +29,11 @@ SMALL_BATCHES = {"zookeeper": {"extra": {"maxBatchSize": 5}}}  # for `overload`:
 def heals(zk: Group, name: str) -> float:
     """Only the server with the fault is restarted. Returns the seconds until a client of each member writes again."""
     role, fault = FAULTS[name]
-    zk.wait_until(lambda: zk.in_service(3) and all(map(writes, zk.living)), "all take writes", SECONDS)
+    zk.wait_until(lambda: zk.in_service(3) and all_write(zk), "all take writes", SECONDS)
     victim, before, began = zk.leader() if role == "leader" else zk.followers()[-1], servers(zk), time.monotonic()
     with fault(victim.server_pid):
         zk.wait_until(lambda: servers(zk) != before, "a server is stopped", SECONDS)
-        zk.wait_until(lambda: all(map(writes, zk.living)), "all take writes again", SECONDS)
+        zk.wait_until(lambda: all_write(zk), "all take writes again", SECONDS)
     assert [machine for machine, pid in servers(zk).items() if pid != before[machine]] == [victim]
     return time.monotonic() - began
 
@@ -59,15 +59,19 @@ def overload(zk: Group, seconds: float) -> int:
             slow.enter_context(faults.stuck(pid, faults.FSYNC, 0.01))
         end = time.monotonic() + seconds
         while time.monotonic() < end:
-            late += not writes(zk.living[late % 3])
+            late += not writes(zk, zk.living[late % 3])
             assert servers(zk) == before
     return late
 
 
-def writes(machine: Machine) -> bool:
+def all_write(zk: Group) -> bool:
+    return all(writes(zk, machine) for machine in zk.living)
+
+
+def writes(zk: Group, machine: Machine) -> bool:
     with suppress(KazooException, KazooTimeoutError):
         if machine.answer():
-            with ensemble.client(machine.address, 5) as client:
+            with ensemble.client(machine.address, 5, **zk.client_options) as client:
                 return bool(client.set_async("/", b"").get(timeout=5))
     return False
 

@@ -3,17 +3,14 @@
 Each alarm rings in its own situation, and none rings while all is well.
 """
 
-import json
 import shutil
-import socket
 import tempfile
-import threading
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 
+from tests.gray.watched import Lines
 from tests.lab.errors import NotPossibleHere
 from tests.lab.group import Group
 from tests.lab.machines import Machine
@@ -30,32 +27,6 @@ ALARMS = alarms()
 LONGEST = max(alarm.minutes for alarm in ALARMS.values())
 FULL_HERE = shutil.disk_usage("/").used / shutil.disk_usage("/").total > 0.75
 CLUSTER = "zk"
-
-
-class Lines:
-    """A replacement for journald that receives zkboot's figures. It keeps the newest figures of each instance."""
-
-    def __init__(self, path: Path) -> None:
-        self.path = path
-        self.count: dict[str, int] = {}
-        self.newest: dict[str, dict[str, Any]] = {}
-        self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-        self._socket.bind(str(path))
-        self._thread = threading.Thread(target=self._take, daemon=True)
-        self._thread.start()
-
-    def _take(self) -> None:
-        while entry := self._socket.recv(1 << 20).decode():
-            fields = dict(line.split("=", 1) for line in entry.splitlines())
-            assert fields["SYSLOG_IDENTIFIER"] == "zkboot-metrics"
-            told = json.loads(fields["MESSAGE"])
-            self.newest[told["Instance"]] = told
-            self.count[told["Instance"]] = self.count.get(told["Instance"], 0) + 1
-
-    def close(self) -> None:
-        socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(b"", str(self.path))
-        self._thread.join()
-        self._socket.close()
 
 
 @pytest.fixture(scope="module")
