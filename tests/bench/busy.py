@@ -28,6 +28,7 @@ from zkboot.restore import history, moment, top
 from zkboot.restore.unpack import NodeBackups
 from zkboot.settings.keys import Backup
 from zkboot.stream import purge, segments, sent
+from zkboot.upkeep.schedule import TIMER_PERIOD
 from zkboot.zookeeper import formats, rewind
 from zkboot.zookeeper.znodes import Depth
 
@@ -36,6 +37,7 @@ EPOCH = rewind.EPOCH_MARGIN + 1
 LEAF = f"{tables.TABLES[7]}/pointer"
 JOBS = ("backup", "show", "history", "top", "restore")
 DISK, SYSTEM = 20 << 30, 3 << 30  # bytes of the default volume, and of the system on it
+WORST = int(TIMER_PERIOD) * tables.RATE  # transactions since the last backup, just before the next one
 LOADING = 1800  # seconds
 
 
@@ -185,7 +187,7 @@ def of_size(znodes: int, transactions: int, samples: int, step: Step, server: bo
 
 
 def busy(samples: int, step: Step) -> Figures:
-    return of_size(1_000_000, 2_000_000, samples, step, server=True)
+    return of_size(1_000_000, WORST, samples, step, server=True)
 
 
 def huge(samples: int, step: Step) -> Figures:
