@@ -1,6 +1,7 @@
 """The output of --json is what docs/json.schema.json says, and has all that 0.7.0 printed."""
 
 import json
+import os
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,6 +17,7 @@ from zkboot.aws.logs import StoredEvent
 from zkboot.cli import log_search, output
 from zkboot.cli.status import Next, Status, Stream
 from zkboot.loop.pause import Pause
+from zkboot.migrate import former_server
 from zkboot.model import Archive, Backup, Comparison, ConditionAge, Foreign, Holds, Intent, Origin, Report, Unknown
 from zkboot.tls.status import TlsStatus
 
@@ -88,3 +90,16 @@ def test_the_page_names_each_kind_of_line_with_keys_that_it_has() -> None:
     assert set(rows) == {kind["$ref"].rpartition("/")[2] for kind in SCHEMA["anyOf"]}
     for kind, text in rows.items():
         assert set(re.findall(r"`(\w+)`", text)) <= set(SCHEMA["$defs"]["unmet" if kind == "why" else kind]["properties"])
+
+
+def test_the_check_before_an_adoption(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "zkboot.toml").touch()
+    (tmp_path / "conf").mkdir()
+    (tmp_path / "conf/zoo.cfg").touch()
+    former = former_server.Former(1, os.geteuid(), (), f"{tmp_path}/conf/zoo.cfg", {"dataDir": f"{tmp_path}/data"}, "", "")
+    monkeypatch.setattr(former_server, "find", lambda node: former)
+    main(["adopt", "--check", "--json", "--config", f"{tmp_path}/zkboot.toml"])
+    (told,) = checked("".join(capsys.readouterr()), "adoption", CLOSED)
+    assert told["obstacles"] and "data_dir" in told["settings"]

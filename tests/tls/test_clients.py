@@ -1,5 +1,6 @@
 """An operator gives applications their own certificates, on real servers."""
 
+import subprocess
 from collections.abc import Iterator
 
 import pytest
@@ -7,9 +8,11 @@ from kazoo.exceptions import KazooException, NoAuthError
 from kazoo.handlers.threading import KazooTimeoutError
 from kazoo.security import make_acl
 
+from tests.cli.schema import checked
+from tests.cli.test_json import CLOSED
 from tests.lab import ensemble
 from tests.lab.group import Group
-from tests.lab.settings import PATIENT, merged
+from tests.lab.settings import PATIENT, merged, zookeeper_home
 from tests.remote.laptop import CLUSTER, Account, Agents, account, zkboot
 from tests.scenarios.story import LONG
 
@@ -73,3 +76,35 @@ def test_a_revoked_certificate_is_refused_and_the_others_are_untouched(region: A
         assert not gets_in(zk, kafka) and not gets_in(zk, shared)
         assert staying.get("/solr") and fetched(zk, "clients/solr") == solr and zk.living[0].server_pid == server
     assert [line.split()[0] for line in done("client", "list").splitlines()] == ["name", "kafka", "solr"]
+    assert len(checked(done("client", "list", "--json"), "clients", CLOSED)[0]["clients"]) == 2
+
+
+def in_java(zk: Group, options: dict[str, object], *lines: str) -> str:
+    """The output of ZooKeeper's own client, with the flags that docs/clients.md names."""
+    flags = ["client.secure=true", "clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty"]
+    flags += [f"ssl.{store}.location={options['certfile']}" for store in ("keyStore", "trustStore")]
+    java = ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{zookeeper_home()}/lib/*", *(f"-Dzookeeper.{flag}" for flag in flags)]
+    asked, typed = [*java, "org.apache.zookeeper.ZooKeeperMain", "-server", zk.living[0].address], "\n".join([*lines, "quit\n"])
+    ended = subprocess.run(asked, input=typed, capture_output=True, text=True, timeout=LONG, check=False)
+    return ended.stdout + ended.stderr
+
+
+@pytest.mark.long
+def test_the_java_client_has_its_own_identity_until_it_is_revoked(region: Account, monkeypatch: pytest.MonkeyPatch) -> None:
+    Agents(region, monkeypatch)
+    zk = region.cluster(1, settings=merged(PATIENT, {"zookeeper": {"tls": "required"}}))
+    zk.wait_until(lambda: zk.in_service(1), "it serves", LONG)
+    for name in ("kafka", "solr"):
+        done("client", "issue", name)
+    kafka, solr, shared = (fetched(zk, name) for name in ("clients/kafka", "clients/solr", "client"))
+    zk.wait_until(lambda: gets_in(zk, solr), "the server knows both", LONG)
+    said = in_java(zk, kafka, "create /open for-all", "create /kafka its-own auth::cdrwa", "getAcl /kafka")
+    with ensemble.client(zk.living[0].address, 30, **kafka) as same:
+        assert same.get_acls("/kafka")[0] == [make_acl("x509", "CN=kafka,O=orders", all=True)], said
+    for name, revoked, other in (("kafka", kafka, shared), ("shared", shared, solr)):
+        done("client", "revoke", name, *CONFIRM)
+        zk.wait_until(lambda revoked=revoked: not gets_in(zk, revoked), "the server knows it", LONG)
+        said = in_java(zk, revoked, "get /open")
+        assert "for-all" not in said and "KeeperErrorCode" in said
+        said = in_java(zk, other, "get /open", "get /kafka")
+        assert "for-all" in said and "Insufficient permission : /kafka" in said
