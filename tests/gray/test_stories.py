@@ -67,6 +67,24 @@ def test_with_required_tls_an_observer_local_sessions_and_prometheus(region: Reg
 
 
 @pytest.mark.long
+def test_a_stuck_leader_is_named_and_can_be_terminated(region: Region, watched: Watched) -> None:
+    zk = watched.group(3, {})
+    zk.wait_serving(3)
+    leader, (follower, _) = zk.leader(), zk.followers()
+    assert follower.zkboot("pause").returncode == 0
+    with every_write_kept(zk), faults.stuck(leader.server_pid, faults.REQUESTS_OF_A_LEADER):
+        watched.wait_alarm("no-quorum")
+        for machine in (leader, follower):
+            status = machine.zkboot("status")
+            assert status.returncode == 3 and f"quorum: unknown: the leader at {leader.address}" in status.stdout
+        region.take(leader)
+        assert follower.zkboot("resume").returncode == 0
+        hear(leader, "leaves the configuration", region, LONG)
+        zk.wait_serving(3, LONG)
+    created_once(zk)
+
+
+@pytest.mark.long
 def test_a_member_with_a_read_only_disk_asks_for_its_replacement(region: Region) -> None:
     zk = region.group(3, settings=merged(SETTINGS, {"ensemble": {"replace_after": 20}}))
     zk.wait_serving(3)
@@ -91,6 +109,7 @@ def test_two_of_three_hang_and_the_successor_gives_the_command(region: Region, w
         region.autoscaling.fail(machine.instance_id)
     first, second = hanging
     zk.wait_until(lambda: region.lifecycle(first) == "Terminating:Wait", "Auto Scaling takes the first")
+    region.autoscaling.complete("zk", "zkboot-terminate", first.instance_id, "CONTINUE")  # as its timeout does
     (successor,) = zk.wait_until(new, "one successor is launched")
     hear(successor, f"`aws ec2 terminate-instances --instance-ids {second.instance_id}`", region, LONG)
     assert region.lifecycle(second) == "InService"
