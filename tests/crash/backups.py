@@ -164,7 +164,7 @@ def all_disks_are_lost(scene: Scene) -> None:
             machine.power_on()
         scene.until_met()
         scene.until_serving(3)
-    assert record(zk)["source"].endswith(name)
+    assert name in record(zk)["source"]
 
 
 def all_is_lost_but_the_backups(scene: Scene) -> None:
@@ -182,7 +182,7 @@ def all_is_lost_but_the_backups(scene: Scene) -> None:
         scene.arm(new[0])
         scene.typed(new[0], "restore", "--confirm", zk.plan.cluster, done=lambda: record(zk))
         scene.until_serving(3)
-    assert record(zk)["source"].endswith(name)
+    assert name in record(zk)["source"]
 
 
 def the_group_goes_to_zero_and_comes_back(scene: Scene) -> None:

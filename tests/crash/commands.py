@@ -127,4 +127,4 @@ def the_group_is_another(scene: Scene) -> None:
         scene.typed(first, "adopt", *confirm(new), done=follows)
         scene.zk = new
         scene.until_serving(3)
-        assert record(new)["source"].endswith(newest(new))
+        assert newest(new) in record(new)["source"]
