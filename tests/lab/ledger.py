@@ -118,6 +118,10 @@ class Ledger:
         begun = self._now()
         self._wait(lambda: self._since(begun) >= 2, "the ledger's writes are acknowledged", deadline)
 
+    def stop(self) -> None:
+        """Close the client now. The end of the block still reads everything back."""
+        self._ended.set()
+
     @contextmanager
     def rest(self) -> Iterator[None]:
         """Write nothing inside this block."""

@@ -102,9 +102,10 @@ def main() -> int:
     code = image.state(TEMPLATE.read_text())
     try:
         with Lab(architecture, lambda line: console.print(f"{'':9}{line}", style="dim", soft_wrap=True)) as lab:
-            played.play_all(console, results, chosen, lab.play, code)
-    except played.Stopped:
-        return 130
+            try:
+                played.play_all(console, results, chosen, lab.play, code)
+            except played.Stopped:  # no failure, so the region keeps no copy of its files
+                return 130
     except LabError as error:
         print("\n".join([str(error), *getattr(error, "__notes__", ())]), file=sys.stderr)
         return 1

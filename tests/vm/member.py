@@ -1,5 +1,6 @@
 """The one member that all stories share, because a boot takes minutes."""
 
+import math
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
@@ -23,7 +24,7 @@ class Member:
         self.group = group
         self.region = group.region
         self.tell = tell
-        self.boot_instructions = 0  # of the last boot, until it served
+        self.boot_instructions = math.inf  # of the shortest boot so far, until it served
         self._ledgers: list[Ledger] = []
 
     @property
@@ -44,13 +45,13 @@ class Member:
         assert self.machine.on, "the emulator has ended"
         return ensemble.ask(self.machine.address, SLOWER) is not None
 
-    def wait_booted(self) -> None:
+    def wait_serving(self) -> None:
         self.wait(self.serves, "the member serves")
-        self.boot_instructions = self.machine.instructions
+        self.boot_instructions = min(self.boot_instructions, self.machine.instructions)
 
     def wait_in_service(self) -> None:
         """Wait for the end of a first boot."""
-        self.wait_booted()
+        self.wait_serving()
         self.wait(lambda: self.region.lifecycle(self.machine) == "InService", "the instance is in service")
         self.machine.shell("until [ -e /run/cloud-init/result.json ]; do sleep 1; done")
 
@@ -75,7 +76,8 @@ class Member:
     def writing(self, before: int = 100) -> Iterator[Callable[[], int]]:
         """Let clients write, and begin the block after so many writes. Yields a function that counts the acknowledged writes.
 
-        At the end each of them must be there, and those of earlier stories too.
+        At the end the member must serve, and have each of them, and those of earlier stories too. The clients end first, because
+        their attempts to connect would make an emulated server's start several times longer.
         """
         with ExitStack() as stack:
             ledgers = [Ledger(self.group, earlier=[] if n else self._ledgers, pause=0, slower=SLOWER) for n in range(WRITERS)]
@@ -87,6 +89,9 @@ class Member:
 
             self.wait(lambda: acknowledged() >= before, f"{before} writes are acknowledged", 0.01)
             yield acknowledged
+            for ledger in ledgers:
+                ledger.stop()
+            self.wait_serving()
             self.tell("reading each acknowledged write back")
         self._ledgers += ledgers[1:]
         for ledger in ledgers:

@@ -42,8 +42,7 @@ def metadata(member: Member) -> str:
     member.region.metadata_outage(machine)
     with member.writing() as acknowledged:
         machine.reboot()
-        member.wait_booted()
-        seconds = member.uptime()
+    seconds = member.uptime()
     member.region.metadata_back(machine)
     assert seconds < CLOUD_INIT_WAITS, f"the boot has waited: the member served after {seconds:.0f} s of its clock"
     return f"it served after {seconds:.0f} s of its clock; {acknowledged()} writes acknowledged, none lost"
@@ -58,7 +57,6 @@ def cuts(member: Member) -> str:
         for part in parts:
             cut_a_boot(member, part)
         machine.power_on()
-        member.wait_booted()
     member.expect_no_failed_unit()
     moments = ", ".join(f"{part:.0%}" for part in parts)
     return f"cuts after {writes} writes, and at {moments} of a boot; {acknowledged()} writes acknowledged, none lost"
@@ -73,14 +71,12 @@ def cut_a_boot(member: Member, part: float) -> None:
 
 def hang(member: Member) -> str:
     """Both volumes hang under writes. Nothing is acknowledged, zkboot says so, and the member returns with the volumes."""
-    with member.writing() as acknowledged:
-        with member.machine.hanging([VOLUME, LOG_VOLUME]):
-            before = acknowledged()
-            member.wait(lambda: member.logged(HANGS), "zkboot logs that the disk hangs", 10)
-            # A client may have had one answer on its way, and one write in the last request that the disk has answered.
-            assert acknowledged() - before <= 2 * WRITERS, f"{acknowledged() - before} writes were acknowledged without a disk"
-            member.wait(lambda: member.logged('"Impaired": 1'), "the metric Impaired says so too", 10)
-        member.wait(lambda: acknowledged() > before + 100, "clients write again")
+    with member.writing() as acknowledged, member.machine.hanging([VOLUME, LOG_VOLUME]):
+        before = acknowledged()
+        member.wait(lambda: member.logged(HANGS), "zkboot logs that the disk hangs", 10)
+        # A client may have had one answer on its way, and one write in the last request that the disk has answered.
+        assert acknowledged() - before <= 2 * WRITERS, f"{acknowledged() - before} writes were acknowledged without a disk"
+        member.wait(lambda: member.logged('"Impaired": 1'), "the metric Impaired says so too", 10)
     return f"{acknowledged()} writes acknowledged, none lost; zkboot: {member.logged(HANGS)}"
 
 
@@ -99,7 +95,7 @@ def button(member: Member) -> str:
         member.wait(lambda: new.instructions and new.written(VOLUME), "the successor formats its data volume", 0.2)
         new.power_cut()
         new.power_on()
-        member.wait_in_service()
+    member.wait_in_service()
     said = re.search(r".*nothing was lost.*", new.shell("cat /var/log/cloud-init-output.log; journalctl -o cat -t zkboot"))
     assert said, "the successor does not say that nothing was lost"
     return f"{acknowledged()} writes acknowledged, none lost; zkboot: {said[0]}"
