@@ -446,6 +446,7 @@ class Limits(NamedTuple):
     canary: float = 60.0  # how long the canary is compared with the others; 0 is off
     any_age: bool = False  # `auto_restore` is not set, so it does not limit a restore that loses nothing
     replace_after: float = 0.0  # a member that has not served for so long asks for its own replacement; 0 is off
+    named: float = 0.0  # how long DNS may still name a member that has left; 0 without DNS records
 
 
 class Places(NamedTuple):

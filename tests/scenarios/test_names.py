@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 from kazoo.client import KazooClient
+from kazoo.protocol.states import KazooState
 
 from tests.apps.lab import NAME, hosted, records
 from tests.lab.group import Group
@@ -54,8 +55,7 @@ def java_client(region: Region, zone: str, folder: Path) -> Iterator[subprocess.
     region.wait_until(hosts.exists, "the JVM has addresses")
     jars = ":".join(map(str, (zookeeper_home() / "lib").glob("*.jar")))
     options = ["-Xmx64m", f"-Djdk.net.hosts.file={hosts}", "-Dsun.net.inetaddr.ttl=1", "-cp", jars]
-    # Java divides the session timeout among the entries, so it gives up on a dead host in time.
-    main = ["org.apache.zookeeper.ZooKeeperMain", "-timeout", "40000", "-server", ",".join([f"{NAME}:2181"] * 3)]
+    main = ["org.apache.zookeeper.ZooKeeperMain", "-timeout", "40000", "-server", f"{NAME}:2181"]
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
     with subprocess.Popen(["java", *options, *main], text=True, **pipes) as shell:
         try:
@@ -91,13 +91,17 @@ def lead_to_the_members(found: dict[str, set[str]], zk: Group) -> bool:
 @pytest.mark.long
 def test_clients_that_know_one_name_outlive_the_replacement_of_all_members(region: Region, zone: str, tmp_path: Path) -> None:
     settings = {"dns": {"zone_id": zone, "name": NAME}, "zookeeper": {"max_session_timeout": 40_000}}  # as in production
+    settings["timing"] = {"consistency": 15}  # so long a member that has left waits for DNS, also on a busy machine
     zk = region.group(3, settings=settings)
     zk.wait_serving(3)
     zk.wait_until(lambda: lead_to_the_members(names(region, zone), zk), "the names lead to the members")
+    lost: list[str] = []
     client = KazooClient(hosts=f"{NAME}:2181", timeout=40.0)
+    client.add_listener(lambda state: lost.append(state) if state == KazooState.LOST else None)
     client.start(timeout=60)
     try:
-        client.create("/here")  # not ephemeral: kazoo may wait for a dead host until its session is over
+        session = client.client_id
+        client.create("/here", ephemeral=True)
         before = {machine.address for machine in zk.living}
         with java_client(region, zone, tmp_path) as shell:
             ask(shell, "create -e /java", "Created /java")
@@ -106,8 +110,8 @@ def test_clients_that_know_one_name_outlive_the_replacement_of_all_members(regio
             assert not before & {machine.address for machine in zk.living}
             ask(shell, "stat /java", "ephemeralOwner = 0x")
         zk.wait_until(lambda: lead_to_the_members(names(region, zone), zk), "the names lead to the new members")
-        zk.wait_until(lambda: client.connected, "kazoo is back")
         assert client.retry(client.exists, "/here") is not None
+        assert (client.client_id, lost) == (session, [])
     finally:
         client.stop()
         client.close()

@@ -164,3 +164,14 @@ def test_a_majority_in_one_zone(nodes: list[Node], zones: str, subnets: int, cro
     assert isinstance(seen.record, model.Record) and isinstance(seen.group, model.Group)
     record = seen.record._replace(members={i: claim._replace(zone=zones[i - 1]) for i, claim in seen.record.members.items()})
     assert crowded_zone(ClusterView(seen._replace(record=record, group=seen.group._replace(zones=subnets)))) == crowded
+
+
+@pytest.mark.parametrize("name", ["", "zk.orders.internal"])
+def test_a_member_that_has_left_stays_while_dns_may_name_it(directed: Director, name: str) -> None:
+    sim = directed.sim
+    sim.settings = sim.settings._replace(dns=sim.settings.dns._replace(name=name))
+    directed.grow(5)
+    sim.scale(3)
+    directed.ends_well()
+    assert len(sim.living()) == 3
+    assert any("until DNS no longer names it" in line for line in sim.story) == bool(name)

@@ -4,7 +4,7 @@ table.py is the whole policy on one page. cluster_view.py has the terms that its
 """
 
 from zkboot.model import Decision, DiskState, Holds, Observation, Unknown
-from zkboot.policy import canary, health, joining
+from zkboot.policy import canary, health, joining, terminating
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.reports import due_report, report_of, with_report
 from zkboot.policy.table import BY_NUMBER, ROWS, RULES, Row, why_not
@@ -12,6 +12,7 @@ from zkboot.policy.terms import (
     ALONE,
     AS_GOOD,
     DIFFERS,
+    LEFT,
     NO_QUORUM,
     SILENT,
     STUCK,
@@ -60,6 +61,7 @@ def conditions(w: ClusterView) -> tuple[str, ...]:
     held = [name for name in w.seen.condition_ages if name not in (STUCK, DIFFERS, UNWELL)]
     found = [SILENT] if w.seen.server.running and not w.serves else []
     found += health.ailments(w)
+    found += [LEFT] if w.seen.limits.named and terminating.has_left(w) else []
     found += [UNSEEN] if w.quorum is None else []
     if isinstance(w.seen.quorum, Unknown):
         return (*found, *(name for name in held if name not in (NO_QUORUM, SILENT, UNSEEN) and not name.startswith(TOO_FEW)))

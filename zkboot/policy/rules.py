@@ -5,7 +5,8 @@ from zkboot.policy import rolling
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.health import differs
 from zkboot.policy.member import launching
-from zkboot.policy.terms import UNWELL
+from zkboot.policy.shared import lasting
+from zkboot.policy.terms import LEFT, UNWELL
 
 STARTS = 5  # after this many failed starts in a row, the server is started less often
 # What waits during a pause. Everything else only reports, ends what was begun, or stops what must not run.
@@ -50,6 +51,14 @@ def restart_waits(w: ClusterView, d: Decision) -> Decision:
 def replace_later(w: ClusterView, d: Decision) -> Decision:
     again = w.seen.pause or d.action is Action.REPLACE
     return d._replace(conditions=tuple(name for name in d.conditions if name != UNWELL)) if again else d
+
+
+def outlive_names(w: ClusterView, d: Decision) -> Decision:
+    """A running instance refuses a client at once. An ended one is silent, and some clients wait until their session is over."""
+    named = w.seen.limits.named
+    if d.action is not Action.LET_GO or LEFT not in d.conditions or lasting(w, LEFT, named):
+        return d
+    return waiting(d, f"waiting: this member has left, and its instance stays for {named:.0f} s, until DNS no longer names it")
 
 
 def keep_hook(w: ClusterView, d: Decision) -> Decision:

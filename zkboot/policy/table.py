@@ -379,6 +379,7 @@ RULES = {
     rules.symptoms: "A server with a bad pulse is not healthy. Overload, a tree that differs and a full heap are warnings.",
     rules.restart_waits: "A healthy member with a rolling restart ahead says what it waits for.",
     rules.replace_later: "The time until a replacement begins again after a pause, and after each request.",
+    rules.outlive_names: "With DNS records, a member that has left lets its termination continue only after 90 seconds.",
     rules.keep_hook: "Extend the lifecycle hook if this instance cannot go yet, or is new and has data, restores or is paused.",
     rules.mark_replaced: "If the disk's generation was replaced, first note that on the disk: S3 may be away at the next start.",
 }

@@ -22,6 +22,14 @@ def is_dispensable(w: ClusterView) -> bool:
     return w.seen.terminating is True and w.quorum is not None and w.group is not None and w.group.desired > 0 and can_go(w)
 
 
+def has_left(w: ClusterView) -> bool:
+    """Auto Scaling waits for this former member, whose server is stopped, and the others go on serving."""
+    own = w.group.instances.get(w.seen.me.instance_id) if w.group and w.group.desired else None
+    if own is None or own.lifecycle != "Terminating:Wait" or w.quorum is None:
+        return False
+    return w.seen.disk.state is DiskState.DATA and not w.seen.server.running and place(w) is None
+
+
 def go(w: ClusterView) -> Decision:
     if holds_nothing(w):
         return say(Action.LET_GO, f"{TERMINATING}. It holds no cluster data, so it may go")

@@ -11,6 +11,7 @@ SILENT = "own server silent"  # it runs but does not serve
 STUCK = "own server stuck"  # it says that it serves, and does not work
 DIFFERS = "own tree differs"
 UNWELL = "only own server down"
+LEFT = "own server has left"
 AS_GOOD = "canary as good as the others"
 
 ADOPTED = "adopt"  # the record's source for an ensemble that was built without zkboot

@@ -242,6 +242,7 @@ class Settings(NamedTuple):
             backups=self.backup.interval > 0,
             ports=Ports(self.zookeeper.client_port, self.zookeeper.quorum_port, self.zookeeper.election_port),
             canary=self.timing.canary,
+            named=min(90.0, self.timing.consistency) if self.dns.name else 0.0,  # a minute for Route 53, then the records' TTL
         )
 
 
