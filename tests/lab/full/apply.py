@@ -9,6 +9,7 @@ import os
 import shlex
 import shutil
 import subprocess
+import sys
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -86,6 +87,14 @@ class Applied:
             raise LabError(f"terraform destroy failed ({done.returncode}):\n{done.stderr}")
         return self.resources()
 
+    def uninstall(self) -> None:
+        """Destroy all of the module but its bucket, as docs/operations.md says."""
+        self._well("destroy", "-auto-approve", "-input=false", "-target=module.zookeeper.terraform_data.cluster")
+
+    def zkboot(self, *arguments: str) -> str:
+        """Run `zkboot --cluster` on the operator's machine, and return its output."""
+        return self._typed([sys.executable, "-m", "zkboot", *arguments, "--cluster", self.group.plan.cluster])
+
     def resources(self) -> list[str]:
         """Return the addresses of the resources in the state that exist in AWS."""
         listed = self._well("state", "list").split()
@@ -127,11 +136,12 @@ class Applied:
         self.region.wait_until(lambda: key in self.region.groups, "the observers' group launches")
         return self.region.groups[key]
 
-    def _typed(self, command: list[str]) -> None:
+    def _typed(self, command: list[str]) -> str:
         environment = {**os.environ, **self._stack.environment}
         done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
         if done.returncode:
             raise LabError(f"{shlex.join(command)} failed ({done.returncode}): {done.stderr.strip()}")
+        return done.stdout
 
     def _well(self, *arguments: str) -> str:
         done = self._stack.run(*arguments)

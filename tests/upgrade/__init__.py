@@ -1,0 +1,1 @@
+"""Upgrades from a released version, on booted instances."""
