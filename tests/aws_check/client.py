@@ -6,7 +6,7 @@ It writes all the time and remembers each acknowledged write. The image has what
     client.py tell SINCE                   how the ensemble and the writes are, with the longest gap since then; as JSON
     client.py check                        which acknowledged writes are missing; as JSON
     client.py create|delete|exists PATH    whether the znode exists afterwards
-    client.py connects [REGION PARAMETER]  whether a member gives a session: in plain text, or with this certificate
+    client.py connects [REGION PARAMETER]  whether a member answers a read: in plain text, or with this certificate
 """
 
 import json
@@ -233,16 +233,18 @@ def znode(action: str, path: str) -> bool:
 
 
 def connects(region: str = "", parameter: str = "") -> bool:
+    """A server that requires a certificate still gives everybody a session, and ends it at the first request."""
     import boto3
+    from kazoo.exceptions import KazooException
     from kazoo.handlers.threading import KazooTimeoutError
 
     file = FOLDER / "application.pem"
     if parameter:
         fetch(boto3.client("ssm", region_name=region), parameter, file)
     try:
-        with connected(10, use_ssl=bool(parameter), certfile=str(file), keyfile=str(file)):
-            return True
-    except KazooTimeoutError:
+        with connected(10, use_ssl=bool(parameter), certfile=str(file), keyfile=str(file)) as one:
+            return one.exists_async("/").get(timeout=10) is not None
+    except (KazooException, KazooTimeoutError):
         return False
 
 

@@ -104,7 +104,7 @@ def require_tls(scene: Scene) -> None:
     expect(scene.ask("connects"), "A client in plain text is refused before TLS is required.")
     scene.stack.apply(tls="required")
     scene.until_done(3)
-    expect(not scene.ask("connects"), "A client in plain text still gets a session.")
+    expect(not scene.ask("connects"), "A client in plain text can still read.")
 
 
 def restart(scene: Scene) -> None:
