@@ -64,10 +64,11 @@ class Session:
         """The configuration and the identity znode. Raises UnknownFact."""
         from kazoo import exceptions
 
-        asked = self.client.get_async(CONFIG_NODE), self.client.get_async(IDENTITY_NODE)
-        identity = self._identity(asked[1])  # first: no request may be under way during a login
+        # Only the first request learns why a server refuses the client, and none may be under way during a login.
+        asked = self.client.get_async(IDENTITY_NODE), self.client.get_async(CONFIG_NODE)
+        identity = self._identity(asked[0])
         try:
-            return View(self._configuration(asked[0]), identity)
+            return View(self._configuration(asked[1]), identity)
         except exceptions.NoNodeError as error:
             raise UnknownFact(
                 f"{self._address} has no {CONFIG_NODE}:", "upgrade its ensemble to ZooKeeper 3.5 or newer"
