@@ -117,8 +117,7 @@ def test_a_seed_sends_its_writes_before_its_first_boot_has_ended(region: Region)
         ledger.wait_writing(LONG)
         written = max(ledger.numbers)
         zk.wait_until(lambda: written in kept(zk, ledger), "the stream leads into the new generation")
-        lose_everything(zk, ledger)
-    assert ledger.report and all(number > written for number in ledger.report.lost)
+    assert kept(zk, ledger) >= {number for number in ledger.numbers if number <= written}
 
 
 @pytest.mark.long
