@@ -79,6 +79,16 @@ def test_nothing_is_lost_if_the_ends_of_a_majority_are_known(
     assert ends_whole(directed) == whole
 
 
+def test_nothing_is_lost_although_aws_does_not_answer_at_first(directed: Director) -> None:
+    nodes = directed.grow(3)
+    directed.back_up()
+    for node in nodes:
+        node.aws = False
+    directed.sim.after(1.5, lambda: [setattr(node, "aws", True) for node in nodes])
+    shut_down(directed, *nodes)
+    assert ends_whole(directed)
+
+
 def test_a_last_report_does_not_count_if_its_server_has_run_again(directed: Director) -> None:
     nodes = directed.grow(3)
     directed.back_up()

@@ -4,6 +4,7 @@
 """
 
 from zkboot.actions.writing import put_report
+from zkboot.errors import Denied, Stale, UnknownFact
 from zkboot.model import Disk, DiskState, Holds, Observation, Process, Unknown
 from zkboot.policy import losses
 from zkboot.policy.cluster_view import ClusterView
@@ -14,10 +15,22 @@ from zkboot.steps import step
 from zkboot.world import World
 
 LOOKS = 4  # a second apart: EC2's answers may be a little behind
+PATIENCE = 40.0  # seconds in which a failure is tried again; zkboot-shutdown.service has 60
 
 
 def shut_down(world: World, settings: Settings) -> str:
-    """Returns the log message. Raises UnknownFact, Stale."""
+    """Returns the log message. No turn follows, so a failure is tried again here. Raises UnknownFact, Stale."""
+    deadline = world.clock.monotonic() + PATIENCE
+    while True:
+        try:
+            return report_and_send(world, settings)
+        except (UnknownFact, Stale) as error:
+            if isinstance(error, Denied) or world.clock.monotonic() >= deadline:
+                raise
+        world.clock.sleep(1.0)
+
+
+def report_and_send(world: World, settings: Settings) -> str:
     for _ in range(LOOKS):
         if losses.is_going(view := look(world, settings)):
             break
