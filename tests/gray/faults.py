@@ -12,6 +12,8 @@ from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from tests.lab.processes import stat
+
 # The beginnings of the names of ZooKeeper's threads
 REQUESTS_OF_A_LEADER, REQUESTS_OF_A_FOLLOWER = "ProcessThread", "FollowerRequest"
 COMMITS, FSYNC = "CommitProcessor", "SyncThread"
@@ -49,6 +51,8 @@ def _hold(thread: int, seconds: float | None, held: Future[None], over: threadin
     if LIBC.ptrace(SEIZE, thread, 0, MARK_SYSCALLS):
         held.set_exception(PermissionError(f"ptrace: {os.strerror(ctypes.get_errno())}"))
         return
+    while stat(thread)[0] == "R":  # at work it may hold a lock, and all threads that need it would stand still too
+        over.wait(0.001)
     LIBC.ptrace(INTERRUPT, thread, 0, 0)
     held.set_result(None)
     while not over.wait(0.005):
