@@ -53,6 +53,15 @@ def test_what_restarts_nothing(directed: Director, nodes: list[Node], gray: str,
     assert bool(nodes[0].files.notes["impaired"]) == (gray == "differs")
 
 
+@pytest.mark.parametrize("torn", [True, False], ids=["its log is torn", "only its memory has the data"])
+def test_the_only_voter_is_restarted_if_its_disk_can_be_mended(directed: Director, torn: bool) -> None:
+    (node,) = directed.grow(1)
+    stuck = server(node)
+    stuck.gray, node.files.damaged, node.files.torn = "stuck", True, torn
+    directed.run(100)
+    assert (not stuck.alive and directed.serves(node)) if torn else stuck.alive
+
+
 def test_a_member_does_not_leave_the_ensemble_to_a_stuck_one(directed: Director, nodes: list[Node]) -> None:
     pause.begin(nodes[0].world, "c", 3600)
     server(nodes[0]).gray, nodes[1].machine.lifecycle = "stuck", "Terminating:Wait"

@@ -60,6 +60,11 @@ def is_stuck(w: ClusterView) -> bool:
     return vitals.symptom in (Symptom.DEAF, Symptom.UNFLUSHED)
 
 
+def data_outlasts_server(w: ClusterView) -> bool:
+    """A torn log counts: it holds every write, and is mended before the next start."""
+    return w.seen.disk.state is DiskState.DATA or w.seen.disk.torn or len(known_voters(w)) > 1
+
+
 def patience(w: ClusterView) -> float:
     """Seconds for which a symptom must last. Followers wait longer by their ids, so that two do not restart at once."""
     limits = w.seen.limits

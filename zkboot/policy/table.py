@@ -140,10 +140,7 @@ ROWS = named(
         when(
             ("its server says that it serves, but its pulse shows that it is stuck", lambda w: health.is_stuck(w)),
             ("that has lasted for a third of `timing.start_limit`, or more", lambda w: lasting(w, STUCK, health.patience(w))),
-            (
-                "the data is on its disk, or on other voters",
-                lambda w: w.seen.disk.state is DiskState.DATA or len(health.known_voters(w)) > 1,
-            ),
+            ("the data is on its disk, or on other voters", lambda w: health.data_outlasts_server(w)),
         ),
         "Stop the server. The next turn starts it.",
         "A stuck leader stops all writes, and ZooKeeper elects no other.",
