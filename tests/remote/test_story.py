@@ -140,9 +140,9 @@ def test_a_halt_ends_the_wait_and_is_answered_once(zk: Group, agents: Agents) ->
         zk.region.terminate(machine)
     assert zkboot("status").code != 0, "their last metrics are still fresh"
     halted = zkboot("status", "--wait", "--timeout", "5m")
-    assert halted.code == 4 and "zkboot restore" in halted.err, halted
+    assert halted.code == 4 and "loses no write" in halted.err, "\n".join([halted.err, *(one.last_words() for one in old)])
     done("restore", *CONFIRM)
-    done("status", "--wait", "--timeout", "5m")
+    assert "nothing was lost" in done("status", "--wait", "--timeout", "5m").out
     instance, document, request = agents.sent[-1]
     in_time = decoded(request)._replace(expires=decoded(request).expires + 3600)
     assert "has arrived before" in agents.deliver(instance, document, in_time.encoded()).err

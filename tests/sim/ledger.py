@@ -163,7 +163,8 @@ class Ledger:
 
         If the backup turns out to be damaged before that, the members go on with their own data.
         """
-        self._excuse_all_but(self._sim.backups.at(new.source))
+        if new.origin is None or not new.origin.whole:
+            self._excuse_all_but(self._sim.backups.at(new.source))
 
     def _excuse_all_but(self, kept: set[int]) -> None:
         self.excused |= self.acknowledged.keys() - kept

@@ -5,8 +5,10 @@ import pytest
 from tests.sim.director import Director
 from tests.sim.files import REWOUND, NodeDisk
 from tests.sim.node import Node
+from zkboot.loop.turn import plan
 from zkboot.model import Configuration, Holds
 from zkboot.policy import losses
+from zkboot.policy.cluster_view import ClusterView
 from zkboot.record.store import report_key
 
 
@@ -147,3 +149,24 @@ def test_a_group_that_was_scaled_to_zero_comes_back_whatever_the_age(
         sim.scale(3)
         directed.ends_well()
     assert ends_whole(directed) if any_age else sim.halted_rightly()
+
+
+@pytest.mark.parametrize("whole", [True, False], ids=["the end", "the backup alone"])
+def test_the_proof_counts_for_the_restore_that_answers_a_halt(
+    directed: Director, monkeypatch: pytest.MonkeyPatch, whole: bool
+) -> None:
+    sim, old = directed.sim, directed.grow(3)
+    directed.back_up()
+    directed.run(5)
+    limits = sim.settings.limits()._replace(auto_restore=0.0, any_age=False)
+    monkeypatch.setattr(type(sim.settings), "limits", lambda self: limits)
+    sim.fleet.frozen = False
+    shut_down(directed, *old)
+    directed.wait(lambda: sim.living() and all("loses no write" in node.said for node in sim.living()), "the halt")
+    node = sim.living()[0]
+    seen = plan(node.world, node.settings).observation
+    end = seen.backup
+    assert not losses.loses_nothing(ClusterView(seen), end._replace(identity=end.identity._replace(cluster_id="another")))
+    sim.type_in(node, "restore", source=sim.backups.prefix + (end.source if whole else end.name))
+    directed.wait(lambda: directed.record().generation == 2, "the next generation")
+    assert ends_whole(directed) == whole

@@ -22,6 +22,7 @@ from zkboot.loop.rest import LISTING, wait_until
 from zkboot.loop.turn import Say, Turn, turn
 from zkboot.model import Action, Change, Decision, DiskState, Holds, Intent, Observation, Quorum, Record, Report, State, Unknown
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.losses import loses_nothing
 from zkboot.policy.terms import ACCEPTED, rank
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
@@ -293,7 +294,9 @@ def name_seed(world: World, settings: Settings, intended: Record) -> None:
     with step("report joining"):
         put_report(world, settings, seen, act.view, Holds.JOINING)
     if command == "restore":
-        new = restoring(act, world.backups.backup(record.intent.source), record.intent.source)
+        backup = world.backups.backup(record.intent.source)
+        act = act._replace(decision=act.decision._replace(whole=loses_nothing(act.view, backup)))
+        new = restoring(act, backup, record.intent.source)
     elif command == "reseed":
         name = own_archive(act.view)
         data = next((kept for kept in seen.disk.archives if kept.name == name), None) or seen.disk.data

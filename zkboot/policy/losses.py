@@ -7,7 +7,7 @@ part in a quorum any more. That is so for a survivor of a lost majority, and for
 A last report is a promise to stay stopped. A member that boots again must replace the report before it starts its server.
 """
 
-from zkboot.model import Configuration, DiskState, Holds, Record, Server, State
+from zkboot.model import Backup, Configuration, DiskState, Holds, Record, Server, State
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.conflicts import conflict
 from zkboot.policy.terms import majority, rank
@@ -60,6 +60,11 @@ def has_all(w: ClusterView, held: Rank) -> bool:
 
     found = electorates(w)
     return bool(found) and all(wins(configuration.voters) for configuration in found)
+
+
+def loses_nothing(w: ClusterView, backup: Backup) -> bool:
+    """Whether a restore is proved to keep every acknowledged write. An operator may also choose another cluster's backup."""
+    return w.counts(backup.identity) and has_all(w, (backup.epoch, backup.zxid))
 
 
 def wanted_ends(w: ClusterView) -> list[Rank]:

@@ -3,7 +3,7 @@
 from zkboot.model import Action, Backup, Data, Decision, DiskState, Holds, Report, Server, State
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.creating import adopting
-from zkboot.policy.losses import Rank, has_all
+from zkboot.policy.losses import Rank, has_all, loses_nothing
 from zkboot.policy.shared import TERMINATING, halt, lasting, say
 from zkboot.policy.terms import NO_QUORUM, majority, rank
 
@@ -121,7 +121,7 @@ def may_restore(w: ClusterView) -> bool:
     if backup is None or not backup_is_ahead(w):
         return False
     young = backup.age is not None and 0 < backup.age <= limits.auto_restore
-    return young or (limits.any_age and has_all(w, (backup.epoch, backup.zxid)))
+    return young or (limits.any_age and loses_nothing(w, backup))
 
 
 def restore(w: ClusterView) -> Decision:
@@ -166,7 +166,8 @@ def halt_with_choices(w: ClusterView) -> Decision:
         ways.append(f"`zkboot reseed` on {best} continues from its data ({zxid:#x} of epoch {epoch})")
     if backup is not None:
         name = "" if backup.streamed else f" {backup.name}"
-        ways.append(f"`zkboot restore{name}` goes back to {backup.zxid:#x}, {aged(backup)}{compared_with_members(w)}")
+        whole = ", and loses no write" if loses_nothing(w, backup) else ""
+        ways.append(f"`zkboot restore{name}` goes back to {backup.zxid:#x}, {aged(backup)}{compared_with_members(w)}{whole}")
     ways += [
         f"`zkboot backup` on {i}, then `zkboot restore`, goes back to its {data.zxid:#x} of generation {generation}"
         for i, generation, data in replaced_data(w)
