@@ -17,7 +17,7 @@ groups:
       - alert: halted
         expr: zkboot_halted > 0
         for: 2m
-        annotations: {summary: "{{ $labels.instance }} of {{ $labels.cluster }} needs a decision: type sudo zkboot plan on it"}
+        annotations: {summary: "{{ $labels.instance }} of {{ $labels.cluster }} needs a decision: type zkboot status --cluster {{ $labels.cluster }}"}
       - alert: disk-filling
         expr: zkboot_disk_used_percent > 80
         for: 5m

@@ -19,7 +19,7 @@ locals {
         comparison = "LessThanThreshold"
         threshold  = 1
         minutes    = 3
-        meaning    = "The ensemble has no leader, so clients can neither read nor write. `sudo zkboot status` and `sudo zkboot plan` on a member say why."
+        meaning    = "The ensemble has no leader, so clients can neither read nor write. `zkboot status --cluster ${var.cluster}` and `zkboot plan --cluster ${var.cluster}` say why."
       }
       disk-filling = {
         metric     = "DiskUsed"
@@ -35,7 +35,7 @@ locals {
         comparison = "GreaterThanThreshold"
         threshold  = 0
         minutes    = 2
-        meaning    = "zkboot has halted on a member, because an operator must decide. `sudo zkboot plan` on that member shows the commands to choose from."
+        meaning    = "zkboot has halted on a member, because an operator must decide. `zkboot status --cluster ${var.cluster}` shows the commands to choose from."
       }
       # Members of an older image do not send the following metrics.
       new-generation = {
@@ -45,7 +45,7 @@ locals {
         threshold  = 0
         minutes    = 2
         missing    = "notBreaching"
-        meaning    = "The ensemble was reseeded or restored, and acknowledged writes may be lost. `zkboot status` says what may be missing. Your applications may need the steps in docs/after-lost-writes.md."
+        meaning    = "The ensemble was reseeded or restored, and acknowledged writes may be lost. `zkboot status --cluster ${var.cluster}` says what may be missing. Your applications may need the steps in docs/after-lost-writes.md."
       }
       impaired = {
         metric     = "Impaired"
@@ -54,7 +54,7 @@ locals {
         threshold  = 0
         minutes    = 2
         missing    = "notBreaching"
-        meaning    = "A member's server is stuck, was just restarted for that, or its tree differs from the others. `zkboot status` names the member."
+        meaning    = "A member's server is stuck, was just restarted for that, or its tree differs from the others. `zkboot status --cluster ${var.cluster}` names the member."
       }
       drill-failed = {
         metric     = "DrillFailed"
@@ -63,7 +63,7 @@ locals {
         threshold  = 0
         minutes    = 5
         missing    = "notBreaching"
-        meaning    = "The last test restore (drill) of a backup failed, or could not run. `zkboot backups`, and `sudo journalctl -u zkboot-drill` on the members, say why."
+        meaning    = "The last test restore (drill) of a backup failed, or could not run. `zkboot logs --unit zkboot-drill --since 8d --cluster ${var.cluster}` says why."
       }
       heap-filling = {
         metric     = "HeapUsed"
@@ -72,7 +72,7 @@ locals {
         threshold  = 60
         minutes    = 5
         missing    = "notBreaching"
-        meaning    = "The znodes need more than 60 % of the heap. A full heap stops all servers together. `zkboot top` shows what grows. Delete znodes, or choose an instance_type with more memory."
+        meaning    = "The znodes need more than 60 % of the heap. A full heap stops all servers together. `zkboot top --cluster ${var.cluster}` shows what grows. Delete znodes, or choose an instance_type with more memory."
       }
       zone-majority = {
         metric     = "ZoneMajority"
@@ -81,7 +81,7 @@ locals {
         threshold  = 0
         minutes    = 60
         missing    = "notBreaching"
-        meaning    = "The ensemble loses its quorum if one zone fails, although the subnets allow better. `zkboot status` names the zone. Scale up by one and back to spread the members."
+        meaning    = "The ensemble loses its quorum if one zone fails, although the subnets allow better. `zkboot status --cluster ${var.cluster}` shows the zones. Scale up by one and back to spread the members."
       }
     },
     # Only members that use TLS send this metric, so it may be missing. An ensemble may still speak plain text.
@@ -93,7 +93,7 @@ locals {
         threshold  = 10
         minutes    = 15
         missing    = "notBreaching"
-        meaning    = "A member's TLS certificate expires within 10 days, although zkboot renews it 15 days before, or the CAs must be renewed. The ensemble still serves, but a member that restarts after that cannot join. `sudo zkboot status` and `sudo zkboot recover` on the members say why."
+        meaning    = "A member's TLS certificate expires within 10 days, although zkboot renews it 15 days before, or the CAs must be renewed. The ensemble still serves, but a member that restarts after that cannot join. `zkboot logs --cluster ${var.cluster}` says why."
       }
     },
     # Without backups there is no age to watch.
@@ -104,7 +104,7 @@ locals {
         comparison = "GreaterThanThreshold"
         threshold  = var.alarms.backup_age
         minutes    = 15
-        meaning    = "The last verified backup${local.copies ? ", or its copy in the second bucket," : ""} is older than ${var.alarms.backup_age} s. `sudo zkboot backups` and `sudo journalctl -u zkboot-backup` on a member say why."
+        meaning    = "The last verified backup${local.copies ? ", or its copy in the second bucket," : ""} is older than ${var.alarms.backup_age} s. `zkboot backups --cluster ${var.cluster}` and `zkboot logs --unit zkboot-backup --cluster ${var.cluster}` say why."
       }
     },
     # Members of an image without the stream do not tell its age.
@@ -116,7 +116,7 @@ locals {
         threshold  = 300
         minutes    = 10
         missing    = "notBreaching"
-        meaning    = "No member has sent its transactions to the bucket for 15 minutes, so the RPO grows: if all disks were lost now, the writes since then would be gone. Look at `sudo journalctl -u zkboot-stream` on a member."
+        meaning    = "No member has sent its transactions to the bucket for 15 minutes, so the RPO grows: if all disks were lost now, the writes since then would be gone. `zkboot logs --unit zkboot-stream --cluster ${var.cluster}` says why."
       }
     },
   )
@@ -162,7 +162,7 @@ resource "aws_cloudwatch_metric_alarm" "no_tolerance" {
   count = var.alarms == null || local.max_voters < 3 ? 0 : 1
 
   alarm_name          = "${local.name}-no-tolerance"
-  alarm_description   = "If one more server is lost, the ensemble loses its quorum. `sudo zkboot status` on a member shows what is missing."
+  alarm_description   = "If one more server is lost, the ensemble loses its quorum. `zkboot status --cluster ${var.cluster}` shows what is missing."
   comparison_operator = "LessThanThreshold"
   threshold           = 1
   evaluation_periods  = max(2, ceil(60 * 10 / local.period))
@@ -208,7 +208,7 @@ resource "aws_cloudwatch_metric_alarm" "boot_failed" {
   count = var.alarms == null ? 0 : var.observers == null ? 1 : 2 # the second one for the observers' group
 
   alarm_name          = join("", ["${local.name}-boot-failed", count.index == 0 ? "" : "-observers"])
-  alarm_description   = "An instance is not in service for longer than a boot may take. Read /var/log/cloud-init-output.log on that instance, and the group's activities. AWS terminates the instance, and deletes its data, at most ${local.longest_waits_told.launch} after its launch."
+  alarm_description   = "An instance is not in service for longer than a boot may take. `zkboot status --wait --cluster ${var.cluster}` or `zkboot logs --cluster ${var.cluster}` says why. If the instance sends no logs, read /var/log/cloud-init-output.log on it. AWS terminates the instance, and deletes its data, at most ${local.longest_waits_told.launch} after its launch."
   comparison_operator = "GreaterThanThreshold"
   threshold           = 0
   evaluation_periods  = ceil(local.bootstrap_timeout / 60)
@@ -249,7 +249,7 @@ resource "aws_cloudwatch_metric_alarm" "cannot_leave" {
   count = var.alarms == null ? 0 : 1
 
   alarm_name          = "${local.name}-cannot-leave"
-  alarm_description   = "Auto Scaling is terminating an instance that the ensemble still needs, because no replacement serves yet. AWS ends the instance, and deletes its data, at most ${local.longest_waits_told.termination} after the termination began. Get a replacement into service before that. The group's activities, and /var/log/cloud-init-output.log on the newest instance, say why it does not serve. `sudo zkboot plan` on the terminating instance shows how much time is left."
+  alarm_description   = "Auto Scaling is terminating an instance that the ensemble still needs, because no replacement serves yet. AWS ends the instance, and deletes its data, at most ${local.longest_waits_told.termination} after the termination began. Get a replacement into service before that. `zkboot status --wait --cluster ${var.cluster}` says why it does not serve, and `zkboot logs --cluster ${var.cluster}` how much time is left."
   namespace           = "AWS/AutoScaling"
   metric_name         = "GroupTerminatingInstances"
   dimensions          = { AutoScalingGroupName = aws_autoscaling_group.this.name }
