@@ -14,6 +14,7 @@ from typing import IO, Protocol
 
 from tests.lab.errors import NotPossibleHere
 from tests.lab.isolation import CLONE_NEWNET, VOID, ip, isolated, libc
+from tests.lab.processes import stat
 
 NOBODY = "02:00:00:00:00:01"  # no interface has this hardware address: packets to it are lost without an error
 GATEWAY = "02:00:00:00:00:02"  # the hardware address of the bridge
@@ -142,7 +143,8 @@ class Namespaces:
 
     def plug(self, init: Running, address: str) -> None:
         assert init.stdin is not None
-        while os.readlink(f"/proc/{init.pid}/ns/net") == os.readlink("/proc/thread-self/ns/net"):
+        forking = os.readlink(f"/proc/{stat(init.pid)[1]}/ns/net")  # after the first region, this is not the thread's own
+        while os.readlink(f"/proc/{init.pid}/ns/net") == forking:
             os.sched_yield()
         self.wire(init.pid, address)
         ip(ENDLESS_ARP.format("eth0"), prefix=self.typed(init.pid, ()))
