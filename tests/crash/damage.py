@@ -7,7 +7,7 @@ from tests.crash.scene import Scene
 from tests.lab.machines import Machine
 from tests.lab.settings import merged
 from tests.lab.user_data import zkboot_toml
-from tests.scenarios.story import delete_record, hide_disk, record, reports, return_disk
+from tests.scenarios.story import delete_record, hide_disk, nobody_serves, record, reports, return_disk
 from tests.sim.members import tear_logs
 
 
@@ -23,12 +23,16 @@ def a_disk_is_damaged(scene: Scene) -> None:
 
 
 def a_log_is_torn(scene: Scene) -> None:
-    """Tear a log as a full disk does."""
-    follower = scene.zk.followers()[0]
-    follower.power_cut()
-    tear_logs(follower.root / "vol/data")
-    scene.arm(follower)
-    follower.power_on()
+    """Tear a log as a full disk does. It is mended only while no quorum serves."""
+    torn, late = scene.zk.followers()
+    torn.power_cut()
+    late.power_cut()
+    scene.until(lambda: nobody_serves(scene.zk), "the quorum is lost")
+    tear_logs(torn.root / "vol/data")
+    scene.arm(torn)
+    torn.power_on()
+    scene.until_met()
+    late.power_on()
 
 
 def a_joiners_disk_is_damaged_while_nobody_serves(scene: Scene) -> None:

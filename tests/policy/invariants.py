@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from tests.policy.facts import Facts, rank
-from zkboot.model import Action, Decision, DiskState, Holds, Role, State, Symptom, Unknown
+from zkboot.model import Action, Decision, DiskState, Holds, Identity, Role, State, Symptom, Unknown
 from zkboot.policy.terms import ACCEPTED, NO_QUORUM, SILENT, STUCK, TOO_FEW, UNSEEN, UNWELL, too_few_at
 
 Holding = Callable[[Facts, Decision], bool]
@@ -61,8 +61,10 @@ def by_action() -> dict[Action, list[Invariant]]:
 
 @invariant(*Action)
 def a_torn_log_is_mended_first(f: Facts, d: Decision) -> bool:
-    """A torn log is mended before anything else is done, and only while the server is stopped."""
-    return (d.action is Action.MEND) == (f.disk.torn and not f.running)
+    """A stopped server's torn log is mended before anything else is done, unless its created generation serves without it."""
+    record = f.record
+    own = not record or (record.state is State.CREATED and f.disk.identity == Identity(record.cluster_id, record.generation))
+    return (d.action is Action.MEND) == (f.disk.torn and not f.running and not (f.quorum and own))
 
 
 @invariant(*Action)

@@ -1,10 +1,12 @@
 """Power is lost and returns, with and without the disks. No write is lost while a majority of the disks is there."""
 
+import os
 from itertools import permutations
 from pathlib import Path
 
 import pytest
 
+from tests.lab import ensemble
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import BUCKET, Region
@@ -24,7 +26,7 @@ from tests.scenarios.story import (
 from tests.scenarios.survivors import archived
 from tests.sim.members import tear_logs
 from zkboot.model import Configuration
-from zkboot.zookeeper import configuration, pending
+from zkboot.zookeeper import configuration, pending, txnlog
 
 
 def test_two_of_three_lose_power_and_return(zk: Group) -> None:
@@ -72,6 +74,29 @@ def test_all_lose_power_after_a_full_disk_tore_their_logs(zk: Group) -> None:
             machine.power_on()
         zk.wait_serving(3)
     created_once(zk, generation)
+
+
+@pytest.mark.slow
+def test_a_torn_log_may_lack_the_end_of_an_epoch(zk: Group) -> None:
+    """A leader with a full disk commits what only its followers have logged. It then logs on in the next leader's epoch."""
+    former, others = zk.leader(), zk.followers()
+    with ensemble.client(former.address) as client:
+        zxid = client.create("/unlogged", include_data=True)[1].czxid
+    former.power_cut()
+    zk.wait_until(lambda: any((answer := one.answer()) and answer.mode == "leader" for one in others), "another one leads")
+    former.power_on()
+    zk.wait_serving(3)
+    with ensemble.client(former.address) as client:
+        client.create("/later")
+    former.power_cut()
+    for log in former.root.glob("vol/data/version-2/log.*"):
+        if found := [record for record in txnlog.read_log(str(log), 2 << 20) if record.zxid == zxid]:
+            os.truncate(log, found[0].offset)
+    tear_logs(former.root / "vol/data")
+    former.power_on()
+    zk.wait_serving(3)
+    with ensemble.client(former.address) as client:
+        assert client.exists("/unlogged")
 
 
 def test_aws_is_away_while_a_member_reboots(zk: Group) -> None:

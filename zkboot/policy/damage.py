@@ -1,8 +1,22 @@
 """This node's server is stopped, and its disk is damaged."""
 
-from zkboot.model import Action, Decision
+from zkboot.model import Action, Decision, State
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.shared import say
+from zkboot.policy.terminating import is_dispensable
+
+
+def is_needed(w: ClusterView) -> bool:
+    """Whether the data in a torn log may be needed. If it is not, the member copies the leader's data.
+
+    A server whose disk was full goes on from memory. It has applied writes that only the others logged. If they were the last of
+    an epoch, its log shows no gap, and it would start without them.
+    """
+    if w.seen.terminating is True:
+        return not is_dispensable(w)
+    if w.quorum is None or w.record is None:
+        return w.quorum is None
+    return w.record.state is not State.CREATED or not w.of_generation  # it is archived whole: the new generation may yet fail
 
 
 def mend(w: ClusterView) -> Decision:

@@ -61,7 +61,7 @@ def is_stuck(w: ClusterView) -> bool:
 
 
 def data_outlasts_server(w: ClusterView) -> bool:
-    """A torn log counts: it holds every write, and is mended before the next start."""
+    """A torn log counts: it holds every write of the only voter, and is mended before the next start."""
     return w.seen.disk.state is DiskState.DATA or w.seen.disk.torn or len(known_voters(w)) > 1
 
 

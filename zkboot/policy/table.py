@@ -108,10 +108,10 @@ ROWS = named(
         when(
             ("a transaction log is torn", lambda w: w.seen.disk.torn),
             STOPPED,
-            ("its data may be needed", lambda w: not terminating.is_dispensable(w)),
+            ("its data may be needed: no quorum of its generation goes on without it", lambda w: damage.is_needed(w)),
         ),
         "Mend the log.",
-        "ZooKeeper cannot load a log that a full disk has torn, although it holds every write.",
+        "ZooKeeper cannot load a log that a full disk has torn, although it holds every write that this server acknowledged.",
         damage.mend,
         awaits=Awaits.DISK,
     ),
