@@ -1,12 +1,14 @@
 """Clients are told if history may have gone back. The ledger checks that in every schedule."""
 
+from functools import partial
+
 import pytest
 
 from tests.sim.director import Director
 from tests.sim.files import REWOUND, NodeDisk
 from tests.sim.node import Node
 from zkboot.loop.turn import plan
-from zkboot.model import Configuration, Holds
+from zkboot.model import Backup, Configuration, Holds
 from zkboot.policy import losses
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.record.store import report_key
@@ -86,7 +88,7 @@ def test_nothing_is_lost_although_aws_does_not_answer_at_first(directed: Directo
     directed.back_up()
     for node in nodes:
         node.aws = False
-    directed.sim.after(1.5, lambda: [setattr(node, "aws", True) for node in nodes])
+        directed.sim.after(1.5, partial(setattr, node, "aws", True))
     shut_down(directed, *nodes)
     assert ends_whole(directed)
 
@@ -165,6 +167,7 @@ def test_the_proof_counts_for_the_restore_that_answers_a_halt(
     directed.wait(lambda: sim.living() and all("loses no write" in node.said for node in sim.living()), "the halt")
     node = sim.living()[0]
     seen = plan(node.world, node.settings).observation
+    assert seen is not None and isinstance(seen.backup, Backup)
     end = seen.backup
     assert not losses.loses_nothing(ClusterView(seen), end._replace(identity=end.identity._replace(cluster_id="another")))
     sim.type_in(node, "restore", source=sim.backups.prefix + (end.source if whole else end.name))
