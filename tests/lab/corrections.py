@@ -1,4 +1,4 @@
-"""Corrections of moto. Each corrects a difference from AWS that Terraform's second plan would show.
+"""Corrections of moto. Each corrects a difference from AWS that Terraform would meet.
 
 Each correction follows the API reference of its service. The test of the plan lists the differences that are not corrected.
 """
@@ -15,6 +15,8 @@ from moto.core.types import Base64EncodedString
 from moto.ec2.models.launch_templates import LaunchTemplate
 from moto.ec2.models.security_groups import SecurityGroupRule
 from moto.iam.access_control import IAMPolicy, PermissionResult
+from moto.iam.exceptions import NotFoundException
+from moto.iam.models import IAMBackend
 from moto.s3.models import FakeBucket
 from moto.s3.responses import S3Response
 
@@ -72,7 +74,15 @@ def corrected() -> Iterator[None]:
         """Leave out the owner. The provider does not know its own account here, and takes every owner for another account."""
         return {key: value for key, value in rule.source_group.items() if key == "GroupId"} or None
 
+    def removed(backend: IAMBackend, profile_name: str, role_name: str) -> None:
+        """A role that is removed twice is NoSuchEntity. moto answers with status 500, which Terraform repeats for an hour."""
+        try:
+            backend.get_instance_profile(profile_name).roles.remove(backend.get_role(role_name))
+        except ValueError:
+            raise NotFoundException(f"Role {role_name} is not in the instance profile {profile_name}") from None
+
     replaced: list[tuple[Any, str, Any]] = [
+        (IAMBackend, "remove_role_from_instance_profile", removed),
         (LifecycleHook, "__init__", without_target),
         (FakeAutoScalingGroup, "update", updated),
         (LaunchTemplate, "create_version", version_of),
