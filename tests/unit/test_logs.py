@@ -353,7 +353,7 @@ def test_anywhere_the_cluster_and_the_region_are_enough(monkeypatch: pytest.Monk
         (["--cluster", "Orders!"], UsageError, "--cluster Orders!: a cluster's name is 1 to 40 of a-z"),
         (["--cluster", "orders"], UsageError, "name the region of the cluster: --region, or AWS_REGION"),
         ([], SettingsError, "zkboot logs --cluster NAME --region REGION"),
-        (["--cluster", "a", "--region", "b", "--since", "yesterday"], UsageError, "yesterday: write how long ago, such as 90s"),
+        (["--cluster", "a", "--region", "b", "--since", "yesterday"], UsageError, "'yesterday' is no time; write a time such as"),
         (["--cluster", "a", "--region", "b", "--follow", "--until", "1h"], UsageError, "--follow has no end"),
         (["--cluster", "a", "--region", "b", "--until", "2h"], UsageError, "--until 2h is not after --since 1h: name an earlier"),
         (["--set", "cluster=a", "--set", "aws.bucket=abc"], UsageError, "aws.log_group is not set"),

@@ -299,7 +299,7 @@ def test_the_ways_to_write_how_long_ago(typed: str) -> None:
 def test_the_future_is_refused() -> None:
     cluster, _, _ = backed_up_twice()
     local = time.strftime("%Y-%m-%d %H:%M", time.gmtime(time.time() + 3600))
-    for typed, why in ((local, "in the future: it is 20"), (f"{BEGAN}000", "in the future"), ("0x1000000007", "later epoch")):
+    for typed, why in ((local, "in the future: it is 20"), ("2400000000000", "in the future"), ("0x1000000007", "later epoch")):
         with pytest.raises(UsageError, match=why):
             moment_of(cluster.bucket, SETTINGS, moment.point_of(typed), "c")
 

@@ -13,9 +13,10 @@ from zkboot.cli.shared import expect_node
 from zkboot.errors import UnknownFact, UsageError
 from zkboot.monitoring.logs.journal import METRICS
 from zkboot.remote import discovery
+from zkboot.restore import when
 from zkboot.settings.keys import Aws
 from zkboot.settings.loading import load
-from zkboot.text import SECONDS, instant_in_ms, of_instant, readable
+from zkboot.text import instant_in_ms, readable
 
 # Lines that show neither a decision nor a problem: ZooKeeper's lines below WARN, and the frames of a stack trace.
 ASIDE = re.compile(r"\S+ \S+ \[myid:\S*\] (TRACE|DEBUG|INFO) |\s+(at |\.\.\. \d+ more)")
@@ -62,14 +63,7 @@ def of_options(options: argparse.Namespace) -> Asked:
 
 def instant_of(text: str, now: float) -> int:
     """The time that the operator typed, in milliseconds since 1970. It is never negative. Raises UsageError."""
-    if found := re.fullmatch(r"(\d+)([smhd])", text):
-        return max(int((now - int(found[1]) * SECONDS[found[2]]) * 1000), 0)
-    try:
-        return max(int(of_instant(text) * 1000), 0)
-    except ValueError:
-        raise UsageError(
-            f"{text}:", "write how long ago, such as 90s, 30m, 2h or 3d, or an instant, 2026-11-22T07:16:02Z"
-        ) from None
+    return max(round(when.read_time(text, now) * 1000), 0)
 
 
 def tell(asked: Asked) -> Iterator[StoredEvent]:
