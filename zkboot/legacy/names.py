@@ -56,6 +56,7 @@ cli.commands cli.migrate adopt
 cli.commands cli.repair authority create leave pause reseed resume
 cli.commands cli.services *
 cli.help cli.parser *
+cli.log_search text SECONDS
 cli.parser legacy.constants LATER Help RECORDED function_of
 cli_commands cli.commands *
 cli_shared cli.shared *

@@ -1,8 +1,6 @@
 """Finds the state of a cluster right before a time or a transaction: the backup to begin with, and the transactions after it."""
 
 import io
-import re
-import time
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
@@ -16,11 +14,12 @@ from zkboot.backup.compressed import FAST
 from zkboot.backup.manifest import ARCHIVE, Manifest
 from zkboot.backup.store import Store
 from zkboot.errors import Damaged, UsageError, ZkbootError
+from zkboot.restore import when
 from zkboot.settings.loading import Settings
 from zkboot.stream import replay
 from zkboot.stream.replay import Part, Stream
 from zkboot.stream.segments import Segment
-from zkboot.text import SECONDS, instant_in_ms, of_instant
+from zkboot.text import instant_in_ms
 from zkboot.zookeeper import blocks, formats
 from zkboot.zookeeper.transactions import effect_of, header_of
 from zkboot.zookeeper.znodes import Depth, Subtree, Znode, parent_of
@@ -28,8 +27,6 @@ from zkboot.zookeeper.znodes import Depth, Subtree, Znode, parent_of
 SETTLED = 60.0  # seconds: until then, another member may still send what is missing
 DOUBT = 1.0  # seconds: the store's clock, and so the name of a backup, has whole seconds only
 AHEAD = 5.0  # seconds that the operator's clock may be ahead of the store's
-AGO = re.compile(r"([0-9]+) ?(s|m|h|d|sec|min|second|minute|hour|day)(?:(?<=[a-z]{3})s)?(?: ago)?")
-UNIX = re.compile(r"@?([0-9]{9,}(?:\.[0-9]+)?)")
 
 
 class Point(NamedTuple):
@@ -88,21 +85,7 @@ class Moment(NamedTuple):
 
 def point_of(text: str | None) -> Point:
     """The moment that was typed: a time (UTC if it has no time zone) or a zxid such as 0x100000a31. Raises UsageError."""
-    if text is None:
-        return END
-    try:
-        if text.lower().startswith("0x"):
-            return Point(text, zxid=int(text, 16))
-        if ago := AGO.fullmatch(text):
-            return Point(text, instant=time.time() - int(ago[1]) * SECONDS[ago[2][0]])
-        if unix := UNIX.fullmatch(text):
-            return Point(text, instant=float(unix[1]))
-        return Point(text, instant=of_instant(text.upper().removesuffix("UTC").strip()))
-    except (ValueError, OverflowError) as error:
-        raise UsageError(
-            f"{text!r} is no time and no transaction",
-            "write a time such as 2026-11-22T10:47:00Z, '10m ago' or Unix seconds, or a zxid such as 0x100000a31",
-        ) from error
+    return END if text is None else Point(text, *when.read(text))
 
 
 def up_to(text: str) -> Point:
