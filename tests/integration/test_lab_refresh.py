@@ -1,6 +1,6 @@
 """The parts of the lab's Auto Scaling that Terraform needs besides launches.
 
-These are refreshes, deleted hooks and termination policies.
+These are refreshes, rebalancing, deleted hooks and termination policies.
 """
 
 from collections.abc import Iterator
@@ -11,7 +11,7 @@ from botocore.exceptions import ClientError
 
 from tests.lab.group import Group
 from tests.lab.machines import Machine
-from tests.lab.region import Region
+from tests.lab.region import REGION, Region
 
 NOTHING = ("/bin/true",)
 GROUP = {"AutoScalingGroupName": "zk"}
@@ -41,7 +41,13 @@ def refreshes(region: Region, **asked: Any) -> list[dict[str, Any]]:
     return found
 
 
-def test_a_successor_is_in_service_before_its_predecessor_is_taken(region: Region) -> None:
+def zones(region: Region, group: Group) -> list[str]:
+    return sorted(machine.zone[-1] for machine in group.living if region.lifecycle(machine) == "InService")
+
+
+@pytest.mark.parametrize("unkind", [False, True])
+def test_a_successor_is_in_service_before_its_predecessor_is_taken(region: Region, unkind: bool) -> None:
+    region.autoscaling.unkind = unkind
     group = in_service(region, 3)
     old = group.living
     group.new_version()
@@ -52,11 +58,29 @@ def test_a_successor_is_in_service_before_its_predecessor_is_taken(region: Regio
         let_in(region, list(group.machines.values())[-1:])
     region.wait_until(lambda: group.last_refresh()["Status"] == "Successful", "the refresh is over")
     assert {region.lifecycle(machine) for machine in old} == {"Terminating:Wait"}
-    assert len({machine.zone for machine in group.living if machine not in old}) == 2, "the unkind choice leaves a zone out"
+    assert len(set(zones(region, group))) == 3 - unkind
+    if unkind:
+        let_in(region, region.wait_until(lambda: list(group.machines.values())[6:], "rebalancing launches one more"))
+        region.wait_until(lambda: zones(region, group) == ["a", "b", "c"], "one of the fullest zone is taken")
     group.refresh()
     assert group.last_refresh()["InstancesToUpdate"] == 0, "instances of the wanted version are skipped"
     second, first = (refresh["InstanceRefreshId"] for refresh in refreshes(region))
     assert [refresh["InstanceRefreshId"] for refresh in refreshes(region, InstanceRefreshIds=[first])] == [first] != [second]
+
+
+def test_rebalancing_takes_nobody_while_the_emptiest_zone_has_no_capacity(region: Region) -> None:
+    scaling = region.autoscaling
+    scaling.lost_zones.add(f"{REGION}c")
+    group = in_service(region, 3)
+    scaling.try_again = 3600
+    region.no_capacity("c")
+    scaling.lost_zones.clear()
+    region.wait_until(lambda: scaling.activities[0]["StatusCode"] == "Failed", "the launch fails")
+    assert zones(region, group) == ["a", "a", "b"]
+    region.no_capacity()
+    scaling.try_again = 0
+    let_in(region, region.wait_until(lambda: group.living[3:], "it tries again"))
+    region.wait_until(lambda: zones(region, group) == ["a", "b", "c"], "the group is even")
 
 
 def test_nothing_is_replaced_at_a_checkpoint_and_one_refresh_runs_at_a_time(region: Region) -> None:

@@ -3,8 +3,11 @@
 It steers moto's own groups and instances, so that every API gives the same answers.
 The rules come from the EC2 Auto Scaling User Guide, if the guide states them:
 - Launch: the instance is Pending, with a launch hook Pending:Wait and, once all hooks are completed, Pending:Proceed, then
-  InService. It is launched in the zone with the fewest instances (of several, the first by name), at an address that no
-  instance had before. A story can ask for another with `reused`.
+  InService. It is launched in the zone with the fewest instances, at an address that no instance had before. A story can ask
+  for another with `reused`. Of several such zones it takes the first by name; a refresh takes one with an old instance, unless
+  a story sets `unkind`.
+- Rebalancing (the process AZRebalance): if one zone has two instances more than another, one more instance is launched. Once it
+  is in service, the group scales in. A refresh goes first.
 - Termination: the instance is Terminating, with a termination hook Terminating:Wait and Terminating:Proceed. Then it is shut
   down. It leaves the group once EC2 says `terminated`. A terminating instance no longer counts, so its replacement starts at
   once.
@@ -20,7 +23,8 @@ The rules come from the EC2 Auto Scaling User Guide, if the guide states them:
   policies. With one launch template, AWS's default policy picks the oldest instance closest to its billing hour. Protected
   instances are never picked.
 - A deleted hook no longer waits. The result is ABANDON for launching instances and CONTINUE for terminating instances.
-- A group that cannot launch reports this in its activities and tries again.
+- A group that cannot launch reports this in its activities and tries again after `try_again` seconds. AWS takes about a minute.
+- With a load balancer, a terminating instance is drained before its hook begins, and a refresh lets each new instance warm up.
 - A group with a mixed instances policy also launches spot instances (tests.lab.spot).
 """
 
@@ -28,8 +32,7 @@ import math
 import threading
 import time
 import uuid
-from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple
 
@@ -37,6 +40,7 @@ from moto.autoscaling.exceptions import AutoscalingClientError, ValidationError
 from moto.autoscaling.models import ASG_NAME_TAG, FakeAutoScalingGroup, InstanceState, autoscaling_backends
 from moto.ec2.models.instances import Instance
 
+from tests.lab.autoscaling_zones import emptiest, fullest, is_unbalanced
 from tests.lab.refresh import ACTIVE, Refresh
 from tests.lab.spot import bought
 
@@ -45,7 +49,6 @@ TERMINATING = "autoscaling:EC2_INSTANCE_TERMINATING"
 MOST_TIMEOUTS = 100  # the limit of one wait, even if more heartbeats come
 LONGEST_WAIT = 172800  # seconds
 LOOK_EVERY = 0.2  # seconds between looks at deadlines and at the instances' health
-TRY_AGAIN = 1.0  # seconds after a launch that failed
 FIRST_HOST = 4  # AWS keeps the first four addresses of a subnet
 
 FAILED_HEALTH_CHECK = (
@@ -84,6 +87,11 @@ class AutoScaling:
         self.reused = ""  # the next launch gets this address, if it is free
         self.full_zones: set[str] = set()
         self.lost_zones: set[str] = set()
+        self.refusals: list[str] = []  # each of the next launches fails with one of these messages
+        self.try_again = 1.0  # seconds after a launch that failed
+        self.unkind = False  # a refresh launches without regard to the instances that it will terminate
+        self.draining = 0.0  # seconds: the deregistration delay of a load balancer
+        self.warm_up = 0.0  # seconds from a new instance's coming into service until a refresh goes on
         self.lock = threading.RLock()
         self.interruptions: dict[str, float] = {}  # spot instance id -> when EC2 ends it, in seconds since the epoch
         self.activities: list[dict[str, Any]] = []  # newest first
@@ -92,9 +100,8 @@ class AutoScaling:
         self._waits: dict[str, dict[str, Wait]] = {}  # instance id -> hook name -> wait
         self._impaired: set[str] = set()  # the instances that fail EC2's status checks
         self._used: set[str] = set()  # every address that an instance ever had
-        self._not_before: dict[
-            tuple[str, str], float
-        ] = {}  # region and group -> after a failed launch, the time (monotonic) of the next attempt
+        self._failed: dict[tuple[str, str], float] = {}  # region and group -> when (monotonic) its last launch failed
+        self._since: dict[str, float] = {}  # instance id -> when (monotonic) it came into service, or began to terminate
         self._due = threading.Event()
         self._ended = False
         self._thread = threading.Thread(target=self._run, daemon=True)
@@ -266,13 +273,15 @@ class AutoScaling:
             self._proceed(state)
         staying = staying_in(group)
         refresh = next(iter(self.refreshes_of(group)), None)
-        if refresh and (old := refresh.due(staying, group.desired_capacity)):
+        warm = all(self._age(state) >= self.warm_up for state in staying)
+        if refresh and warm and (old := refresh.due(staying, group.desired_capacity)):
             staying.remove(old)
             self._end(old, f"instance {old.instance.id} was taken out of service in response to an instance refresh.")
             refresh.took_one()
         if refresh:
             refresh.look(staying)
-        wanted = group.desired_capacity + (refresh.surplus(staying) if refresh else 0)
+        surplus = refresh.surplus(staying) if refresh and refresh.status in ACTIVE else self._rebalances(group)
+        wanted = group.desired_capacity + surplus
         for _ in range(len(staying) - wanted):
             victim = self._victim(staying)
             if victim is None:
@@ -282,9 +291,20 @@ class AutoScaling:
                 victim,
                 f"instance {victim.instance.id} was selected for termination: the desired capacity is {group.desired_capacity}.",
             )
-        if time.monotonic() >= self._not_before.get((group.region, group.name), 0.0):
+        if time.monotonic() >= self._failed.get((group.region, group.name), -math.inf) + self.try_again:
+            going = refresh.going(staying) if refresh and not self.unkind else []
             for _ in range(wanted - len(staying)):
-                self._launch(group)
+                self._launch(group, zones_of(going))
+
+    def _rebalances(self, group: FakeAutoScalingGroup) -> bool:
+        """Return whether the group needs one instance more, to even out its zones."""
+        serving = zones_of([state for state in group.instance_states if state.lifecycle_state == "InService"])
+        if len(serving) != group.desired_capacity or "AZRebalance" in str(group.suspended_processes):
+            return False
+        return len(serving) > 1 and is_unbalanced(serving, self._subnets(group))
+
+    def _age(self, state: InstanceState) -> float:
+        return time.monotonic() - self._since.get(state.instance.id, -math.inf)
 
     def _check_health(self, state: InstanceState) -> None:
         if state.lifecycle_state.startswith("Terminating"):
@@ -320,11 +340,15 @@ class AutoScaling:
 
     def _proceed(self, state: InstanceState) -> None:
         """Move one instance as far through its lifecycle as no hook holds it."""
+        if state.lifecycle_state == "Terminating":
+            if self._age(state) < self.draining:
+                return
+            self._open_hooks(state, TERMINATING, "Terminating:Wait")
         waits = self._waits.get(state.instance.id)
         if state.lifecycle_state == "Pending:Wait" and not waits:
             state.lifecycle_state = "Pending:Proceed"
         if state.lifecycle_state in ("Pending", "Pending:Proceed"):
-            state.lifecycle_state = "InService"
+            state.lifecycle_state, self._since[state.instance.id] = "InService", time.monotonic()
             self.tell(f"{state.instance.id} is in service")
         if state.lifecycle_state == "Terminating:Wait" and not waits:
             state.lifecycle_state = "Terminating:Proceed"
@@ -339,9 +363,8 @@ class AutoScaling:
         free = [state for state in staying if not state.protected_from_scale_in]
         if not free:
             return None
-        zones = Counter(state.availability_zone for state in staying)
-        most = max(zones[state.availability_zone] for state in free)
-        left = [state for state in free if zones[state.availability_zone] == most]
+        zones = fullest(zones_of(staying), zones_of(free))
+        left = [state for state in free if state.availability_zone in zones]
         for policy in free[0].auto_scaling_group.termination_policies:
             left = self._picked(policy, left)
         return min(left, key=lambda state: str(state.instance.id))
@@ -355,19 +378,16 @@ class AutoScaling:
 
     # Launch and termination
 
-    def _launch(self, group: FakeAutoScalingGroup) -> None:
-        subnet = self._subnet_for(group)
-        zone = subnet.availability_zone
-        if zone in self.full_zones:
-            self._not_before[group.region, group.name] = time.monotonic() + TRY_AGAIN
-            why = f"We currently do not have sufficient {group.instance_type} capacity in the Availability Zone you requested"
-            self._record(
-                group,
-                "Launching a new EC2 instance",
-                "an instance was needed.",
-                "Failed",
-                f"{why} ({zone}). Launching EC2 instance failed.",
-            )
+    def _launch(self, group: FakeAutoScalingGroup, preferred: Collection[str]) -> None:
+        subnets = self._subnets(group)
+        zone = min(emptiest(zones_of(staying_in(group)), subnets), key=lambda zone: zone not in preferred)
+        subnet = subnets[zone]
+        if self.refusals or zone in self.full_zones:
+            self._failed[group.region, group.name] = time.monotonic()
+            full = f"We currently do not have sufficient {group.instance_type} capacity in the Availability Zone you requested"
+            why = self.refusals.pop(0) if self.refusals else f"{full} ({zone})"
+            message = f"{why}. Launching EC2 instance failed."
+            self._record(group, "Launching a new EC2 instance", "an instance was needed.", "Failed", message)
             return
         instance = group.ec2_backend.run_instances(
             group.image_id,
@@ -396,12 +416,10 @@ class AutoScaling:
         self.tell(f"{instance.id} launched at {instance.private_ip} in {zone}")
         self.power_on(instance, group)
 
-    def _subnet_for(self, group: FakeAutoScalingGroup) -> Any:
-        """Return the subnet whose zone has the fewest instances that stay."""
+    def _subnets(self, group: FakeAutoScalingGroup) -> dict[str, Any]:
+        """Return the group's first subnet in each zone that is not lost."""
         subnets = [group.ec2_backend.get_subnet(name.strip()) for name in (group.vpc_zone_identifier or "").split(",")]
-        count = Counter(state.availability_zone for state in staying_in(group))
-        subnets = [subnet for subnet in subnets if subnet.availability_zone not in self.lost_zones]
-        return min(subnets, key=lambda subnet: (count[subnet.availability_zone], subnet.availability_zone))
+        return {one.availability_zone: one for one in reversed(subnets) if one.availability_zone not in self.lost_zones}
 
     def _address_in(self, subnet: Any) -> str:
         hosts = (str(subnet.cidr.network_address + offset) for offset in range(FIRST_HOST, subnet.cidr.num_addresses - 1))
@@ -415,8 +433,9 @@ class AutoScaling:
         if state.lifecycle_state.startswith("Terminating"):
             return
         self._waits.pop(state.instance.id, None)
-        state.lifecycle_state = "Terminating"
-        self._open_hooks(state, TERMINATING, "Terminating:Wait")
+        state.lifecycle_state, self._since[state.instance.id] = "Terminating", time.monotonic()
+        if not self.draining:
+            self._open_hooks(state, TERMINATING, "Terminating:Wait")
         self._record(state.auto_scaling_group, f"Terminating EC2 instance: {state.instance.id}", cause)
         self.tell(f"{state.instance.id} is being terminated: {cause}")
 
@@ -501,6 +520,10 @@ def longest_wait(heartbeat_timeout: float) -> float:
 
 def staying_in(group: FakeAutoScalingGroup) -> list[InstanceState]:
     return [state for state in group.instance_states if not state.lifecycle_state.startswith("Terminating")]
+
+
+def zones_of(states: Sequence[InstanceState]) -> list[str]:
+    return [state.availability_zone for state in states]
 
 
 def version_of(group: FakeAutoScalingGroup) -> int:

@@ -6,18 +6,19 @@ ten instances is one more). Once the new instance is in service, Auto Scaling te
 launch template: the oldest in the zone with the most instances. Instances of the wanted version are skipped. At a checkpoint,
 nothing is replaced during the delay. A cancelled refresh launches no more instances. By default it ends only when no instance is
 being launched or terminated ("CancelInstanceRefresh" in the API reference).
-The guide does not say in which zone a new instance is launched. Here the launch does not know which instance will go, which is
-the unkind choice: three instances in three zones end in two zones.
+The guide does not say in which zone a new instance is launched. With `AutoScaling.unkind`, the launch does not know which
+instance will go: three instances in three zones then end in two zones, until rebalancing replaces one more.
 """
 
 import time
 import uuid
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
 from moto.autoscaling.models import FakeAutoScalingGroup, InstanceState
+
+from tests.lab.autoscaling_zones import fullest
 
 CANCELLING, CANCELLED = "Cancelling", "Cancelled"
 ACTIVE = ("InProgress", CANCELLING)
@@ -57,11 +58,10 @@ class Refresh:
         serving = [state for state in staying if state.lifecycle_state == "InService"]
         if not self.surplus(staying) or len(serving) <= desired:
             return None
-        zones = Counter(state.availability_zone for state in staying)
-        return min(
-            self.going(staying),
-            key=lambda state: (-zones[state.availability_zone], state.instance.launch_time, state.instance.id),
-        )
+        going = self.going(staying)
+        zones = fullest([state.availability_zone for state in staying], [state.availability_zone for state in going])
+        crowded = (state for state in going if state.availability_zone in zones)
+        return min(crowded, key=lambda state: (state.instance.launch_time, state.instance.id))
 
     def took_one(self) -> None:
         self.replaced += 1
