@@ -12,6 +12,7 @@ from tests.cli.schema import checked
 from tests.cli.test_json import CLOSED
 from tests.lab import ensemble
 from tests.lab.group import Group
+from tests.lab.region import BUCKET
 from tests.lab.settings import PATIENT, merged, zookeeper_home
 from tests.remote.laptop import CLUSTER, Account, Agents, account, zkboot
 from tests.scenarios.story import LONG
@@ -75,6 +76,10 @@ def test_a_revoked_certificate_is_refused_and_the_others_are_untouched(region: A
         zk.wait_until(lambda: gets_in(zk, fetched(zk, "clients/kafka")) and gets_in(zk, solr), "the new one gets in", LONG)
         assert not gets_in(zk, kafka) and not gets_in(zk, shared)
         assert staying.get("/solr") and fetched(zk, "clients/solr") == solr and zk.living[0].server_pid == server
+    region.client("s3").delete_object(Bucket=BUCKET, Key=f"control/{CLUSTER}/clients.json")
+    done("reload")
+    zk.wait_until(lambda: zk.living[0].said("clients.json was missing"), "the member writes the list again", LONG)
+    assert gets_in(zk, solr) and not gets_in(zk, kafka) and not gets_in(zk, shared)
     assert [line.split()[0] for line in done("client", "list").splitlines()] == ["name", "kafka", "solr"]
     assert len(checked(done("client", "list", "--json"), "clients", CLOSED)[0]["clients"]) == 2
 

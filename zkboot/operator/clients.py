@@ -15,10 +15,10 @@ from zkboot.operator.commands import wake_members
 from zkboot.operator.renewal import overwrite
 from zkboot.settings.forms import NAME
 from zkboot.settings.keys import Settings
-from zkboot.tls import authority, clients, parameters
+from zkboot.tls import authority, clients, ledger, parameters
+from zkboot.tls.clients import SHARED
 from zkboot.world import Store, World
 
-SHARED = "shared"  # the name for the certificate that every cluster with TLS has
 RESERVED = (SHARED, "member", parameters.MEMBERS, parameters.CLIENTS)
 MOST = 200  # a server names all its CAs in one message of the handshake, and Java takes 32 KiB
 
@@ -39,35 +39,50 @@ def listed(store: Store, cluster: str) -> list[Client]:
 def issue(store: Store, settings: Settings, name: str) -> Client:
     """Write the application's file. If it has a certificate, that stays, and the file gets the servers' present CAs."""
     cluster, now = settings.cluster, time.time()
+    wrong = UsageError(
+        f"{name!r} cannot name a client", f"use {NAME.words}, but no - at the start, and not {', '.join(RESERVED)}"
+    )
     if not NAME.fits(name) or name in RESERVED:
-        raise UsageError(f"{name!r} cannot name a client", f"use {NAME.words}, but not {', '.join(RESERVED)}")
+        raise wrong
     if (shared := store.secret(parameters.names(cluster)[1])) is None:
         raise ZkbootError(f"cluster {cluster} has no TLS yet", 'set zookeeper.tls = "on" first')
-    accepted = clients.read(store, cluster)
+    known = ledger.read(store, cluster)
+    accepted = clients.read(store, cluster).without_revoked(known.words)
+    if name.startswith("-") and name not in accepted.cas:  # 0.8.0 has issued such names, and they need the servers' new CAs too
+        raise wrong
     if len({name, *accepted.cas}) > MOST:
         raise ZkbootError(f"cluster {cluster} has {MOST} client certificates, the most possible", "revoke one first")
-    ca, present = accepted.cas.get(name), store.secret(_parameter(cluster, name)) or ""
-    if ca is None or authority.pem_of(ca) not in present:
+    file = clients.file_of(store, cluster, name)
+    if file is None or clients.revocation(file.ca) in known.words or file.ca.not_valid_after_utc.timestamp() <= now:
         new = authority.make(f"CA of {name}", cluster, now)
-        ca, present = new.certificate, authority.sign(new, name, (), now, authority.AUTHORITY_DAYS).pem
-    overwrite(settings.aws, _parameter(cluster, name), _parts(present)[0] + _parts(shared)[1])
-    _write(store, cluster, accepted._replace(cas={**accepted.cas, name: ca}))
-    return _client(cluster, name, ca)
+        file = clients.File(authority.sign(new, name, (), now, authority.AUTHORITY_DAYS).pem, new.certificate)
+    accepted = accepted._replace(cas={**accepted.cas, name: file.ca})
+    ledger.add(store, cluster, known, accepted.words)
+    overwrite(settings.aws, clients.parameter_of(cluster, name), file.pem + _servers(shared))
+    _write(store, cluster, accepted)
+    return _client(cluster, name, file.ca)
 
 
 def expect_known(store: Store, cluster: str, name: str) -> None:
-    if name not in [client.name for client in listed(store, cluster)]:
-        raise UsageError(f"cluster {cluster} has no valid certificate {name!r}", "`zkboot client list` shows the valid ones")
+    """A name is known too if only its file is left, because `issue` would bring that certificate back."""
+    if name in clients.read(store, cluster).marks or (NAME.fits(name) and store.secret(clients.parameter_of(cluster, name))):
+        return
+    raise UsageError(f"cluster {cluster} has no valid certificate {name!r}", "`zkboot client list` shows the valid ones")
 
 
 def revoke(store: Store, settings: Settings, name: str) -> None:
-    accepted = clients.read(store, settings.cluster)
-    others = {other: ca for other, ca in accepted.cas.items() if other != name}
-    _write(store, settings.cluster, accepted._replace(cas=others, shared=accepted.shared and name != SHARED))
+    """The list is written last: until then `client list` shows the name, and this can be repeated."""
+    cluster = settings.cluster
+    known, accepted = ledger.read(store, cluster), clients.read(store, cluster)
+    words = {clients.REVOKED + SHARED} if name == SHARED else set()
+    if name in accepted.cas:
+        words.add(clients.revocation(accepted.cas[name]))
+    ledger.add(store, cluster, known, accepted.words | words)
     if name != SHARED:  # that file also publishes the servers' CAs
-        ssm, parameter = aws_clients(settings.aws).client("ssm"), _parameter(settings.cluster, name)
+        ssm, parameter = aws_clients(settings.aws).client("ssm"), clients.parameter_of(cluster, name)
         with asking("ssm:DeleteParameter", f"the revoked {parameter}"), suppress(ssm.exceptions.ParameterNotFound):
             ssm.delete_parameter(Name=parameter)
+    _write(store, cluster, accepted.without_revoked(known.words | words))
 
 
 def reload(world: World, settings: Settings) -> None:
@@ -83,15 +98,10 @@ def _write(store: Store, cluster: str, accepted: clients.Accepted) -> None:
         raise Stale("somebody else has just changed the client certificates", "run the command again") from error
 
 
-def _parts(file: str) -> tuple[str, str]:
-    """The parts of a client's file: its key, certificate and CA; and the CAs of the servers."""
-    blocks = [block.group() for block in parameters.BLOCK.finditer(file)]
-    return "".join(blocks[:3]), "".join(blocks[3:])
+def _servers(shared: str) -> str:
+    """The CAs of the servers. In the shared file they follow its key, its certificate and its CA."""
+    return "".join([block.group() for block in parameters.BLOCK.finditer(shared)][3:])
 
 
 def _client(cluster: str, name: str, ca: x509.Certificate) -> Client:
-    return Client(name, f"CN={name},O={cluster}", _parameter(cluster, name), f"{ca.not_valid_after_utc:%Y-%m-%d}")
-
-
-def _parameter(cluster: str, name: str) -> str:
-    return f"/zkboot/{cluster}/clients/{name}"
+    return Client(name, f"CN={name},O={cluster}", clients.parameter_of(cluster, name), f"{ca.not_valid_after_utc:%Y-%m-%d}")

@@ -96,7 +96,7 @@ class NodeTls(Tls):
     def _certify(self, level: Level | None, held: Held | None) -> str:
         """Update the files on the disk: renew the certificate if necessary, and write the CAs that are trusted now.
 
-        Returns an addition to the turn's sentence if an operator must renew the CAs, else "".
+        Returns an addition to the turn's sentence: which clients' certificates have changed, and whether the CAs must be renewed.
         """
         from zkboot.tls import authority, clients, parameters
 
@@ -117,13 +117,13 @@ class NodeTls(Tls):
             present, held = signed.pem, Held(level, signed.ends, made_for)
         held = held._replace(level=level, renew_by=authorities.renew_by)
         members = parameters.bundle(authorities.trusted(parameters.MEMBERS, now))
-        accepted = clients.read(self._store, self._settings.cluster)
+        accepted, said = clients.follow(self._store, self._settings.cluster, f"{tls_folder.place(self._conf_dir)}/clients.json")
         shared = parameters.bundle(authorities.trusted(parameters.CLIENTS, now)) if accepted.shared else ""
         contents = Contents(present, members, members + shared + "".join(map(authority.pem_of, accepted.cas.values())))
         with step("write certificate"):
             tls_folder.write(self._conf_dir, held, contents)
         due = authorities.renew_by - now < parameters.LIFE / 2
-        return f"; the CAs expire on {ended}: run `zkboot authority renew`" if due else ""
+        return said + (f"; the CAs expire on {ended}: run `zkboot authority renew`" if due else "")
 
     def _names(self) -> tuple[str, ...]:
         """This server's names in DNS."""

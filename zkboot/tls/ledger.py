@@ -1,0 +1,42 @@
+"""What SSM knows of the clients' certificates, so that a lost bucket undoes no issue and no revocation. It holds no secret.
+
+The ledger is a set of words that only grows: each name that was issued, and each certificate that was revoked. Its pages are the
+parameters `/zkboot/CLUSTER/clients/ledger.1`, `.2` and so on. SSM has no compare-and-set, and nodes may not overwrite a
+parameter. So each page is written once, and of two writers one is refused and takes the next number.
+"""
+
+from collections.abc import Iterable
+from itertools import count
+from textwrap import wrap
+from typing import NamedTuple
+
+from zkboot.world import Store
+
+PAGE = 4096  # characters in a parameter
+
+
+class Ledger(NamedTuple):
+    words: frozenset[str] = frozenset()
+    pages: int = 0
+
+
+def read(store: Store, cluster: str) -> Ledger:
+    """Raises UnknownFact."""
+    pages: list[str] = []
+    while (page := store.secret(_parameter(cluster, len(pages) + 1))) is not None:
+        pages.append(page)
+    return Ledger(frozenset(" ".join(pages).split()), len(pages))
+
+
+def add(store: Store, cluster: str, known: Ledger, words: Iterable[str]) -> None:
+    """Write the words that `known` lacks. Raises UnknownFact."""
+    numbers = count(known.pages + 1)
+    for page in wrap(" ".join(sorted({*words} - known.words)), PAGE, break_on_hyphens=False):
+        for number in numbers:
+            at = _parameter(cluster, number)
+            if store.create_secret(at, page) or store.secret(at) == page:
+                break
+
+
+def _parameter(cluster: str, number: int) -> str:
+    return f"/zkboot/{cluster}/clients/ledger.{number}"  # no client's name has a dot
