@@ -184,6 +184,12 @@ variable "revision" {
   }
 }
 
+variable "manifest" {
+  description = "The file that gets the image's id; \"\" is build/ami.json. The lab and `make aws-check` name files of their own."
+  type        = string
+  default     = ""
+}
+
 variable "check" {
   description = "Only for `make aws-check`: the value of the tag zkboot:check. `make aws-clean` removes everything with this tag."
   type        = string

@@ -4,6 +4,7 @@
 locals {
   root           = abspath("${path.root}/..")
   payload        = "${local.root}/build/ami"
+  manifest       = var.manifest != "" ? abspath(var.manifest) : "${local.root}/build/ami.json"
   remote         = "/tmp/zkboot-image" # 90-clean.sh removes it
   debian         = { x86_64 = "amd64", arm64 = "arm64" }[var.architecture]
   source         = local.distributions[var.distribution]
@@ -163,7 +164,7 @@ build {
   }
 
   post-processor "manifest" {
-    output     = "${local.root}/build/ami.json"
+    output     = local.manifest
     strip_path = true
     custom_data = {
       name         = local.name

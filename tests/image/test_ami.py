@@ -7,7 +7,10 @@ from typing import Any
 
 import pytest
 
+from tests.image.tools import ROOT
 from tests.lab.full.ec2 import Image
+from tests.lab.full.image import MANIFEST
+from tests.lab.region import REGION
 
 
 @pytest.fixture(scope="session")
@@ -19,6 +22,14 @@ def ami(golden: Image) -> dict[str, Any]:
 
 def test_its_name_sorts_by_the_time_of_its_build(ami: dict[str, Any]) -> None:
     assert re.fullmatch(r"zkboot-x86_64-\d{8}T\d{6}Z-zookeeper-[\d.]+", ami["Name"])
+
+
+def test_its_id_is_in_the_labs_own_manifest_and_not_in_that_for_aws(golden: Image, ami: dict[str, Any]) -> None:
+    (made,) = json.loads((golden.layers[-1].parent / MANIFEST).read_text())["builds"]
+    assert made["artifact_id"] == f"{REGION}:{ami['ImageId']}"
+    assert made["custom_data"]["name"] == ami["Name"]
+    for_aws = ROOT / "build/ami.json"
+    assert not for_aws.exists() or ami["ImageId"] not in for_aws.read_text()
 
 
 def test_its_tags_say_what_it_is_made_of(ami: dict[str, Any]) -> None:

@@ -68,6 +68,7 @@ FREE = {
     "check",
     "copy_kms_key_ids",
     "instance_profile",
+    "manifest",
     "session_manager",
     "skip_region_validation",
     "source_name",

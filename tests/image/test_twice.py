@@ -1,7 +1,5 @@
-"""Two builds from the same inputs have the same files, and Terraform learns of each build."""
+"""Two builds from the same inputs have the same files."""
 
-import json
-import re
 import shutil
 from pathlib import Path
 
@@ -9,7 +7,7 @@ import pytest
 
 from tests.image.compare import differences
 from tests.image.conftest import mounted
-from tests.image.tools import ROOT, need
+from tests.image.tools import need
 from tests.lab.full import base
 from tests.lab.full.image import build
 
@@ -22,11 +20,7 @@ def test_a_second_build_holds_the_same_files(image: Path, tmp_path: Path) -> Non
     own.mkdir()
     (own / "10-ours.sh").write_text("install -D beside.key /home/ops/.ssh/authorized_keys\n")
     (own / "beside.key").write_text("a key\n")
-    built = build(root, tmp_path, print, "-var", f"scripts={own}")
-    manifest = json.loads((ROOT / "build/ami.json").read_text())
-    (made,) = [run for run in manifest["builds"] if run["packer_run_uuid"] == manifest["last_run_uuid"]]
-    assert re.fullmatch(r"[a-z0-9-]+:ami-[0-9a-f]+", made["artifact_id"])
-    assert made["custom_data"]["name"] == built["name"]
+    build(root, tmp_path, print, "-var", f"scripts={own}")
     assert (tmp_path / "disk/home/ops/.ssh/authorized_keys").read_text() == "a key\n"
     shutil.rmtree(tmp_path / "disk/home/ops")  # all else is the same
     with mounted((root, tmp_path / "disk")) as second:

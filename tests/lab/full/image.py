@@ -28,6 +28,7 @@ from tests.lab.settings import zookeeper_home
 INPUTS = ("packer", "zkboot", "requirements/node.txt", "pyproject.toml", "LICENSE", "NOTICE")
 KEPT_SECONDS = 2 * 86400  # the cache keeps an unused image for so long
 LAST_LINES = 25
+MANIFEST = "ami.json"
 
 Tell = Callable[[str], None]
 
@@ -67,17 +68,18 @@ def files() -> Iterator[Path]:
 
 
 def build(root: Path, folder: Path, tell: Tell, *arguments: str, architecture: Architecture = X86) -> dict[str, Any]:
-    """Let Packer build the image, copy the disk of the new AMI to `folder`, and return the AMI's description."""
+    """Let Packer build the image, copy the disk of the new AMI to `folder`, and return the AMI's description.
+
+    Packer's manifest goes to `folder` too: build/ami.json is for the images in AWS.
+    """
+    folder.mkdir(parents=True, exist_ok=True)
     with FullRegion() as region:
         with building(region, root, tell, architecture) as chosen:
-            call(["packer/build", *chosen, *arguments], environment(region), tell)
-        manifest = json.loads((CHECKOUT / "build/ami.json").read_text())
-        made = next(run for run in manifest["builds"] if run["packer_run_uuid"] == manifest["last_run_uuid"])
-        ids = dict(part.split(":") for part in made["artifact_id"].split(","))
-        ami = region.client("ec2").describe_images(ImageIds=[ids[REGION]])["Images"][0]
-        folder.mkdir(parents=True, exist_ok=True)
+            # In the environment, because the templates of earlier releases would refuse the argument.
+            call(["packer/build", *chosen, *arguments], environment(region) | {"PKR_VAR_manifest": str(folder / MANIFEST)}, tell)
+        (ami,) = region.client("ec2").describe_images(Filters=[{"Name": "tag-key", "Values": ["zkboot:built"]}])["Images"]
         shutil.rmtree(folder / "disk", ignore_errors=True)
-        subprocess.run(["cp", "--archive", str(region.ec2.layers[ids[REGION]][-1]), str(folder / "disk")], check=True)
+        subprocess.run(["cp", "--archive", str(region.ec2.layers[ami["ImageId"]][-1]), str(folder / "disk")], check=True)
         return {"name": ami["Name"], "tags": {tag["Key"]: tag["Value"] for tag in ami["Tags"]}, "api": ami}
 
 
