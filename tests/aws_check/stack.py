@@ -19,7 +19,6 @@ CHECKS = CHECKOUT / "build/aws-check"
 NEEDED = ("terraform", "cloudinit", "tests/aws_check/stack")  # the copy can still be destroyed after the checkout has changed
 LEFT_OUT = shutil.ignore_patterns(".terraform*", "*.tfstate*", "*.tfvars", "tests")
 BUILD = CHECKOUT / "packer/build"
-MANIFEST = CHECKOUT / "build/ami.json"
 FACTS = "check.json"
 VARIABLES = "check.auto.tfvars.json"
 NETWORK = "aws_route_table_association.this"  # with all that it depends on
@@ -83,16 +82,11 @@ class Stack:
             "PKR_VAR_tags": json.dumps(chosen["tags"], ensure_ascii=False),
         }
         fixed = (f"check={self.name}", "name_prefix=check-zkboot", f"region={self.region}", "copy_regions=[]", "users=[]")
-        command = [str(BUILD), "-var=session_manager=true", *arguments, *(f"-var={variable}" for variable in fixed)]
-        kept = MANIFEST.read_bytes() if MANIFEST.exists() else None
-        try:
-            self.run("packer build", command, variables={**defaults, **os.environ})
-            told = json.loads(MANIFEST.read_text())
-        finally:
-            if kept is None:
-                MANIFEST.unlink(missing_ok=True)
-            else:
-                MANIFEST.write_bytes(kept)
+        manifest = self.folder / "ami.json"
+        own = [f"-var={variable}" for variable in (*fixed, f"manifest={manifest}")]
+        command = [str(BUILD), "-var=session_manager=true", *arguments, *own]
+        self.run("packer build", command, variables={**defaults, **os.environ})
+        told = json.loads(manifest.read_text())
         (made,) = [build for build in told["builds"] if build["packer_run_uuid"] == told["last_run_uuid"]]
         return dict(part.split(":") for part in made["artifact_id"].split(","))[self.region]
 

@@ -156,7 +156,7 @@ def test_the_builder_as_ec2_sees_it(login: None, tmp_path: Path, monkeypatch: py
         pytest.skip(str(error))
     (tmp_path / "terraform.rc").write_text(NO_REGISTRY.format(copy.folder / ".terraform/providers"))
     monkeypatch.setenv("TF_CLI_CONFIG_FILE", str(tmp_path / "terraform.rc"))
-    for name, file in (("BUILD", "build"), ("CHECKS", "checks"), ("MANIFEST", "ami.json")):
+    for name, file in (("BUILD", "build"), ("CHECKS", "checks")):
         monkeypatch.setattr(stack, name, tmp_path / file)
     monkeypatch.setattr(EC2Response, "run_instances", refuse)
     with credentials.from_login(), Region() as region, tags.ending():

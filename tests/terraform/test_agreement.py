@@ -306,5 +306,5 @@ def test_the_image_is_found_by_the_name_that_packer_gives_it() -> None:
 
 
 def test_packer_writes_the_manifest_where_terraform_is_told_to_look() -> None:
-    assert 'output     = "${local.root}/build/ami.json"' in IMAGE.read_text()
+    assert ' : "${local.root}/build/ami.json"' in IMAGE.read_text()
     assert "build/ami.json" in as_text(dict(blocks("variable"))["ami"])
