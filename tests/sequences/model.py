@@ -1,0 +1,151 @@
+"""The model of the tree, and the judgement of what happened to it. Nothing here does I/O, or knows zkboot's code.
+
+One client writes. On each new connection it first lists the tree: a *sight*. From one sight to the next, the tree may change
+only by the client's own writes, by what an operator has ordered, and by a loss that the README allows and zkboot has told.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence, Set
+from dataclasses import dataclass, field
+from itertools import pairwise
+from typing import NamedTuple
+
+LAST_SECONDS = 60.0  # the README's "last seconds" are 4 on an idle machine
+
+
+class Write(NamedTuple):
+    """An acknowledged write, which has made the znode `name`. `at` is in seconds."""
+
+    name: str
+    zxid: int
+    at: float = 0.0
+
+
+class Sight(NamedTuple):
+    """The tree at the beginning of a connection, and the writes that were acknowledged on that connection."""
+
+    epoch: int
+    names: frozenset[str]
+    session_ended: bool  # since the former sight
+    writes: list[Write]
+
+    @property
+    def tree(self) -> frozenset[str]:
+        return self.names | {write.name for write in self.writes}
+
+
+class Order(NamedTuple):
+    """An operator's restore: the tree that was asked for, and whether the command has said that it is done."""
+
+    tree: frozenset[str]
+    done: bool
+
+
+class Generation(NamedTuple):
+    """What zkboot says of a generation. Its servers lead in epochs above `epoch`."""
+
+    number: int
+    epoch: int
+    whole: bool = True  # "nothing was lost"
+    zxid: int = 0  # "writes after this transaction may be missing"
+    order: Order | None = None
+
+
+class Excuse(NamedTuple):
+    """In this generation something happened after which the README allows a loss."""
+
+    generation: int
+    seconds: float = LAST_SECONDS  # of writes
+
+
+@dataclass
+class History:
+    sights: Sequence[Sight]
+    generations: Sequence[Generation]
+    unanswered: Set[str] = frozenset()  # these writes may have been carried out, or not
+    excuses: Sequence[Excuse] = ()
+    writes: Mapping[str, Write] = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.writes = {write.name: write for sight in self.sights for write in sight.writes}
+
+    def generation_of(self, sight: Sight) -> int:
+        return max(one.number for one in self.generations if one.epoch < sight.epoch)
+
+    @property
+    def lost(self) -> int:
+        """How many acknowledged writes the last tree lacks."""
+        return len(self.writes.keys() - self.sights[-1].tree)
+
+    @property
+    def went_back(self) -> bool:
+        """Whether the client has lost a znode or its session."""
+        return any(later.session_ended or former.tree - later.names for former, later in pairwise(self.sights))
+
+
+def wrongs(history: History) -> Iterator[str]:
+    """Yield each broken promise, as a sentence."""
+    for former, later in pairwise(history.sights):
+        first, last = history.generation_of(former), history.generation_of(later)
+        if last < first:
+            yield f"generation {last} serves again, after generation {first}"
+            continue
+        begun = [one for one in history.generations if first < one.number <= last]
+        excuses = [one.seconds for one in history.excuses if begun and first <= one.generation <= last]
+        readings = [
+            list(_of_step(history, tree, later, since, max(excuses, default=0))) for tree, since in _sources(former, begun)
+        ]
+        found = [*min(readings, key=len), *_of_sessions(later, begun, bool(excuses))]
+        yield from (f"in generation {last}, {wrong}" for wrong in found)
+
+
+def _sources(former: Sight, begun: Sequence[Generation]) -> Iterator[tuple[frozenset[str], Sequence[Generation]]]:
+    """Yield the trees that may go on, each with the generations after it. A restore that was interrupted may count, or not."""
+    for place, one in reversed(list(enumerate(begun))):
+        if one.order:
+            yield one.order.tree, begun[place + 1 :]
+            if one.order.done:
+                return
+    yield former.tree, begun
+
+
+def _of_step(history: History, tree: Set[str], sight: Sight, begun: Sequence[Generation], allowed: float) -> Iterator[str]:
+    if foreign := sight.names - tree - history.unanswered:
+        yield f"the tree has {_some(foreign)} of another history"
+    if not (gone := tree - sight.names - history.unanswered):
+        return
+    lost = [history.writes[name] for name in gone if name in history.writes]
+    kept = [history.writes[name] for name in tree - gone if name in history.writes]
+    told = [one.zxid for one in begun if not one.whole]
+    if not sight.names:
+        yield "the tree is empty"
+    if not told:
+        yield f"{_some(gone)} are gone, and zkboot says that nothing was lost"
+    elif early := {write.name for write in lost if write.zxid <= min(told)} | (gone - history.writes.keys()):
+        yield f"{_some(early)} are gone, and zkboot says that only writes after {min(told):#x} may be missing"
+    elif not allowed:
+        yield f"{_some(gone)} are gone, although the README says that nothing is lost"
+    elif (seconds := max(write.at for write in lost) - min(write.at for write in lost)) > allowed:
+        yield f"the writes of {seconds:.0f} s are gone, not only those of the last seconds"
+    if lost and (after := {write.name for write in kept if write.zxid > min(write.zxid for write in lost)}):
+        yield f"the history has a hole: {_some(after)} came after writes that are gone"
+
+
+def _of_sessions(sight: Sight, begun: Sequence[Generation], excused: bool) -> Iterator[str]:
+    if sight.session_ended and all(one.whole for one in begun):
+        yield "the session has ended, and zkboot says that nothing was lost"
+    elif sight.session_ended and not excused and not any(one.order for one in begun):
+        yield "zkboot has ended the sessions, although the README says that nothing is lost"
+    elif not sight.session_ended and begun and not begun[-1].whole:
+        yield "the session lives on, and zkboot says that all sessions were ended"
+
+
+def of_status(history: History, status: str) -> Iterator[str]:
+    """Yield what is untrue in the output of `zkboot status` at the end."""
+    if history.went_back and "missing" not in status:
+        yield "writes or sessions were lost, and `zkboot status` does not say so"
+    if "missing" in status and all(one.whole for one in history.generations):
+        yield "`zkboot status` tells of a loss, and no generation began with one"
+
+
+def _some(names: Set[str]) -> str:
+    return f"{len(names)} znodes ({min(names)} to {max(names)})"
