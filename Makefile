@@ -107,6 +107,10 @@ crash: venv zookeeper ## Kill zkboot and cut the power at every step (hours; con
 chaos: venv zookeeper ## Play every fault at every moment (hours; continues after a stop); report in build/chaos.html; ONLY="idle,backup/power" AGAIN=1
 	@$(RUN) tests.chaos $(if $(call on,AGAIN),--again) $(call option,--only,ONLY)
 
+.PHONY: sequences
+sequences: venv zookeeper ## Play random sequences of overlapping events on real servers (an hour; continues after a stop); COUNT=100 SEED=500 JOBS=2 EVENTS="import:done all-terminated"
+	@$(RUN) tests.sequences $(call option,--count,COUNT) $(call option,--seed,SEED) $(call option,--jobs,JOBS) $(call option,--events,EVENTS)
+
 .PHONY: apps
 apps: venv zookeeper ## Run Kafka, Solr, ClickHouse and the client libraries through five faults, and check their work; ONLY=kafka,restore
 	@$(RUN) tests.apps $(call option,--only,ONLY)
