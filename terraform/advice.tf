@@ -1,15 +1,22 @@
 # Warnings about what an ensemble in production needs. They stop no apply.
 
+check "clients_may_connect" {
+  assert {
+    condition     = !var.advice || length(var.security_group_ids) + length(module.objects.clients.security_groups) + length(module.objects.clients.cidrs) > 0
+    error_message = "No client may connect. Set clients = { cidrs = [\"10.0.0.0/16\"] }, or clients.security_groups."
+  }
+}
+
 check "lasting_name" {
   assert {
-    condition     = !var.advice || var.load_balancer || var.dns != null
+    condition     = !var.advice || var.load_balancer || module.objects.dns != null
     error_message = "Clients have no lasting name for the ensemble, and each new image changes all its addresses. Set dns = { name = \"zk.${var.cluster}.internal\", create_zone = true }, or load_balancer = true."
   }
 }
 
 check "alarms_reach_somebody" {
   assert {
-    condition     = !var.advice || var.prometheus != null || (var.alarms == null ? false : length(var.alarms.topic_arns) + length(var.alarms.emails) > 0)
+    condition     = !var.advice || module.objects.prometheus != null || (module.objects.alarms == null ? false : length(module.objects.alarms.topic_arns) + length(module.objects.alarms.emails) > 0)
     error_message = "No alarm reaches anybody. Set alarms = { emails = [\"you@example.com\"] }, or alarms.topic_arns."
   }
 }
@@ -23,7 +30,7 @@ check "way_to_answer_a_halt" {
 
 check "pinned_image" {
   assert {
-    condition     = !var.advice || var.ami.id != null || var.ami.manifest != null || length(regexall("[*?]", var.ami.name)) == 0
+    condition     = !var.advice || module.objects.ami.id != null || module.objects.ami.manifest != null || length(regexall("[*?]", module.objects.ami.name)) == 0
     error_message = "The image is not pinned: after anybody has built a newer one, the next apply replaces all members. Set ami = { id = \"${data.aws_ami.this.id}\" }."
   }
 }

@@ -41,7 +41,7 @@ resource "terraform_data" "ports" {
 }
 
 resource "terraform_data" "bucket" {
-  input = { name = local.wanted_bucket, create = var.bucket.create }
+  input = { name = local.wanted_bucket, create = module.objects.bucket.create }
 
   lifecycle {
     ignore_changes = [input]

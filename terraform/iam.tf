@@ -2,12 +2,12 @@
 # policies/README.md gives the reason for each `*` in it.
 
 locals {
-  own_role = var.role.name == null
+  own_role = module.objects.role.name == null
 
   backup_prefix       = coalesce(try(var.settings.backup.prefix, null), "backups/${local.cluster}/")
   stream_prefix       = "streams/${trimprefix(local.backup_prefix, "backups/")}" # as `prefix_of` in zkboot/stream/segments.py
   more_backup_buckets = distinct(compact([try(var.settings.backup.bucket, ""), try(var.settings.backup.copy_bucket, "")]))
-  role_name           = local.own_role ? aws_iam_role.node[0].name : var.role.name
+  role_name           = local.own_role ? aws_iam_role.node[0].name : module.objects.role.name
 
   # The keys that encrypt these buckets now, or did so earlier. They can be used only through S3, for objects of these buckets, and only if
   # the key's own policy allows it.
@@ -98,7 +98,7 @@ resource "aws_iam_role" "node" {
   # A role's name must be unique in the account, so it contains the region.
   name                 = "${local.name}-${local.region}"
   description          = "ZooKeeper ${local.cluster}: what an instance may do"
-  permissions_boundary = var.role.permissions_boundary
+  permissions_boundary = module.objects.role.permissions_boundary
   tags                 = local.tags
   assume_role_policy = jsonencode({
     Version = "2012-10-17"

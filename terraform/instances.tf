@@ -6,7 +6,7 @@ data "aws_ec2_instance_type" "this" {
 
 locals {
   # A build for several regions or architectures names several images: "eu-west-1:ami-1,us-east-1:ami-2".
-  manifest = var.ami.manifest == null ? null : jsondecode(file(var.ami.manifest))
+  manifest = module.objects.ami.manifest == null ? null : jsondecode(file(module.objects.ami.manifest))
   manifest_images = local.manifest == null ? [] : [
     for image in flatten([
       for build in local.manifest.builds : split(",", build.artifact_id) if build.packer_run_uuid == local.manifest.last_run_uuid
@@ -14,14 +14,14 @@ locals {
   ]
 
   ami_filter = (
-    var.ami.id != null ? { name = "image-id", values = [var.ami.id], remedy = "correct ami.id" } :
-    var.ami.manifest != null ? { name = "image-id", values = local.manifest_images, remedy = "build it for this region, or correct ami.manifest" } :
-    { name = "name", values = [var.ami.name], remedy = "run `make ami` for this region, or correct ami.name" }
+    module.objects.ami.id != null ? { name = "image-id", values = [module.objects.ami.id], remedy = "correct ami.id" } :
+    module.objects.ami.manifest != null ? { name = "image-id", values = local.manifest_images, remedy = "build it for this region, or correct ami.manifest" } :
+    { name = "name", values = [module.objects.ami.name], remedy = "run `make ami` for this region, or correct ami.name" }
   )
 }
 
 data "aws_ami_ids" "candidates" {
-  owners = var.ami.owners
+  owners = module.objects.ami.owners
   # AWS hides a deprecated image from everyone but its owner. Plans must still find it.
   include_deprecated = true
 
@@ -45,14 +45,14 @@ data "aws_ami_ids" "candidates" {
       error_message = join("", [
         "There is no image with the ${local.ami_filter.name} ${join(", ", local.ami_filter.values)} for ${var.instance_type} ",
         "(${join(", ", data.aws_ec2_instance_type.this.supported_architectures)}) in ${local.region} that belongs to ",
-        "${join(", ", var.ami.owners)}: ${local.ami_filter.remedy}, ami.owners or instance_type.",
+        "${join(", ", module.objects.ami.owners)}: ${local.ami_filter.remedy}, ami.owners or instance_type.",
       ])
     }
   }
 }
 
 data "aws_ami" "this" {
-  owners             = var.ami.owners
+  owners             = module.objects.ami.owners
   include_deprecated = true
 
   filter {
@@ -70,9 +70,9 @@ locals {
 
   # The image finds the log volume by this device name. The data volume is the other one.
   volumes = merge(
-    { (data.aws_ami.this.root_device_name) = { type = "gp3", size = var.root_volume.size, iops = null, throughput = null } },
-    var.data_volume == null ? {} : { "/dev/sdf" = merge(var.data_volume, { type = "gp3" }) },
-    var.log_volume == null ? {} : { "/dev/sdg" = var.log_volume },
+    { (data.aws_ami.this.root_device_name) = { type = "gp3", size = module.objects.root_volume.size, iops = null, throughput = null } },
+    module.objects.data_volume == null ? {} : { "/dev/sdf" = merge(module.objects.data_volume, { type = "gp3" }) },
+    module.objects.log_volume == null ? {} : { "/dev/sdg" = module.objects.log_volume },
   )
 
   settings = merge(var.settings, {
@@ -81,13 +81,13 @@ locals {
       bucket    = local.bucket_name
       group     = local.name
       log_group = aws_cloudwatch_log_group.this.name
-      proxy     = try(var.http_proxy.url, null)
+      proxy     = try(module.objects.http_proxy.url, null)
     })
-    zookeeper = merge(try(var.settings.zookeeper, {}), var.prometheus == null ? {} : { metrics_port = local.metrics_port }, local.load_balancer_settings)
-    dns       = var.dns == null ? null : { name = var.dns.name, zone_id = local.zone_id }
+    zookeeper = merge(try(var.settings.zookeeper, {}), module.objects.prometheus == null ? {} : { metrics_port = local.metrics_port }, local.load_balancer_settings)
+    dns       = module.objects.dns == null ? null : { name = module.objects.dns.name, zone_id = local.zone_id }
     node = merge(try(var.settings.node, {}), {
-      volume       = var.data_volume == null ? null : local.volume_mount
-      log_volume   = var.log_volume == null ? null : local.log_mount
+      volume       = module.objects.data_volume == null ? null : local.volume_mount
+      log_volume   = module.objects.log_volume == null ? null : local.log_mount
       data_log_dir = local.data_log_dir
     })
   })
@@ -172,19 +172,19 @@ resource "aws_launch_template" "this" {
 
     # The image finds the data volume by its NVMe name, which contains the volume's id.
     precondition {
-      condition     = var.data_volume == null || data.aws_ec2_instance_type.this.ebs_nvme_support != "unsupported"
+      condition     = module.objects.data_volume == null || data.aws_ec2_instance_type.this.ebs_nvme_support != "unsupported"
       error_message = "data_volume: the image finds the data volume only as an NVMe device, which ${var.instance_type} does not have: choose an instance_type of the Nitro system, or leave data_volume out."
     }
 
     precondition {
-      condition     = var.log_volume == null || data.aws_ec2_instance_type.this.ebs_nvme_support != "unsupported"
+      condition     = module.objects.log_volume == null || data.aws_ec2_instance_type.this.ebs_nvme_support != "unsupported"
       error_message = "log_volume: the image finds the log volume only as an NVMe device, which ${var.instance_type} does not have: choose an instance_type of the Nitro system, or leave log_volume out."
     }
 
     # EC2 reports this only when an instance is launched.
     precondition {
-      condition     = local.image_size <= var.root_volume.size
-      error_message = "The image ${data.aws_ami.this.id} has a root volume of ${local.image_size} GiB and root_volume.size is ${var.root_volume.size}: no instance could launch. Raise root_volume.size to ${local.image_size} or more, or choose a smaller image."
+      condition     = local.image_size <= module.objects.root_volume.size
+      error_message = "The image ${data.aws_ami.this.id} has a root volume of ${local.image_size} GiB and root_volume.size is ${module.objects.root_volume.size}: no instance could launch. Raise root_volume.size to ${local.image_size} or more, or choose a smaller image."
     }
   }
 }

@@ -29,3 +29,31 @@ locals {
   # The group's size as far as Terraform knows. Others may have scaled the group since.
   size = coalesce(var.desired_capacity, var.initial_size)
 }
+
+# The arguments that are objects, with their types and defaults. objects/variables.tf says why.
+module "objects" {
+  source = "./objects"
+
+  clients          = var.clients
+  dns              = var.dns
+  http_proxy       = var.http_proxy
+  vpc_endpoints    = var.vpc_endpoints
+  observers        = var.observers
+  ami              = var.ami
+  root_volume      = var.root_volume
+  data_volume      = var.data_volume
+  log_volume       = var.log_volume
+  instance_refresh = var.instance_refresh
+  bucket           = var.bucket
+  role             = var.role
+  alarms           = var.alarms
+  prometheus       = var.prometheus
+
+  # What their validations compare them with.
+  session_manager = var.session_manager
+  max_size        = var.max_size
+  most_observers  = local.most_observers
+  backup_interval = local.backup_interval
+  member_ports    = local.member_ports
+  properties      = keys(local.extra)
+}

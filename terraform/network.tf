@@ -47,12 +47,12 @@ locals {
 
   ipv6_only_subnets = distinct([for subnet in concat(data.aws_subnet.given, data.aws_subnet.observers) : subnet.id if subnet.ipv6_native])
 
-  proxy_port = var.http_proxy == null ? null : tonumber(regex(":([0-9]+)/?$", var.http_proxy.url)[0])
+  proxy_port = module.objects.http_proxy == null ? null : tonumber(regex(":([0-9]+)/?$", module.objects.http_proxy.url)[0])
 
   copy_region = try(length(var.settings.backup.copy_region), 0) > 0 ? var.settings.backup.copy_region : local.region
 
   # AWS's own resolver, the time service and the instance metadata are not subject to security groups.
-  endpoint_services = var.vpc_endpoints == null ? [] : concat(
+  endpoint_services = module.objects.vpc_endpoints == null ? [] : concat(
     ["autoscaling", "ec2", "logs", "ssm"],
     var.session_manager ? ["ssmmessages"] : [],
     local.route53_endpoint ? ["route53"] : [],
@@ -63,7 +63,7 @@ locals {
 
 check "way_to_the_copies" {
   assert {
-    condition     = var.vpc_endpoints == null || local.copy_region == local.region
+    condition     = module.objects.vpc_endpoints == null || local.copy_region == local.region
     error_message = "settings.backup.copy_region is ${local.copy_region}, but vpc_endpoints reach S3 only in ${local.region}: without a NAT gateway no backup can be copied, and the alarm no-fresh-backup will fire."
   }
 }
@@ -139,7 +139,7 @@ resource "aws_vpc_security_group_egress_rule" "members" {
 }
 
 resource "aws_vpc_security_group_ingress_rule" "client_groups" {
-  for_each = var.clients.security_groups
+  for_each = module.objects.clients.security_groups
 
   security_group_id            = aws_security_group.members.id
   referenced_security_group_id = each.value
@@ -151,7 +151,7 @@ resource "aws_vpc_security_group_ingress_rule" "client_groups" {
 }
 
 resource "aws_vpc_security_group_ingress_rule" "client_ranges" {
-  for_each = toset(var.clients.cidrs)
+  for_each = toset(module.objects.clients.cidrs)
 
   security_group_id = aws_security_group.members.id
   cidr_ipv4         = strcontains(each.value, ":") ? null : each.value
@@ -164,7 +164,7 @@ resource "aws_vpc_security_group_ingress_rule" "client_ranges" {
 }
 
 resource "aws_vpc_security_group_egress_rule" "aws" {
-  for_each = toset(var.http_proxy == null ? var.egress_cidrs : [])
+  for_each = toset(module.objects.http_proxy == null ? var.egress_cidrs : [])
 
   security_group_id = aws_security_group.members.id
   cidr_ipv4         = strcontains(each.value, ":") ? null : each.value
@@ -177,7 +177,7 @@ resource "aws_vpc_security_group_egress_rule" "aws" {
 }
 
 resource "aws_vpc_security_group_egress_rule" "proxy" {
-  for_each = toset(try(var.http_proxy.cidrs, []))
+  for_each = toset(try(module.objects.http_proxy.cidrs, []))
 
   security_group_id = aws_security_group.members.id
   cidr_ipv4         = strcontains(each.value, ":") ? null : each.value
@@ -203,7 +203,7 @@ resource "aws_vpc_security_group_egress_rule" "dns" {
 }
 
 resource "aws_security_group" "endpoints" {
-  count = var.vpc_endpoints == null ? 0 : 1
+  count = module.objects.vpc_endpoints == null ? 0 : 1
 
   name        = "${local.name}-endpoints"
   description = "ZooKeeper ${local.cluster}: the VPC endpoints"
@@ -212,7 +212,7 @@ resource "aws_security_group" "endpoints" {
 }
 
 resource "aws_vpc_security_group_ingress_rule" "endpoints" {
-  count = var.vpc_endpoints == null ? 0 : 1 + length(var.security_group_ids)
+  count = module.objects.vpc_endpoints == null ? 0 : 1 + length(var.security_group_ids)
 
   security_group_id            = aws_security_group.endpoints[0].id
   referenced_security_group_id = concat([aws_security_group.members.id], var.security_group_ids)[count.index]
@@ -224,7 +224,7 @@ resource "aws_vpc_security_group_ingress_rule" "endpoints" {
 }
 
 resource "aws_vpc_security_group_ingress_rule" "endpoint_ranges" {
-  for_each = toset(try(var.vpc_endpoints.cidrs, []))
+  for_each = toset(try(module.objects.vpc_endpoints.cidrs, []))
 
   security_group_id = aws_security_group.endpoints[0].id
   cidr_ipv4         = strcontains(each.value, ":") ? null : each.value
@@ -255,12 +255,12 @@ resource "aws_vpc_endpoint" "interface" {
 }
 
 resource "aws_vpc_endpoint" "s3" {
-  count = var.vpc_endpoints == null ? 0 : 1
+  count = module.objects.vpc_endpoints == null ? 0 : 1
 
   vpc_id            = local.vpc_id
   service_name      = "com.amazonaws.${local.region}.s3"
   vpc_endpoint_type = "Gateway"
-  route_table_ids   = var.vpc_endpoints.route_table_ids
+  route_table_ids   = module.objects.vpc_endpoints.route_table_ids
   tags              = merge(local.tags, { Name = "${local.name}-s3" })
 
   lifecycle {

@@ -2,8 +2,8 @@
 # recognises this group by its name.
 
 locals {
-  observer_subnets = var.observers == null ? [] : coalesce(var.observers.subnet_ids, var.subnet_ids)
-  observer_type    = try(coalesce(var.observers.instance_type, var.instance_type), var.instance_type)
+  observer_subnets = module.objects.observers == null ? [] : coalesce(module.objects.observers.subnet_ids, var.subnet_ids)
+  observer_type    = try(coalesce(module.objects.observers.instance_type, var.instance_type), var.instance_type)
 
   # ZooKeeper's server ids end at 255. An instance refresh launches up to a tenth more instances than there are.
   most_observers = floor((254 - local.chosen["ensemble.id_offset"] - var.max_size) / 1.1)
@@ -17,18 +17,18 @@ data "aws_subnet" "observers" {
 }
 
 data "aws_ec2_instance_type" "observers" {
-  count         = var.observers == null ? 0 : 1
+  count         = module.objects.observers == null ? 0 : 1
   instance_type = local.observer_type
 }
 
 resource "aws_autoscaling_group" "observers" {
-  count = var.observers == null ? 0 : 1
+  count = module.objects.observers == null ? 0 : 1
 
   name                      = "${local.name}.observers"
   vpc_zone_identifier       = local.observer_subnets
   min_size                  = 0
-  max_size                  = ceil(1.1 * var.observers.size) # an instance refresh launches successors first
-  desired_capacity          = var.desired_capacity == 0 ? 0 : var.observers.size
+  max_size                  = ceil(1.1 * module.objects.observers.size) # an instance refresh launches successors first
+  desired_capacity          = var.desired_capacity == 0 ? 0 : module.objects.observers.size
   wait_for_capacity_timeout = "0"
   health_check_type         = "EC2"
   health_check_grace_period = 300
@@ -39,7 +39,7 @@ resource "aws_autoscaling_group" "observers" {
   mixed_instances_policy {
     instances_distribution {
       on_demand_base_capacity                  = 0
-      on_demand_percentage_above_base_capacity = var.observers.spot ? 0 : 100
+      on_demand_percentage_above_base_capacity = module.objects.observers.spot ? 0 : 100
       spot_allocation_strategy                 = "price-capacity-optimized"
     }
     launch_template {
@@ -54,7 +54,7 @@ resource "aws_autoscaling_group" "observers" {
   }
 
   dynamic "instance_refresh" {
-    for_each = var.instance_refresh[*]
+    for_each = module.objects.instance_refresh[*]
     content {
       strategy = "Rolling"
       preferences {
@@ -110,7 +110,7 @@ resource "aws_autoscaling_group" "observers" {
 }
 
 resource "aws_autoscaling_lifecycle_hook" "observers" {
-  for_each = var.observers == null ? {} : local.hooks
+  for_each = module.objects.observers == null ? {} : local.hooks
 
   autoscaling_group_name = aws_autoscaling_group.observers[0].name
   name                   = each.value.name

@@ -55,14 +55,14 @@ output "client_port" {
 
 output "connect_string" {
   description = "What clients connect to, if `load_balancer` or `dns` is set. Otherwise null: `commands.addresses` prints the members' current addresses, which change."
-  value       = var.load_balancer ? "${aws_lb.clients[0].dns_name}:${local.ports.client}" : var.dns != null ? "${var.dns.name}:${local.ports.client}" : null
+  value       = var.load_balancer ? "${aws_lb.clients[0].dns_name}:${local.ports.client}" : module.objects.dns != null ? "${module.objects.dns.name}:${local.ports.client}" : null
 }
 
 output "java_connect_string" {
   description = "The connect string for Java clients, such as Curator, Kafka and Solr. It has several entries, because Java divides the session timeout among them: with one entry, a dead host can cost the session. null without `load_balancer` and `dns`."
-  value = !var.load_balancer && var.dns == null ? null : join(",", formatlist("%s:%d", (
+  value = !var.load_balancer && module.objects.dns == null ? null : join(",", formatlist("%s:%d", (
     var.load_balancer ? [for _ in range(3) : aws_lb.clients[0].dns_name] :
-    [for index in range(min(6, max(3, local.size))) : replace(var.dns.name, "/^([^.]*)/", "$1-${index + 1}")]
+    [for index in range(min(6, max(3, local.size))) : replace(module.objects.dns.name, "/^([^.]*)/", "$1-${index + 1}")]
   ), local.ports.client))
 }
 
@@ -76,7 +76,7 @@ output "commands" {
   value = {
     addresses = "aws ec2 describe-instances --region ${local.region} --filters Name=tag:aws:autoscaling:groupName,Values=${local.name} Name=instance-state-name,Values=running --query 'join(`,`, Reservations[].Instances[].join(`:`, [PrivateIpAddress, to_string(`${local.ports.client}`)]))' --output text"
     observers = (
-      var.observers == null ? "none, as observers is not set" :
+      module.objects.observers == null ? "none, as observers is not set" :
       "aws ec2 describe-instances --region ${local.region} --filters Name=tag:aws:autoscaling:groupName,Values=${local.name}.observers Name=instance-state-name,Values=running --query 'join(`,`, Reservations[].Instances[].join(`:`, [PrivateIpAddress, to_string(`${local.ports.client}`)]))' --output text"
     )
     load_balancer_addresses = (

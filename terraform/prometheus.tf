@@ -1,11 +1,11 @@
 # Who may read the metrics at the port for Prometheus, where there is one.
 
 locals {
-  metrics_port = try(var.prometheus.port, 0)
+  metrics_port = try(module.objects.prometheus.port, 0)
 }
 
 resource "aws_vpc_security_group_ingress_rule" "prometheus_groups" {
-  for_each = try(var.prometheus.security_groups, {})
+  for_each = try(module.objects.prometheus.security_groups, {})
 
   security_group_id            = aws_security_group.members.id
   referenced_security_group_id = each.value
@@ -17,7 +17,7 @@ resource "aws_vpc_security_group_ingress_rule" "prometheus_groups" {
 }
 
 resource "aws_vpc_security_group_ingress_rule" "prometheus_ranges" {
-  for_each = toset(try(var.prometheus.cidrs, []))
+  for_each = toset(try(module.objects.prometheus.cidrs, []))
 
   security_group_id = aws_security_group.members.id
   cidr_ipv4         = strcontains(each.value, ":") ? null : each.value

@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""Generates the argument reference in README.md from the *.tf files, and the *.json files from zkboot's settings.
+"""Generates the reference in README.md, the checks of the objects' keys, and the *.json files from zkboot's settings.
 
 `make docs` runs it. With --check it writes nothing, and fails if a file is outdated.
 """
 
 import json
+import re
 import sys
 from collections.abc import Mapping
 from pathlib import Path
@@ -20,19 +21,62 @@ from zkboot.settings.tls_properties import WRITTEN as BY_TLS
 HERE = Path(__file__).resolve().parent
 README = HERE / "README.md"
 SETTINGS = HERE / "settings.json"
+OBJECTS = HERE / "objects/variables.tf"
+GENERATED = "# Written by reference.py from objects/variables.tf: change it there.\n"
 BEGIN = "<!-- Written by reference.py from variables.tf and outputs.tf: change it there. -->"
 END = "<!-- End of what reference.py writes. -->"
 
 
-def blocks(kind: str) -> dict[str, Mapping[str, Any]]:
-    """The named blocks of that kind in the module's files, such as variables by name."""
+def blocks(kind: str, *paths: Path) -> dict[str, Mapping[str, Any]]:
+    """The named blocks of that kind in these files, such as variables by name."""
     options = hcl2.SerializationOptions(with_comments=False, explicit_blocks=False, strip_string_quotes=True)
     found: dict[str, Mapping[str, Any]] = {}
-    for path in sorted(HERE.glob("*.tf")):
+    for path in paths:
         with path.open(encoding="utf-8") as file:
             for block in hcl2.load(file, serialization_options=options).get(kind, ()):
                 found.update(block)
     return found
+
+
+def keys_of(name: str, variable: Mapping[str, Any]) -> dict[str, bool]:
+    """The keys of an object, and whether each is required. Raises ValueError for a type whose keys could not all be checked."""
+    written = of_type(variable["type"])
+    if not written.startswith("object(") or written.count("object(") > 1:
+        raise ValueError(f"{OBJECTS}: {name} must be an object without another object in it")
+    return {key: not optional for key, optional in re.findall(r"(\w+) = (optional\()?", written)}
+
+
+def untyped(name: str, variable: Mapping[str, Any]) -> str:
+    """The variable that takes this object as it was written, and refuses unknown keys and a missing one."""
+    known = keys_of(name, variable)
+    unknown = f"setsubtract(try(keys(var.{name}), []), {json.dumps(list(known))})"
+    # A key's name is no secret, also if the object is sensitive.
+    named = f'${{join(", ", nonsensitive(sensitive({unknown})))}}'
+    refusals = {f"length({unknown}) == 0": f"{name} has no key {named}. Its keys are {', '.join(known)}."}
+    for key in (key for key, required in known.items() if required):
+        refusals[f'var.{name} == null ? true : try(lookup(var.{name}, "{key}", null) != null, true)'] = (
+            f"{name}.{key} is required."
+        )
+    lines = [
+        f'variable "{name}" {{',
+        f'  description = "{variable["description"]}"',
+        "  type        = any",
+        f"  default     = {json.dumps(variable['default'])}",
+        *(["  nullable    = false"] if variable.get("nullable") is False else []),
+    ]
+    for condition, message in refusals.items():
+        lines += ["", "  validation {", f"    condition     = {condition}", f'    error_message = "{message}"', "  }"]
+    return "\n".join([*lines, "}\n"])
+
+
+def objects() -> dict[Path, str]:
+    """The texts of the files that lead the objects into the module `objects`, and out again."""
+    found = blocks("variable", OBJECTS)
+    outputs = (f'output "{name}" {{\n  value = var.{name}\n}}\n' for name in found)
+    return {
+        HERE / "objects.tf": "\n".join([GENERATED, *(untyped(name, variable) for name, variable in found.items())]),
+        OBJECTS.with_name("outputs.tf"): "\n".join([GENERATED, *outputs]),
+    }
 
 
 def settings() -> str:
@@ -75,12 +119,13 @@ def contradictions() -> str:
 
 
 def reference() -> str:
+    declaring = sorted(path for path in HERE.glob("*.tf") if path.name != "objects.tf")
     lines = ["| argument | type | default | |", "|---|---|---|---|"]
-    for name, variable in blocks("variable").items():
+    for name, variable in blocks("variable", *declaring, OBJECTS).items():
         default = json.dumps(variable["default"]) if "default" in variable else "required"
         lines.append(f"| `{name}` | `{of_type(variable['type'])}` | `{default}` | {variable['description']} |")
     lines += ["", "| output | |", "|---|---|"]
-    for name, output in blocks("output").items():
+    for name, output in blocks("output", *declaring).items():
         lines.append(f"| `{name}` | {output['description']} |")
     return "\n".join(lines) + "\n"
 
@@ -99,7 +144,7 @@ def readme() -> str:
 
 
 def main(arguments: list[str]) -> int:
-    texts = {README: readme(), SETTINGS: settings(), HERE / "contradictions.json": contradictions()}
+    texts = {README: readme(), SETTINGS: settings(), HERE / "contradictions.json": contradictions(), **objects()}
     stale = [(path, text) for path, text in texts.items() if not is_so(path, text)]
     if arguments == ["--check"]:
         for path, _ in stale:

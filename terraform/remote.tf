@@ -11,7 +11,7 @@ resource "aws_ssm_parameter" "stack" {
   value = jsonencode({
     cluster   = local.cluster
     aws       = { bucket = local.bucket_name, log_group = aws_cloudwatch_log_group.this.name }
-    backup    = try(var.settings.backup, {})
+    backup    = merge({}, try(var.settings.backup, {}))
     zookeeper = { for key in ["tls", "jute_maxbuffer"] : key => local.chosen["zookeeper.${key}"] }
     timing    = { recover_interval = local.recover_interval }
   })

@@ -4,6 +4,7 @@
 locals {
   # All settings of zkboot, with types, defaults and conditions.
   known_settings = jsondecode(file("${path.module}/settings.json"))
+  sections       = distinct([for name in keys(local.known_settings) : split(".", name)[0] if strcontains(name, ".")])
 
   # This module sets these itself. The node's policy allows no other names for aws.secret and aws.witness.
   own_settings = [
@@ -23,7 +24,7 @@ locals {
 
   # null if the log is beside the data.
   data_log_dir = (
-    local.chosen["node.data_log_dir"] != "" ? local.chosen["node.data_log_dir"] : var.log_volume == null ? null : "${local.log_mount}/data"
+    local.chosen["node.data_log_dir"] != "" ? local.chosen["node.data_log_dir"] : module.objects.log_volume == null ? null : "${local.log_mount}/data"
   )
 
   ports = { for name in ["client", "quorum", "election"] : name => local.chosen["zookeeper.${name}_port"] }
@@ -140,8 +141,8 @@ locals {
 
   # The values that the contradictions compare, as texts: see `_values` in zkboot/settings/contradictions.py.
   compared = merge({ for name, value in local.chosen : name => try(join(",", flatten([value])), "") }, {
-    "node.volume"       = var.data_volume == null ? "" : local.volume_mount
-    "node.log_volume"   = var.log_volume == null ? "" : local.log_mount
+    "node.volume"       = module.objects.data_volume == null ? "" : local.volume_mount
+    "node.log_volume"   = module.objects.log_volume == null ? "" : local.log_mount
     "node.data_log_dir" = local.data_log_dir == null ? "" : local.data_log_dir
     "log dir"           = local.in_force["node.data_log_dir"]
     "shortest session"  = local.session_timeouts.least

@@ -4,11 +4,11 @@ locals {
   # The name depends only on cluster, account and region. So a new ensemble with the same name finds the bucket of the former one again.
   # Bucket names are unique in all of AWS, and have at most 63 characters.
   wanted_bucket = coalesce(
-    var.bucket.name,
+    module.objects.bucket.name,
     "zkboot-${var.cluster}-${substr(sha256("${local.partition}/${local.account}/${local.region}"), 0, 12)}",
   )
   bucket_arn = "arn:${local.partition}:s3:::${local.bucket_name}"
-  own_bucket = var.bucket.create ? 1 : 0
+  own_bucket = module.objects.bucket.create ? 1 : 0
 }
 
 resource "aws_s3_bucket" "this" {
@@ -18,7 +18,7 @@ resource "aws_s3_bucket" "this" {
   count = local.own_bucket
 
   bucket        = local.bucket_name
-  force_destroy = var.bucket.force_destroy
+  force_destroy = module.objects.bucket.force_destroy
   tags          = local.tags
 }
 
@@ -113,7 +113,7 @@ resource "aws_s3_bucket_lifecycle_configuration" "this" {
       prefix = "backups/"
     }
     noncurrent_version_expiration {
-      noncurrent_days = var.bucket.undo_days
+      noncurrent_days = module.objects.bucket.undo_days
     }
     # Remove the delete markers of objects whose versions have all expired. Otherwise each listing of the backups would become slower.
     expiration {

@@ -39,4 +39,9 @@ run "a_key_and_a_bucket_of_the_same_apply" {
     ])
     error_message = "the role may use the key and the bucket that were made beside it"
   }
+
+  assert {
+    condition     = module.zookeeper.bucket == "orders"
+    error_message = "a map of strings is an object too"
+  }
 }

@@ -107,23 +107,3 @@ run "of_another_architecture" {
 
   expect_failures = [aws_autoscaling_group.observers]
 }
-
-run "more_than_there_are_server_ids" {
-  command = plan
-
-  variables {
-    observers = { size = 223 }
-  }
-
-  expect_failures = [var.observers]
-}
-
-run "a_subnet_twice" {
-  command = plan
-
-  variables {
-    observers = { size = 2, subnet_ids = ["subnet-d", "subnet-d"] }
-  }
-
-  expect_failures = [var.observers]
-}

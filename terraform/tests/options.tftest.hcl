@@ -17,7 +17,7 @@ run "with_nothing_said" {
     advice = true
   }
 
-  expect_failures = [check.lasting_name, check.alarms_reach_somebody, check.way_to_answer_a_halt, check.pinned_image]
+  expect_failures = [check.clients_may_connect, check.lasting_name, check.alarms_reach_somebody, check.way_to_answer_a_halt, check.pinned_image]
 
   assert {
     condition = (

@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from tests.terraform.module import blocks, local_values, resources
+from tests.terraform.module import OBJECTS, blocks, local_values, resources
 
 Document = Mapping[str, Any]
 
@@ -141,11 +141,10 @@ def no_tolerance(period: int) -> Alarm:
 
 def threshold(match: re.Match[str]) -> float:
     words = match["threshold"]
-    if not words.startswith("var.alarms."):
+    if not words.startswith("module.objects.alarms."):
         return float(words)
-    (default,) = re.findall(
-        rf"{words.removeprefix('var.alarms.')}\W+optional\(number, (\d+)\)", dict(blocks("variable"))["alarms"]["type"]
-    )
+    written = dict(blocks("variable", OBJECTS))["alarms"]["type"]
+    (default,) = re.findall(rf"{words.rpartition('.')[2]}\W+optional\(number, (\d+)\)", written)
     return float(default)
 
 

@@ -19,6 +19,7 @@ from tests.lab import isolation
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 MODULE = CHECKOUT / "terraform"
+OBJECTS = MODULE / "objects"
 EXAMPLES = sorted(path.parent for path in MODULE.glob("examples/*/main.tf"))
 NEEDED = ("terraform", "cloudinit")
 FOREIGN = ("AWS_", "TF_VAR_", "TF_CLI_ARGS", "TF_LOG")

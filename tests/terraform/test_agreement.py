@@ -23,7 +23,7 @@ from tests.lab.full.apply import SCALE
 from tests.lab.iam import ACCOUNT, PARTITION
 from tests.lab.region import REGION
 from tests.terraform.alarms import alarms
-from tests.terraform.module import CHECKOUT, MODULE, as_text, blocks, local_values, read, resources
+from tests.terraform.module import CHECKOUT, MODULE, OBJECTS, as_text, blocks, local_values, read, resources
 from zkboot.aws.imds import GROUP_TAG, OBSERVERS
 from zkboot.monitoring import metrics
 from zkboot.record import store
@@ -301,7 +301,7 @@ VARIABLES = IMAGE.with_name("variables.pkr.hcl")
 def test_the_image_is_found_by_the_name_that_packer_gives_it() -> None:
     prefix = next(block["name_prefix"]["default"] for block in read(VARIABLES)["variable"] if "name_prefix" in block)
     name = next(block["name"] for block in read(IMAGE)["locals"] if "name" in block).replace("${var.name_prefix}", prefix)
-    (wanted,) = re.findall(r'name = optional\(string, "([^"*]+)\*"\)', dict(blocks("variable"))["ami"]["type"])
+    (wanted,) = re.findall(r'name = optional\(string, "([^"*]+)\*"\)', dict(blocks("variable", OBJECTS))["ami"]["type"])
     assert name.startswith(wanted)
 
 

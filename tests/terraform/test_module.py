@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.terraform.module import EXAMPLES, MODULE, Stack, as_text, blocks, local_values, read, resources
+from tests.terraform.module import EXAMPLES, MODULE, OBJECTS, Stack, as_text, blocks, local_values, read, resources
 
 TESTS = sorted(path.name for path in MODULE.glob("tests/*.tftest.hcl"))
 APPLIED = "new-vpc"  # tests/full/test_apply.py applies this example
@@ -50,13 +50,16 @@ def test_the_example_is_valid_and_plans(stack: Stack, example: str) -> None:
 # --- every validation and condition is tested
 
 
-def runs() -> list[dict[str, object]]:
-    return [body for path in MODULE.glob("tests/*.tftest.hcl") for run in read(path)["run"] for body in run.values()]
+def runs(folder: Path = MODULE) -> list[dict[str, object]]:
+    return [body for path in folder.glob("tests/*.tftest.hcl") for run in read(path)["run"] for body in run.values()]
 
 
-def test_each_validation_has_a_value_that_it_refuses() -> None:
-    wanted = {name: len(variable["validation"]) for name, variable in blocks("variable") if "validation" in variable}
-    refused = re.findall(r"var\.(\w+)", as_text([run.get("expect_failures", ()) for run in runs()]))
+@pytest.mark.parametrize("folder", [MODULE, OBJECTS], ids=lambda path: path.name)
+def test_each_validation_has_a_value_that_it_refuses(folder: Path) -> None:
+    """test_objects.py has the cases for the generated validations of objects.tf."""
+    variables = [one for block in read(folder / "variables.tf")["variable"] for one in block.items()]
+    wanted = {name: len(variable["validation"]) for name, variable in variables if "validation" in variable}
+    refused = re.findall(r"var\.(\w+)", as_text([run.get("expect_failures", ()) for run in runs(folder)]))
     assert {name: count for name, count in wanted.items() if refused.count(name) < count} == {}
 
 
@@ -85,9 +88,9 @@ def test_each_check_and_condition_has_a_run_that_breaks_it() -> None:
 # --- what the module must not contain
 
 
-def test_the_module_has_no_provider_block_and_no_other_module() -> None:
+def test_the_module_has_no_provider_block_and_downloads_no_module() -> None:
     assert list(blocks("provider")) == []
-    assert list(blocks("module")) == []
+    assert [body["source"] for _, body in blocks("module")] == ["./objects"]
 
 
 @pytest.mark.parametrize("folder", [MODULE, *EXAMPLES], ids=lambda path: path.name)

@@ -221,6 +221,11 @@ WRONG = {
         "zookeeper.jvm_flags must be options that begin with - (the heap is zookeeper.heap), not item 2 of the list; "
         "zookeeper.jvm_flags: -Dzookeeper.my.password: zookeeper.extra has another value",
     ),
+    "more-observers-than-ids": Wrong(
+        "observers = { size = 223 }", "from 0 to 222, because ZooKeeper has 255 server ids, of which the voters' group may need 9"
+    ),
+    "metrics-at-zookeepers-port": Wrong("prometheus = { port = 2180 }", "must not be ZooKeeper's own (2181, 3888, 2888)"),
+    "a-section-that-is-no-object": Wrong("settings = { zoo = null, backup = 7 }", "zkboot does not know backup, zoo:"),
     "given-up-too-early": Wrong(
         "launch_timeout = 900",
         "launch_timeout (900 s) must be longer than settings.timing.bootstrap_timeout (1800 s)",

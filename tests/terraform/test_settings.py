@@ -7,7 +7,6 @@ test_sentences.py shows that these checks stop the plan of the whole module.
 import json
 import math
 import re
-import shutil
 import tomllib
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -101,7 +100,7 @@ def node_refuses(settings: Mapping[str, Any], path: Path) -> bool:
 def plan_errors(stack: Stack, folder: Path, given: list[dict[str, Any]]) -> dict[int, str]:
     """Return the error of each refused case, by the case's number."""
     for name in ("settings.tf", "settings.json", "contradictions.json"):
-        shutil.copy(MODULE / name, folder)
+        (folder / name).write_text((MODULE / name).read_text().replace("module.objects.", "var."))
     (variable,) = re.findall(r'(?ms)^variable "settings" \{.*?^\}', (MODULE / "variables.tf").read_text())
     (folder / "main.tf").write_text(variable + FRAME)
     for number, settings in enumerate(given):

@@ -97,6 +97,7 @@ def test_upgrade_under_writes_and_back(applied: Applied, golden: Image, tmp_path
     for name in module.NEEDED:  # the example is the user's own configuration, and stays
         left_out = shutil.ignore_patterns("examples", ".terraform*", "*.tfstate*", "*.tfvars")
         shutil.copytree(CHECKOUT / name, tmp_path / name, dirs_exist_ok=True, ignore=left_out)
+    applied.get_modules()
     replace_image(applied, region.register(golden))
     assert applied.plan() == {}
 

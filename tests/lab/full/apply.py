@@ -73,6 +73,10 @@ class Applied:
 
     # What an operator types
 
+    def get_modules(self) -> None:
+        """Do the part of `terraform init` that a newer version of the module needs."""
+        self._well("get")
+
     def apply(self, *arguments: str) -> str:
         """Run `terraform apply` and return its output."""
         return self._well("apply", "-auto-approve", "-input=false", *arguments)
