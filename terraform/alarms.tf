@@ -5,13 +5,13 @@ locals {
   namespace = "zkboot"
   copies    = try(length(var.settings.backup.copy_bucket), 0) > 0
 
-  emails     = var.alarms == null ? [] : var.alarms.emails
-  topic_arns = var.alarms == null ? [] : concat(var.alarms.topic_arns, aws_sns_topic.alarms[*].arn)
+  emails     = module.objects.alarms == null ? [] : module.objects.alarms.emails
+  topic_arns = module.objects.alarms == null ? [] : concat(module.objects.alarms.topic_arns, aws_sns_topic.alarms[*].arn)
 
   # Seconds. A member writes its metrics once in each recover interval.
   period = 60 * ceil(local.recover_interval / 60)
 
-  alarms = var.alarms == null ? {} : merge(
+  alarms = module.objects.alarms == null ? {} : merge(
     {
       no-quorum = {
         metric     = "Quorum"
@@ -25,9 +25,9 @@ locals {
         metric     = "DiskUsed"
         statistic  = "Maximum"
         comparison = "GreaterThanThreshold"
-        threshold  = var.alarms.disk_percent
+        threshold  = module.objects.alarms.disk_percent
         minutes    = 5
-        meaning    = "A member's disk is more than ${var.alarms.disk_percent} % full. A full disk stops the server. Set a larger data_volume, or log_volume."
+        meaning    = "A member's disk is more than ${module.objects.alarms.disk_percent} % full. A full disk stops the server. Set a larger data_volume, or log_volume."
       }
       halted = {
         metric     = "Halted"
@@ -102,9 +102,9 @@ locals {
         metric     = "BackupAge"
         statistic  = "Minimum"
         comparison = "GreaterThanThreshold"
-        threshold  = var.alarms.backup_age
+        threshold  = module.objects.alarms.backup_age
         minutes    = 15
-        meaning    = "The last verified backup${local.copies ? ", or its copy in the second bucket," : ""} is older than ${var.alarms.backup_age} s. `zkboot backups --cluster ${var.cluster}` and `zkboot logs --unit zkboot-backup --cluster ${var.cluster}` say why."
+        meaning    = "The last verified backup${local.copies ? ", or its copy in the second bucket," : ""} is older than ${module.objects.alarms.backup_age} s. `zkboot backups --cluster ${var.cluster}` and `zkboot logs --unit zkboot-backup --cluster ${var.cluster}` say why."
       }
     },
     # Members of an image without the stream do not tell its age.
@@ -159,7 +159,7 @@ resource "aws_cloudwatch_metric_alarm" "ensemble" {
 
 # An ensemble of one or two voters can never lose a server, so for such a group this alarm stays silent.
 resource "aws_cloudwatch_metric_alarm" "no_tolerance" {
-  count = var.alarms == null || local.max_voters < 3 ? 0 : 1
+  count = module.objects.alarms == null || local.max_voters < 3 ? 0 : 1
 
   alarm_name          = "${local.name}-no-tolerance"
   alarm_description   = "If one more server is lost, the ensemble loses its quorum. `zkboot status --cluster ${var.cluster}` shows what is missing."
@@ -205,7 +205,7 @@ resource "aws_cloudwatch_metric_alarm" "no_tolerance" {
 # instances keep serving, so an instance that stays pending counts too. It does not count while another instance is terminating: then the
 # refresh makes progress, and each boot has its own time.
 resource "aws_cloudwatch_metric_alarm" "boot_failed" {
-  count = var.alarms == null ? 0 : var.observers == null ? 1 : 2 # the second one for the observers' group
+  count = module.objects.alarms == null ? 0 : module.objects.observers == null ? 1 : 2 # the second one for the observers' group
 
   alarm_name          = join("", ["${local.name}-boot-failed", count.index == 0 ? "" : "-observers"])
   alarm_description   = "An instance is not in service for longer than a boot may take. `zkboot status --wait --cluster ${var.cluster}` or `zkboot logs --cluster ${var.cluster}` says why. If the instance sends no logs, read /var/log/cloud-init-output.log on it. AWS terminates the instance, and deletes its data, at most ${local.longest_waits_told.launch} after its launch."
@@ -246,7 +246,7 @@ resource "aws_cloudwatch_metric_alarm" "boot_failed" {
 
 # AWS ends an instance that hangs after termination_timeout. All others leave within minutes, unless the ensemble still needs them.
 resource "aws_cloudwatch_metric_alarm" "cannot_leave" {
-  count = var.alarms == null ? 0 : 1
+  count = module.objects.alarms == null ? 0 : 1
 
   alarm_name          = "${local.name}-cannot-leave"
   alarm_description   = "Auto Scaling is terminating an instance that the ensemble still needs, because no replacement serves yet. AWS ends the instance, and deletes its data, at most ${local.longest_waits_told.termination} after the termination began. Get a replacement into service before that. `zkboot status --wait --cluster ${var.cluster}` says why it does not serve, and `zkboot logs --cluster ${var.cluster}` how much time is left."
@@ -266,7 +266,7 @@ resource "aws_cloudwatch_metric_alarm" "cannot_leave" {
 
 # EC2's health check does not see an impaired data or log volume (see health_check_type).
 resource "aws_cloudwatch_metric_alarm" "volume_impaired" {
-  count = var.alarms == null ? 0 : 1
+  count = module.objects.alarms == null ? 0 : 1
 
   alarm_name          = "${local.name}-volume-impaired"
   alarm_description   = "An EBS volume of a member completes no I/O. `aws ec2 describe-instance-status` shows the instance. If all other members serve, terminate it. If several are impaired, wait: their volumes may come back with the data."

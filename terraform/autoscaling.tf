@@ -112,7 +112,7 @@ resource "aws_autoscaling_group" "this" {
   # stopped ones are terminated. The policy's percentages would also apply to a refresh that is started by hand.
 
   dynamic "instance_refresh" {
-    for_each = var.adopting ? [] : var.instance_refresh[*]
+    for_each = var.adopting ? [] : module.objects.instance_refresh[*]
     content {
       strategy = "Rolling"
       preferences {
@@ -157,7 +157,7 @@ resource "aws_autoscaling_group" "this" {
 
     precondition {
       # `create` is compared by itself: its change would destroy the bucket, so the plan must fail also if the name is unknown.
-      condition = terraform_data.bucket.input.create == var.bucket.create ? local.bucket_name == local.wanted_bucket : false
+      condition = terraform_data.bucket.input.create == module.objects.bucket.create ? local.bucket_name == local.wanted_bucket : false
       error_message = join("", [
         "bucket: the record and the backups of ${local.cluster} are in ${local.bucket_name}, and a running ensemble ",
         "cannot change its bucket: set bucket.name and bucket.create back. To move, restore a backup into an ensemble with another name. If you ",

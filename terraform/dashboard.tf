@@ -19,7 +19,7 @@ locals {
   }
 
   # By name: how the graphs call the instances of an Auto Scaling group.
-  dashboard_groups = merge({ (local.name) = "" }, var.observers == null ? {} : { "${local.name}.observers" = "observers: " })
+  dashboard_groups = merge({ (local.name) = "" }, module.objects.observers == null ? {} : { "${local.name}.observers" = "observers: " })
 
   dashboard_widgets = concat(
     [for title, value in local.dashboard_values : {

@@ -1,13 +1,13 @@
 # The members' DNS records in Route 53. The leader keeps them: Terraform makes only the permission, and the zone if asked.
 
 data "aws_route53_zone" "names" {
-  count   = var.dns == null || local.own_zone ? 0 : 1
-  zone_id = var.dns.zone_id
+  count   = module.objects.dns == null || local.own_zone ? 0 : 1
+  zone_id = module.objects.dns.zone_id
 
   lifecycle {
     postcondition {
-      condition     = endswith(var.dns.name, ".${trimsuffix(self.name, ".")}")
-      error_message = "dns.name is ${var.dns.name}, and the hosted zone ${var.dns.zone_id} has names that end with .${trimsuffix(self.name, ".")}: correct one of them."
+      condition     = endswith(module.objects.dns.name, ".${trimsuffix(self.name, ".")}")
+      error_message = "dns.name is ${module.objects.dns.name}, and the hosted zone ${module.objects.dns.zone_id} has names that end with .${trimsuffix(self.name, ".")}: correct one of them."
     }
   }
 }
@@ -17,7 +17,7 @@ resource "aws_route53_zone" "own" {
   # checkov:skip=CKV2_AWS_39:a private zone has no query log
   count = local.own_zone ? 1 : 0
 
-  name          = regex("[.](.*)", var.dns.name)[0]
+  name          = regex("[.](.*)", module.objects.dns.name)[0]
   comment       = "ZooKeeper ${local.cluster}"
   force_destroy = true # Terraform does not know the leader's records
   tags          = local.tags
@@ -30,30 +30,30 @@ resource "aws_route53_zone" "own" {
     ignore_changes = [name, vpc] # see fixed.tf; and operators associate their clients' VPCs
 
     postcondition {
-      condition     = endswith(var.dns.name, ".${self.name}")
-      error_message = "dns.name is ${var.dns.name}, but clients find the members in the zone ${self.name}: set the name back. If no client uses it, replace aws_route53_zone.own[0] in the same apply (-replace)."
+      condition     = endswith(module.objects.dns.name, ".${self.name}")
+      error_message = "dns.name is ${module.objects.dns.name}, but clients find the members in the zone ${self.name}: set the name back. If no client uses it, replace aws_route53_zone.own[0] in the same apply (-replace)."
     }
   }
 }
 
 locals {
-  own_zone         = var.dns == null ? false : var.dns.create_zone
+  own_zone         = module.objects.dns == null ? false : module.objects.dns.create_zone
   zone_id          = one(concat(aws_route53_zone.own[*].zone_id, data.aws_route53_zone.names[*].zone_id))
-  route53_endpoint = var.vpc_endpoints == null ? false : coalesce(var.vpc_endpoints.route53, local.own_zone)
+  route53_endpoint = module.objects.vpc_endpoints == null ? false : coalesce(module.objects.vpc_endpoints.route53, local.own_zone)
 
-  names_policy = var.dns == null ? {} : {
+  names_policy = module.objects.dns == null ? {} : {
     names = templatefile("${path.module}/policies/names.json.tftpl", {
       partition = local.partition
       zone      = local.zone_id
-      name      = var.dns.name
-      each      = replace(var.dns.name, "/^([^.]*)/", "$1-*")
+      name      = module.objects.dns.name
+      each      = replace(module.objects.dns.name, "/^([^.]*)/", "$1-*")
     })
   }
 }
 
 check "way_to_route_53" {
   assert {
-    condition     = var.dns == null || var.vpc_endpoints == null || local.route53_endpoint
+    condition     = module.objects.dns == null || module.objects.vpc_endpoints == null || local.route53_endpoint
     error_message = "dns: vpc_endpoints do not reach Route 53. Without a NAT gateway the leader cannot write the members' DNS records: set vpc_endpoints.route53 = true."
   }
 }
