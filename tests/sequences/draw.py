@@ -15,6 +15,16 @@ MOMENTS = {
 ALONE, LATE = "alone", "late"
 WORDS = {ALONE: "the ensemble has one member, not three", LATE: "successors are launched only when nothing goes on without them"}
 TYPED = ("import", "restore")
+# Half of the time, the next event is one that needs what the former has left unsettled.
+AFTER_A_SEED = ("one-dies", "one-terminated", "all-terminated")
+SORE_POINTS = {
+    "one-stopped": ("one-dies", "one-terminated"),
+    "disk-full": ("restart", "all-lose-power"),
+    "restart": ("server-killed", "all-terminated"),
+    "certificates": ("bucket-deleted", "all-terminated"),
+    "purge": ("all-terminated", "all-die"),
+    "aws-away": ("purge", "server-killed"),
+}
 
 
 class Step(NamedTuple):
@@ -48,9 +58,14 @@ class Sequence(NamedTuple):
 def drawn(seed: int) -> Sequence:
     choose = random.Random(seed)
     size = choose.choice((1, 3, 3, 3))
-    possible = {name: one.weight for name, one in EVENTS.items() if one.fewest <= size}
-    names = choose.choices(list(possible), list(possible.values()), k=choose.choice((2, 2, 3, 3, 4)))
-    return Sequence(seed, tuple(Step(name, choose.choice(moments(name))) for name in names), size, choose.random() < 0.5)
+    steps: list[Step] = []
+    sore: tuple[str, ...] = ()
+    for _ in range(choose.choice((2, 2, 3, 3, 4))):
+        names = [name for name in (sore if sore and choose.random() < 0.5 else EVENTS) if EVENTS[name].fewest <= size]
+        (name,) = choose.choices(names, [EVENTS[name].weight for name in names])
+        steps.append(Step(name, choose.choice(moments(name))))
+        sore = AFTER_A_SEED if EVENTS[name].replaces else SORE_POINTS.get(name, ())
+    return Sequence(seed, tuple(steps), size, choose.random() < 0.5)
 
 
 def moments(event: str) -> tuple[str, ...]:

@@ -94,7 +94,7 @@ def majority_terminated(scene: Scene) -> End:
     return shut_down(scene, scene.some(2), scene.region.terminate)
 
 
-@event(weight=5, replaces=True)
+@event(weight=3, replaces=True)
 def all_terminated(scene: Scene) -> End:
     return shut_down(scene, scene.zk.living, scene.region.terminate)
 

@@ -32,6 +32,7 @@ BACKUPS = (600.0, 1200.0)  # seconds: the longest that the image's timer takes, 
 HOOKS = 900  # seconds, as in the stack
 DISK = "128m"
 LONG = 300.0  # seconds
+MOMENT = 20.0  # seconds until the next event begins although its moment has not come
 
 RIGHT, WRONG, IMPOSSIBLE = "right", "WRONG", "not possible here"
 
@@ -151,7 +152,8 @@ def strike_all(scene: Scene, sequence: Sequence) -> None:
         reached = moment(scene, step)
         scene.tell(step.event)
         former, lasting = lasting, EVENTS[step.event].strike(scene)
-        scene.tell(f"{step.event}: {step.until}" + " has not come" * (not scene.within(SOON, reached())))
+        came = scene.within(MOMENT * (3 if scene.running() else 1), reached())
+        scene.tell(f"{step.event}: {step.until}" + " has not come" * (not came))
         if former:
             former()
     if lasting:
