@@ -130,6 +130,15 @@ class Origin(NamedTuple):
     at: float
     zxid: int  # its last transaction; 0 for an empty tree
     whole: bool = False  # it is proved to hold every acknowledged write
+    parent: int | None = None  # the generation of that data; 0 for an empty tree or another cluster's; an older zkboot drops it
+
+
+class Loss(NamedTuple):
+    """A generation that began without the writes after `zxid`, or may have. `at` is the time by S3's clock."""
+
+    generation: int
+    at: float
+    zxid: int
 
 
 class Replacement(NamedTuple):
@@ -165,6 +174,7 @@ class Record(NamedTuple):
     origin: Origin | None = None  # an older zkboot drops it; writes may then have been lost
     replacement: Replacement | None = None  # the last one; an older zkboot drops it
     restart: Restart = Restart()  # an older zkboot drops it, which ends the restart
+    losses: tuple[Loss, ...] = ()  # of the last earlier generations that had one; an older zkboot drops them
 
 
 class Data(NamedTuple):
@@ -417,11 +427,14 @@ class Backup(NamedTuple):
     zxid: int
     age: float | None  # seconds by S3's clock since it was known to contain all writes; None if it never was
     streamed: bool = False  # the stream continues it, up to `zxid`
+    adopted: bool = False  # the backup is another cluster's, and the stream is that of `identity`
+    unread: str = ""  # why it is unknown how far the stream continues it
 
     @property
     def source(self) -> str:
         """How a record names it, behind the prefix: see `zkboot.backup.source`."""
-        return f"{self.name}@{self.zxid:#x}" if self.streamed else self.name
+        adopter = f"+{self.identity.cluster_id}" if self.adopted else ""
+        return f"{self.name}@{self.zxid:#x}{adopter}" if self.streamed else self.name
 
 
 class ConditionAge(NamedTuple):

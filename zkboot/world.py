@@ -18,6 +18,7 @@ from zkboot.model import (
     Level,
     Me,
     Mode,
+    Origin,
     Process,
     Pulse,
 )
@@ -282,6 +283,9 @@ class BackupsApi(Protocol):
 
     def reaching(self, cluster_id: str, zxid: int) -> Backup | None:
         """The state that ends with exactly this transaction, with what `send_rest` has sent; None if the bucket lacks a part."""
+
+    def begin(self, identity: Identity, origin: Origin, source: str) -> None:
+        """Say in the bucket what that generation begins from. `source` is the record's."""
 
     def send_rest(self, identity: Identity, server_id: int, zxid: int) -> None:
         """Send what the bucket lacks of the stopped server's log, which ends with `zxid`. Some of it may not be committed."""

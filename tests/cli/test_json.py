@@ -18,7 +18,7 @@ from zkboot.cli import log_search, output
 from zkboot.cli.status import Next, Status, Stream
 from zkboot.loop.pause import Pause
 from zkboot.migrate import former_server
-from zkboot.model import Archive, Backup, Comparison, ConditionAge, Foreign, Holds, Intent, Origin, Report, Unknown
+from zkboot.model import Archive, Backup, Comparison, ConditionAge, Foreign, Holds, Intent, Loss, Origin, Report, Unknown
 from zkboot.tls.status import TlsStatus
 
 HERE = Path(__file__).parent
@@ -30,7 +30,7 @@ def with_every_part() -> Status:
     """A status in which no object is null or empty."""
     data, archives = DATA._replace(pending=CONFIGURATION), (Archive("a", IDENTITY, 2, 7),)
     seen = SERVING._replace(
-        record=RECORD._replace(intent=Intent("reseed", "i-1", "", 5.0), origin=Origin(0.0, 7)),
+        record=RECORD._replace(intent=Intent("reseed", "i-1", "", 5.0), origin=Origin(0.0, 7), losses=(Loss(1, 0.0, 5),)),
         reports={"i-1": Report("i-1", "10.0.0.1", Holds.DATA, IDENTITY, 1, 17, data, archives)},
         backup=Backup("20261122T104700Z", IDENTITY, 3, 9, 60.0),
         disk=SERVING.disk._replace(data=data, archives=archives),

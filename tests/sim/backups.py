@@ -17,7 +17,7 @@ from zkboot.backup.manifest import ARCHIVE, DAMAGED, MANIFEST, VERIFIED, File, M
 from zkboot.backup.source import source_of
 from zkboot.backup.store import Listing, Upload
 from zkboot.errors import Damaged, UnknownFact
-from zkboot.model import Archive, Backup, Identity
+from zkboot.model import Archive, Backup, Identity, Origin
 from zkboot.restore import unpack
 
 if TYPE_CHECKING:
@@ -210,6 +210,10 @@ class NodeBackups(unpack.NodeBackups):
     def reaching(self, cluster_id: str, zxid: int) -> Backup | None:
         self._asked("list backups")
         return super().reaching(cluster_id, zxid)
+
+    def begin(self, identity: Identity, origin: Origin, source: str) -> None:
+        self._asked("name history")
+        super().begin(identity, origin, source)
 
     def send_rest(self, identity: Identity, server_id: int, zxid: int) -> None:
         self._asked("send rest")

@@ -173,3 +173,62 @@ def test_the_proof_counts_for_the_restore_that_answers_a_halt(
     sim.type_in(node, "restore", source=sim.backups.prefix + (end.source if whole else end.name))
     directed.wait(lambda: directed.record().generation == 2, "the next generation")
     assert ends_whole(directed) == whole
+
+
+# --- a second event, before the first has settled
+
+
+def test_a_seed_that_serves_alone_is_shut_down(directed: Director) -> None:
+    last, *first = directed.grow(3)
+    directed.back_up()
+    shut_down(directed, *first)
+    directed.wait(lambda: directed.record().generation == 2 and directed.leads(last), "it serves alone")
+    directed.run(5)
+    shut_down(directed, last)
+    assert ends_whole(directed)
+
+
+@pytest.mark.parametrize("point", ["before build", "after build"])
+def test_a_seed_is_shut_down_before_it_starts(directed: Director, point: str) -> None:
+    last, *first = directed.grow(3)
+    directed.back_up()
+    directed.run(5)
+    last.aws = False  # so that it alone has the last writes
+    directed.run(5)
+    directed.terminate(first[0])
+    shut_down(directed, first[1])
+    last.aws = True
+    directed.reach(last, point)
+    shut_down(directed, last)
+    assert ends_whole(directed)
+
+
+@pytest.mark.parametrize(("point", "whole"), [("before build", True), ("after fence", False)])
+def test_the_proved_end_outlives_a_seed_whose_host_fails(directed: Director, point: str, whole: bool) -> None:
+    old = directed.grow(3)
+    directed.back_up()
+    directed.run(5)
+    shut_down(directed, *old)
+    seed = directed.another(1)
+    directed.reach(seed, point)
+    first = directed.record().origin
+    directed.sim.power_off(seed)
+    directed.terminate(seed)
+    directed.run(30)
+    assert ends_whole(directed) == whole
+    record = directed.record()
+    assert first and record.origin and (record.generation, record.origin.zxid) == (3, first.zxid)
+
+
+def test_a_loss_stays_visible_after_a_generation_that_loses_nothing(directed: Director) -> None:
+    for node in behind(directed)[1:]:
+        directed.sim.fleet.terminate(node.machine)
+    directed.ends_well()
+    lost = losses.told(directed.record())
+    directed.back_up()
+    shut_down(directed, *directed.sim.living())
+    directed.ends_well()
+    record = directed.record()
+    assert record.origin is not None and record.origin.whole and "may be missing" in lost
+    assert lost in losses.told(record) and "nothing was lost" not in losses.told(record)
+    assert all("went_back" in node.files.notes for node in directed.sim.living())

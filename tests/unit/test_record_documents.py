@@ -16,6 +16,7 @@ from zkboot.model import (
     Holds,
     Identity,
     Intent,
+    Loss,
     Origin,
     Record,
     Replacement,
@@ -81,7 +82,8 @@ records = st.builds(
     intent=st.none() | st.builds(Intent, st.sampled_from(documents.COMMANDS), words, st.just("") | words, instants),
     restart=st.builds(Restart, st.lists(words, max_size=3).map(tuple), st.just("") | words),
     replacement=st.none() | st.builds(Replacement, words, instants),
-    origin=st.none() | st.builds(Origin, instants, counts, st.booleans()),
+    origin=st.none() | st.builds(Origin, instants, counts, st.booleans(), st.none() | counts),
+    losses=st.lists(st.builds(Loss, st.integers(1, 99), instants, counts), max_size=2).map(tuple),
 )
 
 CONFIGURATION = Configuration(0x100000003, (Server(4, "10.0.0.4"), Server(12, "fd00::12", Role.OBSERVER)))

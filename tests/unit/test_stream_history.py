@@ -86,9 +86,9 @@ class Cluster:
                 begin = end
         self.after, self.log = self.log[-1].zxid if self.log else self.after, []
 
-    def put(self, server: int, after: int, found: list[Written]) -> None:
+    def put(self, server: int, after: int, found: list[Written], ending: str = "") -> None:
         key = segments.key_of(STREAMS, Identity("c", self.generation), after, found[-1].zxid if found else after, server)
-        self.bucket.put(key, segments.pack(map(record, found)))
+        self.bucket.put(key + ending, segments.pack(map(record, found)))
 
     def back_up(self) -> None:
         self.put_backup(self.now + 1, self.generation, self.history[-1].zxid)
@@ -100,11 +100,12 @@ class Cluster:
         self.bucket.put(f"{BACKUPS}{name}{MANIFEST}", manifests.to_json(made))
 
     def lose_leader(self) -> None:
-        """The next leader has not got the last proposals of the former one, which were nevertheless sent."""
+        """The next leader has not got the last proposals of the former one, which sent them at its shutdown."""
         self.ship()
         last = self.history[-1].zxid
         if last >> 32 == self.epoch and self.random.random() < 0.5:
-            self.put(1, last, [Written(last + 1 + number, self.now + 1) for number in range(self.random.randint(1, 9))])
+            dead = [Written(last + 1 + number, self.now + 1) for number in range(self.random.randint(1, 9))]
+            self.put(1, last, dead, segments.REST)
         self.epoch += 1
         self.write(1)  # this shows that the proposals were not committed
 

@@ -81,3 +81,16 @@ def test_proposals_that_were_never_committed_are_not_sent_after_a_purge(disk: Di
     assert disk.purge(E1 + 5)
     batch = Tail(str(disk.folder), str(disk.folder), E1 + 5, 1000).read(disk.last)
     assert batch and (batch.after, batch.last) == (2 * E1, disk.last)
+
+
+@pytest.mark.parametrize("reached", [0, E1 + 12], ids=["a sender that starts again", "a sender that runs on"])
+def test_a_purged_log_is_a_gap_and_not_the_end_of_its_epoch(disk: Disk, reached: int) -> None:
+    disk.others = 0.9
+    disk.write(2)
+    disk.last = 2 * E1
+    disk.write(3)
+    assert "had not sent" in disk.purge(E1 + 12) and disk.has("log")[0] == E1 + 1
+    tail = Tail(str(disk.folder), str(disk.folder), reached, 1000)
+    tail.reached = reached or tail.beginning()
+    batch = tail.read(disk.last)
+    assert batch and batch.after == 2 * E1

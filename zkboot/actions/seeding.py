@@ -7,7 +7,8 @@ from contextlib import suppress
 from zkboot.actions.context import ActionContext, password
 from zkboot.actions.server import archive, fence_on_disk, prepare_tls, release, start, stop
 from zkboot.actions.writing import amend_record, claim, look_again, own_claim, replace_record, report_joining, write_report
-from zkboot.errors import Damaged, Halted, ZkbootError
+from zkboot.backup.source import source_of
+from zkboot.errors import Damaged, Denied, Halted, ZkbootError
 from zkboot.model import (
     Backup,
     Configuration,
@@ -22,7 +23,7 @@ from zkboot.model import (
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.configurations import first_version
 from zkboot.policy.creating import build_seed
-from zkboot.policy.losses import may_go_back
+from zkboot.policy.losses import earlier_losses, may_go_back
 from zkboot.policy.reports import with_report
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
@@ -76,7 +77,8 @@ def reseed(a: ActionContext) -> None:
     stop(a)  # a seed must acknowledge no write before its new disk is built
     (_, zxid), _, archive = a.view.holdings[0]
     write_report(a, Holds.JOINING)
-    replace_record(a, next_generation(a, State.RESEEDING, archive.name if archive else "", zxid), "reseed")
+    whose = (archive or a.seen.disk).identity
+    replace_record(a, next_generation(a, State.RESEEDING, archive.name if archive else "", zxid, whose), "reseed")
 
 
 def restore(a: ActionContext) -> None:
@@ -93,18 +95,19 @@ def restoring(a: ActionContext, backup: Backup, source: str) -> Record:
 
     Generation and epoch are also above those in the backup, which may come from another cluster.
     """
-    new = next_generation(a, State.RESTORING, source, backup.zxid)
+    new = next_generation(a, State.RESTORING, source, backup.zxid, backup.identity)
     return new._replace(
         generation=max(new.generation, backup.identity.generation + 1),
         zk_epoch=max(new.zk_epoch, max(backup.epoch, backup.zxid >> 32) + EPOCH_MARGIN),
     )
 
 
-def next_generation(a: ActionContext, state: State, source: str, zxid: int = 0) -> Record:
+def next_generation(a: ActionContext, state: State, source: str, zxid: int = 0, whose: Identity | None = None) -> Record:
     """The record that names this node as the seed of the next generation, above every known epoch.
 
-    It ends an operator command. `zxid` is the last transaction of the seed's data.
+    It ends an operator command. `zxid` is the last transaction of the seed's data, and `whose` its identity.
     """
+    parent = whose.generation if whose and whose.cluster_id == a.record.cluster_id else 0
     return a.record._replace(
         generation=a.record.generation + 1,
         state=state,
@@ -113,7 +116,8 @@ def next_generation(a: ActionContext, state: State, source: str, zxid: int = 0) 
         zk_epoch=highest_epoch(a) + EPOCH_MARGIN,
         source=source,
         intent=None,
-        origin=Origin(a.seen.date or (a.view.group.date if a.view.group else 0.0), zxid, a.decision.whole),
+        origin=Origin(a.seen.date or (a.view.group.date if a.view.group else 0.0), zxid, a.decision.whole, parent),
+        losses=earlier_losses(a.record),
     )
 
 
@@ -139,6 +143,7 @@ def seed(a: ActionContext) -> str | None:
     report_joining(a)
     record, server_id = claim(a)
     identity = Identity(record.cluster_id, record.generation)
+    name_history(a, identity, record)
     alone = Configuration(first_version(record), (a.view.line(server_id, a.me.address),))
     if record.state is State.CREATING and a.seen.disk.state is not DiskState.EMPTY:
         archive(a)  # only `create --accept-data-loss` comes here with data
@@ -163,24 +168,42 @@ def seed(a: ActionContext) -> str | None:
             a.world.disk.build_empty(identity, server_id, alone, record.zk_epoch)
         else:
             a.world.disk.build_from_own(identity, server_id, alone, record.zk_epoch)
-    rewind(a, record)
+    origin = rewind(a, record)
     prepare_tls(a, record)
-    amend_record(a, lambda record: record._replace(started=True), "fence")
+    amend_record(a, lambda record: record._replace(started=True, origin=origin), "fence")
     release(a)  # before the fence on the disk, which means that earlier promises have ended
     fence_on_disk(a)
     start(a, secret)
     return None
 
 
-def rewind(a: ActionContext, record: Record) -> None:
-    """End all sessions and skip sequence numbers in the seed's data, so that no client trusts what it saw in the lost time."""
-    data = a.world.disk.read().data if record.origin and record.origin.whole else None
-    if may_go_back(record, data.zxid if data else -1):
-        a.keep()
-        with step("rewind"):
-            said = a.world.disk.rewind(record.zk_epoch)
-        if said:
-            a.tell(said)
+def name_history(a: ActionContext, identity: Identity, record: Record) -> None:
+    """Say in the bucket what this generation begins from, before any disk has its identity."""
+    if record.origin is None:
+        return
+    try:
+        with step("name history"):
+            a.world.backups.begin(identity, record.origin, record.source)
+    except Denied as refusal:  # then this node sends no segments either
+        a.tell(f"WARNING: the stream cannot be written: {refusal}")
+
+
+def rewind(a: ActionContext, record: Record) -> Origin | None:
+    """End all sessions and skip sequence numbers in the seed's data, so that no client trusts what it saw in the lost time.
+
+    Returns the origin as it has turned out: the disk may have less than the proof was about.
+    """
+    origin = record.origin
+    data = a.world.disk.read().data if origin and origin.whole else None
+    zxid = data.zxid if data else -1
+    if not may_go_back(record, zxid):
+        return origin
+    a.keep()
+    with step("rewind"):
+        said = a.world.disk.rewind(record.zk_epoch)
+    if said:
+        a.tell(said)
+    return origin._replace(whole=False, zxid=max(zxid, 0)) if origin and origin.whole else origin
 
 
 def unpack(a: ActionContext, identity: Identity, server_id: int) -> None:
@@ -230,7 +253,7 @@ def former(a: ActionContext) -> Identity | None:
     if a.record.state is not State.RESTORING:
         return None
     try:
-        return a.world.backups.backup(a.record.source).identity
+        return a.world.backups.backup(source_of(a.record.source).backup).identity
     except Damaged:
         return None  # deleted meanwhile: then only this cluster's own identity may be overwritten
 

@@ -49,7 +49,8 @@ def stage(record: Record) -> Record:
 
     Everything but the claims, the revision, what an older zkboot drops, and `started`, which only the seed itself changes.
     """
-    return record._replace(revision=0, nonce="", started=False, members={}, origin=None, replacement=None, restart=Restart())
+    kept = record._replace(origin=None, replacement=None, restart=Restart(), losses=())
+    return kept._replace(revision=0, nonce="", started=False, members={})
 
 
 def write_report(a: ActionContext, holds: Holds) -> Report:

@@ -1,7 +1,8 @@
 """What a restore takes, as the cluster's record names it: a backup, and the transactions that the stream has after it.
 
 As text it is the backup's prefix and name, such as `backups/orders/20261122T104700Z`. If the stream continues it, its last
-transaction follows: `backups/orders/20261122T104700Z@0x100000a31`.
+transaction follows: `backups/orders/20261122T104700Z@0x100000a31`. If that is the stream of another cluster than the backup's,
+as after an import, `+` and that cluster's id follow.
 """
 
 import re
@@ -9,16 +10,19 @@ from typing import NamedTuple
 
 from zkboot.backup.manifest import NAME_LENGTH
 
-LAST = re.compile(r"@0x([0-9a-f]+)\Z")
+LAST = re.compile(r"@0x([0-9a-f]+)(?:\+([^/]+))?\Z")
 
 
 class Source(NamedTuple):
     prefix: str
     name: str
     last: int | None = None  # None: the backup alone
+    cluster_id: str = ""  # of the stream, if it is not the backup's
 
     def __str__(self) -> str:
-        return self.backup if self.last is None else f"{self.backup}@0x{self.last:x}"
+        if self.last is None:
+            return self.backup
+        return f"{self.backup}@0x{self.last:x}" + (f"+{self.cluster_id}" if self.cluster_id else "")
 
     @property
     def backup(self) -> str:
@@ -29,4 +33,5 @@ class Source(NamedTuple):
 def source_of(text: str) -> Source:
     last = LAST.search(text)
     backup = text[: last.start()] if last else text
-    return Source(backup[:-NAME_LENGTH], backup[-NAME_LENGTH:], int(last[1], 16) if last else None)
+    alone = Source(backup[:-NAME_LENGTH], backup[-NAME_LENGTH:])
+    return alone._replace(last=int(last[1], 16), cluster_id=last[2] or "") if last else alone

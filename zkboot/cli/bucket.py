@@ -7,13 +7,13 @@ from contextlib import nullcontext
 
 from zkboot.backup.store import Store
 from zkboot.cli.command import FROM_ANYWHERE, Document, Group, OnMember, command, one_of, option
+from zkboot.cli.first_backup import with_first_backup
 from zkboot.cli.repair import NEW_GENERATION, new_generation
 from zkboot.cli.shared import (
     advice_on_damage,
     backup_lock,
     bucket_of,
     confirm,
-    loop,
     nothing_done,
     print_as,
     settings_of,
@@ -283,7 +283,7 @@ def restore(options: Namespace) -> int:
     confirm(
         options, settings, chosen.effect, f"{chosen.manifest.cluster_id} {chosen.last}", None if options.name else chosen.last
     )
-    return loop(options, lambda w, s, tell: whole.restore(w, s, tell, chosen, options.replace_live))
+    return with_first_backup(options, lambda w, s, tell: whole.restore(w, s, tell, chosen, options.replace_live), chosen.done)
 
 
 def _restore_to(options: Namespace) -> int:

@@ -59,6 +59,7 @@ def _status(facts: Facts) -> dict[str, Any]:
         "desired": facts.desired,
         "generation": facts.record.generation if facts.record else None,
         "origin": plain(facts.record.origin) if facts.record else None,
+        "losses": plain(facts.record.losses) if facts.record else [],
         "backup_age": _whole(ensemble["BackupAge"]),
         "paused_for": round(facts.pause.left) if facts.pause else None,
         "changes": list(verdict.changes(facts)),

@@ -4,6 +4,7 @@ import os
 from argparse import Namespace
 
 from zkboot.cli.command import CONFIRM, FROM_ANYWHERE, Document, Group, OnMember, command, duration, option
+from zkboot.cli.first_backup import with_first_backup
 from zkboot.cli.shared import confirm, loop, settings_of, speaker, world
 from zkboot.errors import DONE, UsageError
 from zkboot.text import span
@@ -100,7 +101,7 @@ def new_generation(options: Namespace, name: str, effect: str) -> int:
         speaker(options)(commands.abort(world(settings), settings))
         return DONE
     confirm(options, settings, effect)
-    return loop(options, lambda w, s, tell: commands.replace(w, s, tell, name, options.replace_live))
+    return with_first_backup(options, lambda w, s, tell: commands.replace(w, s, tell, name, options.replace_live))
 
 
 @command(

@@ -32,9 +32,10 @@ KEYS: Mapping[type, str] = {
     model.Limits: "max_voters id_offset staleness start consistency auto_restore report backups ports canary",
     model.Ports: "client quorum election",
     model.Record: "revision nonce cluster_id scope generation state seed started created zk_epoch members source intent origin"
-    " restart",
+    " restart losses",
     model.Restart: "waiting current",
     model.Origin: "at zxid whole",
+    model.Loss: "generation at zxid",
     model.Claim: "instance_id address zone claimed tls",
     model.Intent: "command instance_id source requested",
     model.Report: "instance_id address holds identity server_id revision data archives read ids etag modified tls observers",

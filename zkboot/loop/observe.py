@@ -188,10 +188,15 @@ def with_backup(world: World, seen: Observation) -> Observation:
 
 def best_backup(world: World, view: ClusterView, record: Record) -> Backup | None:
     """The state in the bucket that is proved to have every acknowledged write; else the newest one. Raises UnknownFact."""
-    for epoch, zxid in losses.wanted_ends(view):
-        if found := world.backups.reaching(record.cluster_id, zxid):
-            return found._replace(epoch=epoch)
-    return world.backups.newest(record.cluster_id)
+
+    def reaching(ends: list[losses.Rank]) -> Backup | None:
+        states = ((epoch, world.backups.reaching(record.cluster_id, zxid)) for epoch, zxid in ends)
+        return next((found._replace(epoch=epoch) for epoch, found in states if found), None)
+
+    if proved := reaching(losses.wanted_ends(view)):
+        return proved
+    newest = world.backups.newest(record.cluster_id)
+    return (reaching(losses.reported_ends(view, newest.zxid)) if newest else None) or newest
 
 
 def backup_decides(seen: Observation) -> bool:

@@ -40,6 +40,11 @@ def report_and_send(world: World, settings: Settings) -> str:
             world.server.stop()
         disk = damaged_if_foreign(world.disk.read(), view.record, view.seen.me.instance_id)
         view = ClusterView(view.seen._replace(disk=disk))
+    if (end := losses.owed(view)) is not None:
+        assert view.seen.disk.identity is not None
+        with step("send rest"):
+            world.backups.send_rest(view.seen.disk.identity, view.seen.disk.server_id or 0, end)
+        return f"this seed has not started: its log is sent up to transaction {end:#x}, for the next one"
     if why := losses.why_no_last_report(view):
         return f"no last report is written: {why}"
     with step("report last"):  # first, because it helps even if no time is left for the log

@@ -17,6 +17,7 @@ from zkboot.loop.vitals import note_vitals
 from zkboot.model import Action, Decision, Observation, State, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.health import needs_watching
+from zkboot.policy.losses import all_losses
 from zkboot.policy.reports import with_report
 from zkboot.policy.rules import starts_server
 from zkboot.policy.terms import TOO_FEW
@@ -112,8 +113,8 @@ def prepare(world: World, settings: Settings, notes: Notes, found: Seen, decisio
         notes.state["healthy"] = False
     if view.serves and view.quorum is not None:
         notes.state["restarts"] = 0
-    if view.record is not None and view.record.origin is not None and not view.record.origin.whole:
-        notes.state["went_back"] = view.record.origin.at
+    if view.record is not None and (lost := all_losses(view.record)):
+        notes.state["went_back"] = lost[-1].at
     notes.save()
     return found._replace(observation=seen)
 

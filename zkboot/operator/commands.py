@@ -299,8 +299,9 @@ def name_seed(world: World, settings: Settings, intended: Record) -> None:
         new = restoring(act, backup, record.intent.source)
     elif command == "reseed":
         name = own_archive(act.view)
-        data = next((kept for kept in seen.disk.archives if kept.name == name), None) or seen.disk.data
-        new = next_generation(act, State.RESEEDING, name, max(data.zxid, 0) if data else 0)
+        archive = next((kept for kept in seen.disk.archives if kept.name == name), None)
+        data = archive or seen.disk.data
+        new = next_generation(act, State.RESEEDING, name, max(data.zxid, 0) if data else 0, (archive or seen.disk).identity)
     else:
         new = next_generation(act, State.CREATING, ACCEPTED)
     replace_record(act, new, "name seed")

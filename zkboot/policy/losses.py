@@ -5,15 +5,19 @@ of it has every acknowledged write: ZooKeeper's own election rests on the same. 
 part in a quorum any more. That is so for a survivor of a lost majority, and for a terminated member that left a last report.
 
 A last report is a promise to stay stopped. A member that boots again must replace the report before it starts its server.
+
+Each proof is about one generation and the next. It outlives a seed that never starts: no write is acknowledged meanwhile. What
+earlier generations have lost stays in the record.
 """
 
-from zkboot.model import Backup, Configuration, DiskState, Holds, Record, Server, State
+from zkboot.model import Backup, Configuration, DiskState, Holds, Loss, Record, Server, State
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.conflicts import conflict
 from zkboot.policy.terms import majority, rank
 from zkboot.text import instant
 
 Rank = tuple[int, int]  # epoch and zxid
+KEPT = 5  # losses of earlier generations in the record
 
 
 def is_going(w: ClusterView) -> bool:
@@ -22,13 +26,32 @@ def is_going(w: ClusterView) -> bool:
     return own is not None and (own.state in ("shutting-down", "stopping") or own.lifecycle == "Terminating:Proceed")
 
 
+def has_begun(record: Record) -> bool:
+    """Whether a server of the record's generation may have acknowledged a write. A seed does that alone, too."""
+    return record.state is State.CREATED or record.started
+
+
+def proved_end(record: Record | None) -> int | None:
+    """The transaction that ends all acknowledged writes, as long as the seed that was to begin from it has not started."""
+    if record is None or has_begun(record) or record.origin is None or not record.origin.whole:
+        return None
+    return record.origin.zxid
+
+
+def owed(w: ClusterView) -> int | None:
+    """Up to which transaction a seed that is shut down before its start sends its log: it may have the only copy."""
+    disk = w.seen.disk
+    held = is_going(w) and w.is_seed and disk.state is DiskState.DATA and w.counts(disk.identity) and not conflict(w)
+    return proved_end(w.record) if held and w.record and w.record.state is State.RESEEDING and not w.record.source else None
+
+
 def why_no_last_report(w: ClusterView) -> str:
     """Why this node, whose server is stopped, writes no last report; "" if it writes one."""
     disk = w.seen.disk
     if not is_going(w):
         return "EC2 neither stops nor terminates this instance"
-    if w.record is None or w.record.state is not State.CREATED or w.record.intent is not None or conflict(w):
-        return "no created generation is known, or an operator command is in progress"
+    if w.record is None or not has_begun(w.record) or conflict(w):
+        return "no generation is known that has begun to serve"
     if disk.state is not DiskState.DATA or not w.of_generation or disk.data is None or disk.data.committed is None:
         return f"this disk holds no whole data of generation {w.record.generation}"
     return "" if w.vote is not None else "this node is no voter"
@@ -46,7 +69,7 @@ def final(w: ClusterView, voter: Server) -> Rank | None:
 
 def electorates(w: ClusterView) -> list[Configuration]:
     """The newest committed configuration and each later proposal: a majority of any of them may have acknowledged a write."""
-    if w.record is None or w.record.state is not State.CREATED or w.newest is None:
+    if w.record is None or not has_begun(w.record) or w.newest is None:
         return []
     return [w.newest, *(d.pending for d in w.contents.values() if d.pending and d.pending.version > w.newest.version)]
 
@@ -58,6 +81,8 @@ def has_all(w: ClusterView, held: Rank) -> bool:
         known = filter(None, (final(w, voter) for voter in voters))
         return sum(held >= theirs and held[1] >= theirs[1] for theirs in known) >= majority(len(voters))
 
+    if (end := proved_end(w.record)) is not None:
+        return held[1] >= end
     found = electorates(w)
     return bool(found) and all(wins(configuration.voters) for configuration in found)
 
@@ -72,7 +97,17 @@ def wanted_ends(w: ClusterView) -> list[Rank]:
     if w.holdings and has_all(w, w.holdings[0].rank):
         return []
     known = {final(w, voter) for configuration in electorates(w) for voter in configuration.voters}
+    if (proved := proved_end(w.record)) is not None:
+        known = {(proved >> 32, proved)}
     return sorted((end for end in known if end is not None and has_all(w, end)), reverse=True)
+
+
+def reported_ends(w: ClusterView, after: int) -> list[Rank]:
+    """The ends beyond a transaction that last reports or the origin name, newest first. Without a proof they still lose less."""
+    ends = [rank(data) for holder, data in w.contents.items() if w.terminated(holder) and w.reports[holder].last]
+    if w.record and (origin := w.record.origin) and origin.parent:
+        ends.append((origin.zxid >> 32, origin.zxid))
+    return sorted({end for end in ends if end[1] > after}, reverse=True)
 
 
 def may_go_back(record: Record, zxid: int) -> bool:
@@ -81,11 +116,27 @@ def may_go_back(record: Record, zxid: int) -> bool:
     return record.state is not State.CREATING and not whole  # an empty tree has no sessions
 
 
-def told(record: Record) -> str:
-    """When the generation began, and what may be missing; "" if the record does not say."""
+def all_losses(record: Record) -> tuple[Loss, ...]:
+    """The last generations that may lack writes, the record's own included, oldest first."""
     origin = record.origin
-    if origin is None:
-        return ""
-    lost = f"writes after transaction {origin.zxid:#x} may be missing" if origin.zxid else "all earlier writes are missing"
-    result = "nothing was lost" if origin.whole else f"{lost}, and all sessions were ended; see docs/after-lost-writes.md"
-    return f"generation {record.generation} began at {instant(origin.at)}: {result}"
+    return record.losses if origin is None or origin.whole else (*record.losses, Loss(record.generation, origin.at, origin.zxid))
+
+
+def earlier_losses(record: Record) -> tuple[Loss, ...]:
+    """The losses for the record of the next generation. A generation that no client has seen has lost nothing."""
+    return all_losses(record)[-KEPT:] if has_begun(record) else record.losses
+
+
+def told(record: Record) -> str:
+    """When the generation began, and what may be missing since it and since earlier ones; "" if the record does not say."""
+    origin, lines = record.origin, [_told(loss) for loss in reversed(all_losses(record))]
+    if origin is not None and origin.whole:
+        result = "it kept all that the generation before it had" if lines else "nothing was lost"
+        lines.insert(0, f"generation {record.generation} began at {instant(origin.at)}: {result}")
+    return "\n".join(lines)
+
+
+def _told(loss: Loss) -> str:
+    lost = f"writes after transaction {loss.zxid:#x} may be missing" if loss.zxid else "all earlier writes are missing"
+    ended = "and all sessions were ended; see docs/after-lost-writes.md"
+    return f"generation {loss.generation} began at {instant(loss.at)}: {lost}, {ended}"

@@ -78,6 +78,11 @@ def backup_is_ahead(w: ClusterView) -> bool:
     return not w.holdings or (w.backup.epoch, w.backup.zxid) > w.holdings[0].rank
 
 
+def stream_may_be_ahead(w: ClusterView) -> bool:
+    """Whether a stream that cannot be read may have acknowledged writes that the newest survivor lacks."""
+    return w.backup is not None and bool(w.backup.unread) and not has_all(w, w.holdings[0].rank)
+
+
 def reseed(w: ClusterView) -> Decision:
     (epoch, zxid), best, archive = w.holdings[0]
     where = f"in its archive {archive.name}" if archive else "on its disk"
@@ -177,6 +182,8 @@ def halt_with_choices(w: ClusterView) -> Decision:
         assert archive is not None
         of = archive.identity.generation if archive.identity else 0
         ways.append(f"`zkboot reseed` on {i} goes back to {archive.zxid:#x} of generation {of}, in its archive {archive.name}")
+    if backup is not None and backup.unread:
+        ways.insert(0, f"give the instances' role its rights back, and zkboot goes on by itself: {backup.unread}")
     ways.append("`zkboot create --accept-data-loss` begins with an empty tree")
     return halt(f"too few voters of cluster {cluster} remain (lost: {lost}), and an operator must choose:", *ways)
 

@@ -31,3 +31,11 @@ def outdated(snapshots: Sequence[int], logs: Sequence[int], retained: Set[int], 
         if snapshot < min(retained) and snapshot not in read and not tells_the_stream:
             old.append(snapshot)
     return Outdated(old, sent, logs[len(sent) : len(ends)])
+
+
+def misleading(snapshots: Sequence[int], logs: Sequence[int], deleted: int) -> list[int]:
+    """The snapshots that must go before so many of the oldest logs do.
+
+    Without the logs after it, a snapshot would pass for the end of its epoch: for the stream, and for a server.
+    """
+    return [snapshot for snapshot in snapshots if deleted and snapshot + 1 < logs[deleted]]

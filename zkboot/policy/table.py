@@ -337,6 +337,10 @@ ROWS = named(
         when(
             ("a living member holds data that counts", lambda w: bool(w.holdings)),
             ("no backup is newer", lambda w: not majority_lost.backup_is_ahead(w)),
+            (
+                "the stream can be read, or that data lacks no write",
+                lambda w: not majority_lost.stream_may_be_ahead(w),
+            ),
         ),
         "The member with the newest data (the highest epoch, then the highest zxid) becomes the seed of a new generation.",
         "Everything that any survivor holds is kept.",

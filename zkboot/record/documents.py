@@ -24,6 +24,7 @@ from zkboot.model import (
     Identity,
     Intent,
     Level,
+    Loss,
     Origin,
     Record,
     Replacement,
@@ -38,7 +39,7 @@ from zkboot.zookeeper.configuration import parse, server_line
 SCHEMA = 1
 WITH_TLS = 2  # an older zkboot would drop the members' TLS levels, and could not join them anyway
 
-OPTIONAL = ("origin", "replacement", "restart")  # fields of the record that are left out if they have no value
+OPTIONAL = ("origin", "replacement", "restart", "losses")  # fields of the record that are left out if they have no value
 COMMANDS = ("reseed", "restore", "create")  # of an intent
 
 Json = dict[str, Any]
@@ -47,7 +48,8 @@ Json = dict[str, Any]
 def record_to_json(record: Record) -> bytes:
     return _dump(
         {name: value for name, value in record._asdict().items() if name not in OPTIONAL}
-        | ({"origin": record.origin._asdict() | {"zxid": hex(record.origin.zxid)}} if record.origin else {})
+        | ({"origin": _with_zxid(record.origin)} if record.origin else {})
+        | ({"losses": [_with_zxid(loss) for loss in record.losses]} if record.losses else {})
         | ({"replacement": record.replacement._asdict()} if record.replacement else {})
         | ({"restart": record.restart._asdict()} if any(record.restart) else {})
         | {
@@ -98,6 +100,10 @@ def report_of_json(body: bytes, key: str) -> Report:
 
 def _dump(document: Json, schema: int) -> bytes:
     return (json.dumps({"schema": schema, **document}, indent=1, sort_keys=True) + "\n").encode()
+
+
+def _with_zxid(told: Origin | Loss) -> Json:
+    return {name: value for name, value in told._asdict().items() if value is not None} | {"zxid": hex(told.zxid)}
 
 
 def _claim_to_json(claim: Claim) -> Json:
@@ -181,6 +187,7 @@ def _record(document: Field) -> Record:
         origin=f["origin"].optional(_origin) if "origin" in f else None,
         replacement=f["replacement"].optional(_replacement) if "replacement" in f else None,
         restart=_restart(f["restart"]) if "restart" in f else Restart(),
+        losses=tuple(_loss(entry) for entry in f["losses"].items()) if "losses" in f else (),
     )
 
 
@@ -195,8 +202,13 @@ def _replacement(replacement: Field) -> Replacement:
 
 
 def _origin(origin: Field) -> Origin:
-    f = origin.fields(*Origin._fields)
-    return Origin(f["at"].instant(), f["zxid"].zxid(), f["whole"].truth())
+    f = origin.fields("at", "zxid", "whole")
+    return Origin(f["at"].instant(), f["zxid"].zxid(), f["whole"].truth(), f["parent"].whole() if "parent" in f else None)
+
+
+def _loss(loss: Field) -> Loss:
+    f = loss.fields(*Loss._fields)
+    return Loss(f["generation"].generation(), f["at"].instant(), f["zxid"].zxid())
 
 
 def _scope(scope: Field) -> Scope:

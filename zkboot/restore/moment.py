@@ -3,15 +3,16 @@
 import io
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import suppress
-from itertools import chain, islice
+from itertools import islice
 from typing import BinaryIO, NamedTuple, cast
 
 from zkboot.backup import archive, catalogue, progress
 from zkboot.backup.catalogue import Catalogue, Entry
 from zkboot.backup.compressed import FAST
 from zkboot.backup.manifest import ARCHIVE, Manifest
+from zkboot.backup.source import Source
 from zkboot.backup.store import Store
 from zkboot.errors import Damaged, UsageError, ZkbootError
 from zkboot.restore import when
@@ -82,6 +83,16 @@ class Moment(NamedTuple):
         """The number of transactions after the backup."""
         return sum(part.last - part.after for part in self.parts)
 
+    @property
+    def cluster_id(self) -> str:
+        """Whose state it is. The backup may be another cluster's, which this cluster has adopted."""
+        return self.stream.whose.cluster_id if self.parts else self.manifest.cluster_id
+
+    def source(self, prefix: str) -> Source:
+        """How the record names it."""
+        adopter = "" if self.cluster_id == self.manifest.cluster_id else self.cluster_id
+        return Source(prefix, self.manifest.name, self.last if self.parts else None, adopter)
+
 
 def point_of(text: str | None) -> Point:
     """The moment that was typed: a time (UTC if it has no time zone) or a zxid such as 0x100000a31. Raises UsageError."""
@@ -110,16 +121,21 @@ def find(store: Store, settings: Settings, point: Point, cluster_id: str, differ
             f"{point.text} is in the future: it is {instant_in_ms(listed.date)} now, and a time without a zone is UTC",
             "add your time zone, as in 2026-11-22T10:47+05:30, or write '10m ago'",
         )
-    usable = (e for e in reversed(listed.entries) if point.may_follow(e) and (differed or e.differs is None))
-    backups = (one for one in catalogue.of_cluster(store, prefix, usable, cluster_id) if point.follows(*one))
-    newest = list(islice(backups, 1))
+    usable = [e for e in reversed(listed.entries) if point.may_follow(e) and (differed or e.differs is None)]
+
+    def backups(adopted: Container[str] = ()) -> Iterator[tuple[Entry, Manifest]]:
+        return (one for one in catalogue.of_cluster(store, prefix, usable, cluster_id, adopted) if point.follows(*one))
+
+    newest = list(islice(backups(), 1))
     stream = replay.read(store, prefix, cluster_id, newest[0][1] if newest else None)
     found = _find(newest, stream, point, listed.date)
     if found is None or found.gap or not found.parts:  # mostly the newest backup and the stream after it are enough
         stream = replay.read(store, prefix, cluster_id)
-        found = _find(chain(newest, backups), stream, point, listed.date)
+        found = _find(backups(stream.adopted), stream, point, listed.date)
     if found is None:
         raise _too_early(listed, point, cluster_id)
+    if stream.whose.refused and settings.backup.stream != "off":
+        return found._replace(gap=f"the stream after the backup cannot be read ({stream.whose.refused})")
     end = stream.segments[-1].last if stream.segments else 0
     if found.gap and all(listed.date - s.written < SETTLED for s in stream.segments if s.after > found.last):
         return found._replace(gap=f"{found.gap}; another member may still send them, which takes some seconds")
@@ -142,19 +158,23 @@ def _find(backups: Iterable[tuple[Entry, Manifest]], stream: Stream, point: Poin
     """The moment, from the first of these backups that leads to it."""
     wanted = target(stream, point)
     for entry, manifest in backups:
-        if _ends_later(entry, manifest, stream, point, wanted):
+        histories, own = stream.histories(manifest), manifest.cluster_id == stream.whose.cluster_id
+        leads = histories.get(stream.history_of(wanted.generation)) if wanted else None
+        history = leads or next(iter(histories.values()))
+        if _ends_later(entry, manifest, history, point, wanted):
             continue
-        alone = Moment(entry, manifest, manifest.generation, manifest.last, None, now - entry.as_of, "", stream, ())
+        alone = Moment(entry, manifest, manifest.generation, manifest.last, None, now - entry.as_of, "", history, ())
         gap = ""
         if wanted is not None:
-            newer = (manifest.generation, manifest.last) >= (wanted.generation, wanted.last)
-            if newer and (point.zxid is None or manifest.last >= wanted.last):  # a zxid means the same in each generation
+            newer = own and (manifest.generation, manifest.last) >= (wanted.generation, wanted.last)
+            if newer and (point.zxid is None or (leads and manifest.last >= wanted.last)):  # a zxid is unique in its history
                 gap = missing(manifest.last, wanted.upto)
-            elif (parts := stream.way(manifest.last, wanted.last)) is not None:
+            elif leads and (parts := leads.way(manifest.last, wanted.last)) is not None:
                 return _along(alone, parts, wanted, now)
             elif point != END or entry.began <= (stream.still_at(wanted.last) or stream.instant(wanted.last) or now):
                 continue  # else an operator has backed up data that an earlier restore had left out
-        return alone._replace(instant=stream.instant(manifest.last), gap=gap)
+        if own:
+            return alone._replace(instant=history.instant(manifest.last), gap=gap)
     return None
 
 
@@ -188,27 +208,37 @@ def earliest(store: Store, settings: Settings, cluster_id: str, since: Point = E
     names = first.entry.name if first else "", end.entry.name
     older = [entry for entry in catalogue.read(store, prefix).entries if names[0] <= entry.name < names[1] and not entry.differs]
     stream = first.stream if first else replay.read(store, prefix, cluster_id)
-    for entry, manifest in catalogue.of_cluster(store, prefix, older, cluster_id):
-        if parts := stream.whole_way(manifest.last, end.last):
-            return end._replace(entry=entry, manifest=manifest, stream=stream, parts=tuple(parts))
+    for entry, manifest in catalogue.of_cluster(store, prefix, older, cluster_id, stream.adopted):
+        history = stream.histories(manifest).get(stream.history_of(end.generation))
+        if history and (parts := history.whole_way(manifest.last, end.last)):
+            return end._replace(entry=entry, manifest=manifest, stream=history, parts=tuple(parts))
     return earliest(store, settings, cluster_id) if first and older else end  # a restore has given that moment up
 
 
 def reaching(store: Store, settings: Settings, cluster_id: str, last: int) -> Moment | None:
     """The state that ends exactly with a transaction that a stopped member has named. None if the bucket lacks a part of it."""
-    prefix, stream = settings.backup.prefix, None
+    prefix = settings.backup.prefix
     listed = catalogue.read(store, prefix)
-    usable = (entry for entry in reversed(listed.entries) if entry.differs is None)
-    for entry, manifest in catalogue.of_cluster(store, prefix, usable, cluster_id):
-        if manifest.last > last:
-            continue
-        stream = stream or replay.leading(store, prefix, manifest, last)
-        if (parts := stream.whole_way(manifest.last, last)) is not None:
-            written = max([entry.as_of, *(one.written for one in stream.segments if one.after <= last <= one.last)])
-            generation = stream.generation_of(last) if parts else manifest.generation
-            return Moment(
-                entry, manifest, generation, last, stream.instant(last), listed.date - written, "", stream, tuple(parts)
-            )
+    usable = [entry for entry in reversed(listed.entries) if entry.differs is None]
+
+    def backups(adopted: Container[str] = ()) -> Iterator[tuple[Entry, Manifest]]:
+        return (one for one in catalogue.of_cluster(store, prefix, usable, cluster_id, adopted) if one[1].last <= last)
+
+    if newest := list(islice(backups(), 1)):  # mostly the newest backup and the stream after it are enough
+        stream = replay.read(store, prefix, cluster_id, newest[0][1], rests=True)
+        if found := _reaching(newest, stream, last, listed.date):
+            return found
+    stream = replay.read(store, prefix, cluster_id, rests=True)
+    return _reaching(backups(stream.adopted), stream, last, listed.date)
+
+
+def _reaching(backups: Iterable[tuple[Entry, Manifest]], stream: Stream, last: int, now: float) -> Moment | None:
+    for entry, manifest in backups:
+        if (history := stream.leading(manifest, last)) is not None:
+            parts = tuple(history.way(manifest.last, last) or ())
+            written = max([entry.as_of, *(one.written for one in history.segments if one.after <= last <= one.last)])
+            generation = history.generation_of(last) if parts else manifest.generation
+            return Moment(entry, manifest, generation, last, history.instant(last), now - written, "", history, parts)
     return None
 
 
@@ -219,7 +249,8 @@ def _along(base: Moment, parts: list[Part], wanted: "Target", now: float) -> Mom
     gap = missing(last, wanted.upto if last == wanted.last else wanted.last)
     instant = base.stream.instant(last)
     if found:
-        base = base._replace(generation=wanted.generation, age=now - (base.stream.still_at(last) or instant or now))
+        generation = wanted.generation if last == wanted.last else base.stream.generation_of(last)
+        base = base._replace(generation=generation, age=now - (base.stream.still_at(last) or instant or now))
     return base._replace(last=last, instant=instant, gap=gap, parts=tuple(found))
 
 
@@ -240,7 +271,7 @@ def target(stream: Stream, point: Point) -> Target | None:
     """None if the stream is empty, or begins after the moment. Raises UnknownFact."""
     if not stream.segments:
         return None
-    written = _in_order(stream.segments)
+    written = _in_order(segment for segment in stream.segments if not stream.is_inherited(segment.generation, segment.last))
     at = len(written) if point == END else bisect_left(written, True, key=lambda segment: _ends_past(stream, segment, point))
     if at == len(written):
         end = stream.segments[-1]
@@ -251,6 +282,8 @@ def target(stream: Stream, point: Point) -> Target | None:
     except Damaged:
         return target(stream.without(found), point)
     before = next((record.zxid for record in reversed(read) if not point.is_past(record)), found.after)
+    if point.instant is not None and stream.is_inherited(found.generation, before):
+        return Target(former.generation, former.last) if former else None  # the new history had not begun
     if former and point.instant is not None and former.generation < found.generation and before <= former.last:
         return Target(former.generation, former.last)  # the new generation had not begun, whatever it goes on from
     if former and point.zxid is not None and before < former.last and all(record.zxid != point.zxid for record in read):

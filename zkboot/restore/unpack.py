@@ -16,12 +16,13 @@ from zkboot.backup.source import Source, source_of
 from zkboot.backup.store import Store
 from zkboot.backup.verify import Tell, figures, mark_damaged
 from zkboot.errors import HALTED, Damaged, Halted, NoRoom
-from zkboot.model import Archive, Backup, Identity
+from zkboot.model import Archive, Backup, Identity, Origin
 from zkboot.restore import moment
 from zkboot.restore.moment import TooEarly
 from zkboot.restore.unpacked import Files, Folders
 from zkboot.settings.loading import Settings
-from zkboot.stream import replay, ship
+from zkboot.stream import beginnings, replay, segments, ship
+from zkboot.stream.beginnings import Beginning
 from zkboot.stream.replay import DamagedStream, Stream
 from zkboot.stream.tail import Tail
 from zkboot.text import mib, span
@@ -54,14 +55,14 @@ class NodeBackups:
 
     def newest(self, cluster_id: str) -> Backup | None:
         """The newest state of a cluster in the bucket: a backup and the stream after it, or the newest usable backup alone."""
-        alone = self._newest_alone(cluster_id)
-        if alone is None:
-            return None
         try:
             found = moment.find(self._store, self._settings, moment.END, cluster_id)
         except TooEarly:
-            return alone
-        return streamed(found.manifest, found.generation, found.last, found.age) if found.parts else alone
+            return self._newest_alone(cluster_id)
+        if found.parts:
+            return of_moment(found)
+        alone, refused = self._newest_alone(cluster_id), found.stream.whose.refused
+        return alone._replace(age=None, unread=found.gap) if alone and refused and found.gap else alone
 
     def _newest_alone(self, cluster_id: str) -> Backup | None:
         """The newest usable backup, even if nobody has read it back: `unpack` verifies it.
@@ -80,11 +81,15 @@ class NodeBackups:
 
     def reaching(self, cluster_id: str, zxid: int) -> Backup | None:
         found = moment.reaching(self._store, self._settings, cluster_id, zxid)
-        if found is None:
-            return None
-        return (
-            streamed(found.manifest, found.generation, zxid, found.age) if found.parts else of_manifest(found.manifest, found.age)
-        )
+        return of_moment(found) if found is not None and found.cluster_id == cluster_id else None
+
+    def begin(self, identity: Identity, origin: Origin, source: str) -> None:
+        backup, wanted = self._settings.backup, source_of(source)
+        if backup.stream == "off" or origin.parent is None:
+            return
+        adopted = wanted.name if not origin.parent and wanted.prefix == backup.prefix else ""
+        began = Beginning(identity.generation, origin.zxid, origin.parent, adopted)
+        self._store.put(beginnings.key_of(segments.prefix_of(backup.prefix), identity.cluster_id, began), b"")
 
     def send_rest(self, identity: Identity, server_id: int, zxid: int) -> None:
         if self._settings.backup.stream != "off":
@@ -103,7 +108,7 @@ class NodeBackups:
         manifest = self._load(wanted)
         if wanted.last is None:
             return of_manifest(manifest, 0.0)
-        return streamed(manifest, self._stream(wanted, manifest).generation_of(wanted.last), wanted.last, 0.0)
+        return streamed(manifest, self._stream(wanted, manifest).generation_of(wanted.last), wanted.last, 0.0, wanted.cluster_id)
 
     def unpack(self, source: str, name: str, identity: Identity, server_id: int, tell: Tell, keep: Callable[[], None]) -> None:
         settings, wanted = self._settings, source_of(source)
@@ -142,7 +147,7 @@ class NodeBackups:
         return catalogue.load(self._store, wanted.prefix, wanted.name)
 
     def _stream(self, wanted: Source, manifest: Manifest) -> Stream:
-        return replay.leading(self._store, wanted.prefix, manifest, wanted.last or 0)
+        return replay.leading(self._store, wanted.prefix, manifest, wanted.last or 0, wanted.cluster_id)
 
     def _known_size(self, wanted: Source) -> int:
         """The bytes of its stream, if an earlier attempt found that they do not fit; else 0."""
@@ -160,9 +165,7 @@ class NodeBackups:
         if wanted.last is None:
             return
         began, stream = time.monotonic(), self._stream(wanted, manifest)
-        parts = stream.way(manifest.last, wanted.last)
-        if parts is None:
-            raise DamagedStream(f"the stream does not lead from the backup {manifest.name} to 0x{wanted.last:x}")
+        parts = stream.way(manifest.last, wanted.last) or ()
         if (size := unpacked.add(stream.blocks(parts, "adding"), room)) > room:
             files.make_folder(self._settings.node.run_dir)
             files.write(self._too_large, f"{size} {wanted}")
@@ -171,10 +174,17 @@ class NodeBackups:
         tell(f"the stream is whole: {count} transactions, up to 0x{wanted.last:x}, in {span(time.monotonic() - began)}")
 
 
-def streamed(manifest: Manifest, generation: int, last: int, age: float) -> Backup:
-    """A backup that the stream continues up to `last`."""
-    identity = Identity(manifest.cluster_id, generation)
-    return Backup(manifest.name, identity, max(manifest.epoch, last >> 32), last, age, streamed=True)
+def of_moment(found: moment.Moment) -> Backup:
+    if not found.parts:
+        return of_manifest(found.manifest, found.age)
+    return streamed(found.manifest, found.generation, found.last, found.age, found.cluster_id)
+
+
+def streamed(manifest: Manifest, generation: int, last: int, age: float, cluster_id: str = "") -> Backup:
+    """A backup that the stream continues up to `last`. `cluster_id` is that of the stream, if it is not the backup's."""
+    identity = Identity(cluster_id or manifest.cluster_id, generation)
+    adopted = identity.cluster_id != manifest.cluster_id
+    return Backup(manifest.name, identity, max(manifest.epoch, last >> 32), last, age, streamed=True, adopted=adopted)
 
 
 def of_manifest(manifest: Manifest, age: float | None) -> Backup:

@@ -26,6 +26,7 @@ from zkboot.restore.moment import Point
 from zkboot.restore.unpack import expect_room
 from zkboot.restore.verify import verify_stream
 from zkboot.settings.loading import Settings
+from zkboot.stream import replay
 from zkboot.text import instant_in_ms, mib, span
 from zkboot.world import World
 
@@ -66,6 +67,10 @@ class Chosen(NamedTuple):
         return f"0x{self.last:x}" if self.instant is None else f"0x{self.last:x} of {instant_in_ms(self.instant)}"
 
     @property
+    def done(self) -> str:
+        return f"restored at {self.moment} from {self.told}"
+
+    @property
     def effect(self) -> str:
         gap = f". Nothing later can be restored, because {self.gap}" if self.gap else ""
         if self.recorded:
@@ -97,9 +102,12 @@ def choose(world: World, store: Store, settings: Settings, asked: Asked, tell: T
         point = interrupted(recorded[0], world.metadata.me().instance_id)
     own = recorded[0].cluster_id if recorded else world.store.secret(settings.aws.witness)
     entry, manifest = pick(store, settings, listed, asked, own, by)
-    if manifest.cluster_id != own and not asked.adopt:
+    whose = manifest.cluster_id
+    if whose != own and own and not asked.name and replay.read(store, settings.backup.prefix, own).adopted:
+        whose = own  # it has no backup of its own yet, and its stream continues one that it has adopted
+    if whose != own and not asked.adopt:
         raise Refused(foreign(manifest, settings.cluster, own))
-    found = None if asked.name else moment_of(store, settings, point, manifest.cluster_id)
+    found = None if asked.name else moment_of(store, settings, point, whose)
     if found is not None and recorded and to_the_end:
         found = with_rests(world, store, settings, found, point)
     if found is not None:
@@ -121,8 +129,7 @@ def choose(world: World, store: Store, settings: Settings, asked: Asked, tell: T
     if found is None or not found.parts:
         age, had_all = listed.date - entry.as_of, catalogue.has_all(entry, manifest)
         return Chosen(str(source), manifest, manifest.last, instant, gap, age, had_all, **known)
-    source = source._replace(last=found.last)
-    return Chosen(str(source), manifest, found.last, instant, gap, found.age, True, **known)
+    return Chosen(str(found.source(source.prefix)), manifest, found.last, instant, gap, found.age, True, **known)
 
 
 def moment_of(store: Store, settings: Settings, point: Point, cluster_id: str) -> moment.Moment:
@@ -146,7 +153,7 @@ def with_rests(world: World, store: Store, settings: Settings, end: moment.Momen
     else:
         seen = plan(world, settings).observation
         last = seen.backup.zxid if seen and isinstance(seen.backup, Backup) else 0
-    return (moment.reaching(store, settings, end.manifest.cluster_id, last) if last > end.last else None) or end
+    return (moment.reaching(store, settings, end.cluster_id, last) if last > end.last else None) or end
 
 
 def interrupted(record: Record, me: str) -> Point:
@@ -214,7 +221,10 @@ def passed_over(listed: Catalogue, chosen: Entry, point: Point) -> list[str]:
 
 
 def restore(world: World, settings: Settings, say: Say, chosen: Chosen, live: bool) -> int:
-    """Restore the chosen backup. Raises Refused before anything was changed, and Halted if members do not stop in time."""
+    """Restore the chosen backup. Raises Refused before anything was changed, and Halted if members do not stop in time.
+
+    The caller makes the new generation's first backup, and then says `chosen.done`.
+    """
     latest: list[Turn] = []
 
     def tell(turn: Turn) -> None:
@@ -233,5 +243,4 @@ def restore(world: World, settings: Settings, say: Say, chosen: Chosen, live: bo
         instead = "the ensemble continues with the newest data of its members"
         say(latest[0]._replace(sentence=f"not restored: {chosen.told} could not be used, and {instead}"))
         return FAILED
-    say(latest[0]._replace(sentence=f"restored at {chosen.moment} from {chosen.told}"))
     return DONE

@@ -23,30 +23,44 @@ def purge(settings: "Settings") -> str:
     node = settings.node
     if not settings.zookeeper.autopurge_interval or (level := max(used(node.data_dir), used(node.log_dir))) < FILLING:
         return ""
-    from zkboot.policy.purge import outdated
+    from zkboot.policy.purge import misleading, outdated
     from zkboot.zookeeper import formats
 
-    snapshots = formats.named(f"{node.data_dir}/version-2", formats.SNAPSHOT)
+    snapshots = dict(formats.named(f"{node.data_dir}/version-2", formats.SNAPSHOT))
     logs = dict(formats.named(f"{node.log_dir}/version-2", formats.LOG))
-    sealed = [zxid for zxid, path in snapshots if formats.is_sealed(path)]
+    sealed = [zxid for zxid, path in snapshots.items() if formats.is_sealed(path)]
     old = outdated(
-        [zxid for zxid, _ in snapshots],
+        list(snapshots),
         list(logs),
         retained=set(sealed[-settings.zookeeper.autopurge_retain :]),
-        read={zxid for zxid, path in snapshots if _is_read(path)},
-        shipped=float("inf") if settings.backup.stream == "off" else sent.last(node.run_dir),
+        read={zxid for zxid, path in snapshots.items() if _is_read(path)},
+        shipped=sent.last(node.run_dir) if _sends(settings) else float("inf"),
     )
-    done = [path for zxid, path in snapshots if zxid in old.snapshots] + [logs[zxid] for zxid in old.sent]
-    for path in done:
-        files.remove(path)
-    unsent = 0
-    while unsent < len(old.unsent) and used(node.log_dir) >= SHORT:
-        files.remove(logs[old.unsent[unsent]])
-        unsent += 1
-    if not done and not unsent:
+    before, unsent = len(snapshots), 0
+    for zxid in old.snapshots:
+        files.remove(snapshots.pop(zxid))
+    for count, log in enumerate([*old.sent, *old.unsent], 1):
+        if count > len(old.sent):
+            if used(node.log_dir) < SHORT:
+                break
+            unsent += 1
+        for zxid in misleading(list(snapshots), list(logs), count):
+            files.remove(snapshots.pop(zxid))
+        files.remove(logs[log])
+    if not (deleted := before - len(snapshots) + len(old.sent) + unsent):
         return ""
     warning = f"; this member had not sent {unsent} of them to the stream" if unsent else ""
-    return f"the disk was {level:.0%} full: deleted {len(done) + unsent} old snapshots and logs{warning}"
+    return f"the disk was {level:.0%} full: deleted {deleted} old snapshots and logs{warning}"
+
+
+def _sends(settings: "Settings") -> bool:
+    """Whether the stream may need this server's logs. An observer sends none. Raises OSError."""
+    from zkboot.zookeeper import configuration
+
+    members = configuration.committed(settings.node.conf_dir)
+    own = configuration.own_id(settings.node.data_dir)
+    observes = members is not None and any(server.id == own for server in members.observers)
+    return settings.backup.stream != "off" and not observes
 
 
 def used(folder: str) -> float:

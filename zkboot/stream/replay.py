@@ -3,9 +3,13 @@
 Within an epoch, zxids have no gaps. The first transaction of an epoch follows the last one that the new leader had. Transactions
 of the former epoch after that one are dead: they were never committed, or a restore has left them out. So the history is found
 backwards: from its end to the beginning of that epoch, from there to the transaction before it, and so on.
+
+Zxids are unique only within one history (`beginnings`). So a way is looked for only in what `Stream.histories` returns.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import cache
 from typing import NamedTuple
 
 from zkboot import parallel
@@ -14,7 +18,8 @@ from zkboot.backup.manifest import Manifest
 from zkboot.backup.store import Store
 from zkboot.errors import Damaged, Denied
 from zkboot.model import Identity
-from zkboot.stream import segments
+from zkboot.stream import beginnings, segments
+from zkboot.stream.beginnings import Beginning
 from zkboot.stream.segments import Segment
 from zkboot.zookeeper import formats
 from zkboot.zookeeper.blocks import Block
@@ -42,6 +47,22 @@ class Part(NamedTuple):
     after: int
     last: int
 
+    @property
+    def is_gap(self) -> bool:
+        """Whether it stands for the unknown transactions before an epoch: no transaction has its zxid."""
+        return self.after < self.last and self.last & 0xFFFFFFFF == 0
+
+
+class Whose(NamedTuple):
+    """What a listing tells besides the segments."""
+
+    cluster_id: str = ""
+    began: Mapping[int, Beginning] = {}
+    refused: str = ""  # why the stream could not be listed: it is unknown then, not empty
+
+
+ANYONES = Whose()
+
 
 class Stream:
     """The segments of one cluster in a bucket, of all its generations.
@@ -49,17 +70,49 @@ class Stream:
     Other nodes merge segments at any time. `again` lists them anew if one of them is gone when it is read.
     """
 
-    def __init__(self, store: Store, found: Iterable[Segment], again: Callable[[], Iterable[Segment]] | None = None) -> None:
+    def __init__(
+        self, store: Store, found: Iterable[Segment], again: Callable[[], Iterable[Segment]] | None = None, whose: Whose = ANYONES
+    ) -> None:
         self._store = store
+        self.whose = whose
         self.segments = _in_order(found)
         self._again = again or (lambda: self.segments)
         self._before: dict[int, int | None] = {}
 
     def without(self, segment: Segment) -> "Stream":
-        def others(found: Iterable[Segment]) -> Iterator[Segment]:
-            return (other for other in found if other != segment)
+        return self._only(lambda other: other != segment)
 
-        return Stream(self._store, others(self.segments), lambda: others(self._again()))
+    def _only(self, keeps: Callable[[Segment], bool]) -> "Stream":
+        return Stream(self._store, filter(keeps, self.segments), lambda: filter(keeps, self._again()), self.whose)
+
+    def history_of(self, generation: int) -> int:
+        return beginnings.history_of(generation, self.whose.began)
+
+    @property
+    def adopted(self) -> set[str]:
+        """The backups of other clusters with which a history of this cluster begins."""
+        return {began.backup for began in self.whose.began.values() if began.backup}
+
+    def histories(self, base: Manifest) -> dict[int, "Stream"]:
+        """The segments that may continue a backup, by history, the newest first. Another cluster's backup may begin several."""
+        if base.cluster_id == self.whose.cluster_id:
+            found = [self.history_of(base.generation)]
+        else:
+            found = [began.generation for began in self.whose.began.values() if began.backup == base.name]
+        return {history: self._of(history) for history in sorted(found, reverse=True)}
+
+    def _of(self, history: int) -> "Stream":
+        of_generation = cache(self.history_of)
+        return self._only(lambda segment: of_generation(segment.generation) == history)
+
+    def leading(self, base: Manifest, last: int) -> "Stream | None":
+        """The history that leads from a backup to a transaction without a gap."""
+        return next((one for one in self.histories(base).values() if one.whole_way(base.last, last) is not None), None)
+
+    def is_inherited(self, generation: int, zxid: int) -> bool:
+        """Whether another cluster has made a transaction of that generation's segments."""
+        began = self.whose.began.get(generation)
+        return began is not None and not began.parent and zxid <= began.zxid
 
     def _is_merged(self, gone: Segment) -> bool:
         """Whether a segment that no longer exists is not listed either. From now on, the new listing counts."""
@@ -72,9 +125,10 @@ class Stream:
         while begin >> 32 < last >> 32:
             first = last >> 32 << 32
             parts.append(Part(first, last))
-            before = self.before(last >> 32)
-            # If nothing tells what the epoch followed, there is a gap after the last transaction that is known from before it.
-            last = max(begin, self._end_before(first)) + 1 if before is None else before
+            if (before := self.before(last >> 32)) is None:
+                parts.append(Part(first - 1, first))  # a gap
+                before = max(begin, self._end_before(first))
+            last = before
         if last < begin:
             return None
         return [Part(begin, last), *reversed(parts)] if last > begin else parts[::-1]
@@ -86,10 +140,10 @@ class Stream:
 
     def _end_before(self, zxid: int) -> int:
         """The last known transaction before one. Its own generation counts first: it may leave out the end of the former."""
-        earlier = [segment for segment in self.segments if segment.last < zxid]
-        generation = next((segment.generation for segment in self.segments if segment.last >= zxid), 0)
+        earlier, generation = [segment for segment in self.segments if segment.last < zxid], self.generation_of(zxid)
         same = [segment.last for segment in earlier if segment.generation == generation]
-        return max(same or (segment.last for segment in earlier), default=0)
+        named = [self.whose.began[generation].zxid] if generation in self.whose.began else []
+        return max(same + named or (segment.last for segment in earlier), default=0)
 
     def before(self, epoch: int) -> int | None:
         """The transaction that the first one of an epoch follows. None if the stream does not have it."""
@@ -98,18 +152,24 @@ class Stream:
         return self._before[epoch]
 
     def _read_before(self, first: int) -> int | None:
-        # The segment that begins earliest tells it best: more of its server's log is in it.
-        for segment in sorted(self._with(first), key=lambda segment: segment.after):
-            before = segment.after
-            try:
-                for record in self.read(segment):
-                    if record.zxid == first:
-                        if before >> 32 == first >> 32:
-                            break  # a snapshot from the beginning of the epoch, which does not tell what was before
-                        return before
-                    before = record.zxid
-            except Damaged:
-                continue
+        """The latest answer counts, because a member that has lost a log names too early a transaction.
+
+        No answer counts that passes over a transaction which the same generation has committed.
+        """
+        answers = [before for segment in self._with(first) if (before := self._told_by(segment, first)) is not None]
+        generation = self.generation_of(first)
+        committed = (s for s in self.segments if s.generation == generation and not s.key.endswith(segments.REST))
+        least = max((segment.last for segment in committed if segment.after < segment.last < first), default=0)
+        return max((before for before in answers if before >= least), default=None)
+
+    def _told_by(self, segment: Segment, first: int) -> int | None:
+        """None if the segment is damaged, or follows a snapshot from the beginning of the epoch."""
+        before = segment.after
+        with suppress(Damaged):
+            for record in self.read(segment):
+                if record.zxid == first:
+                    return before if before >> 32 < first >> 32 else None
+                before = record.zxid
         return None
 
     def _with(self, zxid: int) -> list[Segment]:
@@ -134,7 +194,7 @@ class Stream:
         """The parts up to the first gap, as the listing shows it."""
         found: list[Part] = []
         for part in parts:
-            chosen = segments.chain(self.segments, part.after, part.last)
+            chosen = [] if part.is_gap else segments.chain(self.segments, part.after, part.last)
             reached = min(chosen[-1].last, part.last) if chosen else part.after
             if reached > part.after:
                 found.append(Part(part.after, reached))
@@ -205,29 +265,39 @@ def read(store: Store, backups: str, cluster_id: str, since: Manifest | None = N
     """The stream of a cluster, as the bucket has it now. `backups` is `backup.prefix`. Raises UnknownFact.
 
     A week may have 150,000 segments. With `since`, the listing begins shortly before the end of that backup.
-
-    A node that may not list it has not sent anything there either: its role is from before there was a stream.
     """
     prefix, after = segments.prefix_of(backups), ""
-    if since is not None:
+    if since is not None and since.cluster_id == cluster_id:
         zxid = since.last - segments.MOST if since.last & 0xFFFFFFFF > segments.MOST else 0
         after = segments.key_of(prefix, Identity(cluster_id, since.generation), zxid, 0, 0)
 
-    def found() -> Iterator[Segment]:
-        try:
-            objects = store.list(f"{prefix}{cluster_id}/", after).objects
-        except Denied:
-            objects = {}
+    def listing() -> Mapping[str, float]:
+        return store.list(f"{prefix}{cluster_id}/", after).objects
+
+    def found(objects: Mapping[str, float]) -> Iterator[Segment]:
         whole = [(key, written) for key, written in objects.items() if key + DAMAGED not in objects]
         return segments.listed(whole, prefix, cluster_id, rests)
 
-    return Stream(store, found(), found)
+    try:
+        objects = listing()
+    except Denied as refusal:
+        return Stream(store, (), whose=Whose(cluster_id, refused=refusal.problem))
+    whose = Whose(cluster_id, beginnings.listed(objects, prefix, cluster_id))
+    return Stream(store, found(objects), lambda: found(listing()), whose)
 
 
-def leading(store: Store, backups: str, begin: Manifest, last: int) -> Stream:
-    """As much of the stream as leads from a backup to a known transaction, with the rests of stopped members."""
-    stream = read(store, backups, begin.cluster_id, begin, rests=True)
-    return stream if stream.whole_way(begin.last, last) else read(store, backups, begin.cluster_id, rests=True)
+def leading(store: Store, backups: str, begin: Manifest, last: int, cluster_id: str = "") -> Stream:
+    """As much of the stream as leads from a backup to a known transaction, with the rests of stopped members.
+
+    `cluster_id` is that of the stream, if the backup is another cluster's. Raises DamagedStream if there is no way, UnknownFact.
+    """
+    for since in (begin, None):
+        stream = read(store, backups, cluster_id or begin.cluster_id, since, rests=True)
+        if stream.whose.refused:
+            raise Denied(stream.whose.refused)
+        if found := stream.leading(begin, last):
+            return found
+    raise DamagedStream(f"the stream does not lead from the backup {begin.name} to 0x{last:x}")
 
 
 def mark_damaged(store: Store, damage: DamagedStream) -> None:

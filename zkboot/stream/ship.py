@@ -17,7 +17,7 @@ from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import SERVING, Identity
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
-from zkboot.stream import segments, sent
+from zkboot.stream import beginnings, segments, sent
 from zkboot.stream.tail import Batch, Tail
 from zkboot.zookeeper import configuration, formats, fourletter
 from zkboot.zookeeper.generation import Generation
@@ -95,10 +95,12 @@ def wait_for_turn(settings: Settings, served: Served | None, stop: Event) -> boo
 
 
 class Shipper:
-    """Ships to one bucket."""
+    """Ships to one bucket. A second bucket also gets the generations' beginnings from the `first` one."""
 
-    def __init__(self, bucket: Bucket, settings: Settings, tell: Tell) -> None:
+    def __init__(self, bucket: Bucket, settings: Settings, tell: Tell, first: Bucket | None = None) -> None:
         self._bucket = bucket
+        self._first = first
+        self._named: Identity | None = None  # this bucket has the beginning of that generation, if there is one
         self._settings = settings
         self._tell = tell
         self._prefix = segments.prefix_of(settings.backup.prefix)
@@ -127,6 +129,9 @@ class Shipper:
         return True
 
     def _ship(self, served: Served) -> None:
+        if self._first is not None and self._named != served.identity:
+            with suppress(UnknownFact):  # the transactions must not wait for the other bucket
+                self._copy_beginnings(self._first, served.identity)
         if self._tail is None or served.identity != self._identity:
             self._tail = self._begin(served.identity)
             self._identity, self._unsent, self._idle = served.identity, None, None
@@ -171,6 +176,14 @@ class Shipper:
         """The server's transaction logs. The simulation has its own in this place."""
         return logs_of(self._settings)
 
+    def _copy_beginnings(self, first: Bucket, identity: Identity) -> None:
+        """The first bucket is asked only if this generation's beginning is missing here."""
+        there = _beginnings(self._bucket.list, self._prefix, identity)
+        if identity.generation not in beginnings.listed(there, self._prefix, identity.cluster_id):
+            for key in _beginnings(first.list, self._prefix, identity) - there:
+                self._bucket.put(key, b"")
+        self._named = identity
+
     def _begin(self, identity: Identity) -> Tail:
         return unsent(self._logs(), self._bucket.list, self._prefix, identity)
 
@@ -183,10 +196,14 @@ def logs_of(settings: Settings) -> Tail:
 def unsent(tail: Tail, listing: Callable[[str, str], Iterable[tuple[str, float]]], prefix: str, identity: Identity) -> Tail:
     """The logs, from the first transaction that they have and the bucket lacks, whoever sent those before it.
 
-    A seed's logs begin in former generations, whose streams may lead on to transactions that it has left out.
+    A seed's logs begin in former generations of its history, whose streams may lead on to transactions that it has left out.
     """
     tail.reached = tail.beginning()
+    began = beginnings.listed(_beginnings(listing, prefix, identity), prefix, identity.cluster_id)
+    history = beginnings.history_of(identity.generation, began)
     for generation in range(max(identity.generation - FORMER, 1), identity.generation + 1):
+        if beginnings.history_of(generation, began) != history:
+            continue
         begin = tail.reached
         start = max(begin - segments.MOST, begin >> 32 << 32)
         first = segments.key_of(prefix, identity._replace(generation=generation), start, 0, 0)
@@ -196,6 +213,12 @@ def unsent(tail: Tail, listing: Callable[[str, str], Iterable[tuple[str, float]]
         else:
             tail.reached = tail.last_of([segment.last for segment in segments.chain(found, begin)]) or begin
     return tail
+
+
+def _beginnings(listing: Callable[[str, str], Iterable[tuple[str, float]]], prefix: str, identity: Identity) -> set[str]:
+    """The keys that say what the generations began from. The first generation began from nothing."""
+    folder = beginnings.folder_of(prefix, identity.cluster_id)
+    return {key for key, _ in listing(folder, "")} if identity.generation > 1 else set()
 
 
 def send_rest(store: Store, backups: str, tail: Tail, identity: Identity, server_id: int, last: int) -> None:
@@ -222,7 +245,7 @@ def end_of(found: Iterable[segments.Segment], begin: int) -> int:
 
 def run(settings: Settings, buckets: Sequence[Bucket], tell: Tell, stop: Event) -> None:
     """Ship until `stop` is set. Then send what was written since."""
-    shippers = [Shipper(bucket, settings, tell) for bucket in buckets]
+    shippers = [Shipper(bucket, settings, tell, None if bucket is buckets[0] else buckets[0]) for bucket in buckets]
     served: Served | None = None
     unknown = False
     while True:

@@ -6,7 +6,7 @@ from the next leader. Two facts tell which records are committed:
 - While a server serves, the transaction that it names in its answer to `srvr` is committed, and so are those before it in the
   same epoch.
 - Records of an earlier epoch are committed if the log leads from them to such a transaction without a break. A break is a missing
-  record, or a snapshot between two epochs.
+  record, a snapshot between two epochs, or a log that was deleted before it was read to its end.
 """
 
 from collections.abc import Collection, Iterator
@@ -126,7 +126,12 @@ class Tail:
 
     def _follows(self, zxid: int, before: int) -> bool:
         """Whether no transaction is missing between two records."""
-        return zxid == before + 1 or (_is_first(zxid) and self._newest_snapshot(zxid - 1) <= before)
+        if zxid == before + 1:
+            return True
+        if not _is_first(zxid) or self._newest_snapshot(zxid - 1) > before:
+            return False
+        # A purge deletes the oldest logs first. If the one with `before` is gone, the end of its epoch may be gone too.
+        return before == self._before(zxid) or any(log.zxid <= before for log in formats.named(self._folder, formats.LOG))
 
     def _before(self, zxid: int) -> int:
         """The transaction before a record that does not follow the one before it in the log."""

@@ -41,6 +41,8 @@ def scheduled(world: World, store: Store, settings: Settings, tell: Tell, second
         with files.unknown_on_error():
             age_file.forget(settings.node.state_dir)
         tell("no backup: backup.interval is 0, which switches scheduled backups off")
+        if settings.backup.stream != "off":
+            tell('WARNING: the stream grows until you type `zkboot backup` and `zkboot prune`; or set backup.stream = "off"')
         return
     listed = own_backups(store, settings)
     copied = copies_of(listed, second, settings, tell)
@@ -203,6 +205,25 @@ def make_now(world: World, store: Store, settings: Settings, tell: Tell, second:
     listed = own_backups(store, settings)
     copied = copies_of(listed, second, settings, tell)
     remember(settings, copied, "" if made else gap_in_any(store, second, settings, listed, copied, tell), listed)
+
+
+def make_first(world: World, store: Store, settings: Settings, tell: Tell, second: Store | None = None) -> None:
+    """Make the first backup of the generation that this node has begun. It leads, so the backup is never a cold one.
+
+    Another node may still hold the lease for a backup of the former generation, or make this very backup.
+    """
+    hot = settings._replace(backup=settings.backup._replace(mode="hot"))
+    end, waits = world.clock.monotonic() + lease.LASTS + lease.RENEWED, False
+    while True:
+        try:
+            return make_now(world, store, hot, tell, second)
+        except lease.LeaseTaken:
+            if world.clock.monotonic() >= end:
+                raise
+        if not waits:
+            tell("waiting: another node is working on the backups")
+        waits = True
+        world.clock.sleep(settings.timing.turn_pause)
 
 
 def drill_scheduled(world: World, store: Store, settings: Settings, tell: Tell) -> None:

@@ -1,0 +1,50 @@
+"""The end of `restore`, `reseed` and `create`: the command is done only when the bucket has a backup of the new generation."""
+
+from argparse import Namespace
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from zkboot.cli.shared import bucket_of, loop, patience_of, settings_of, speaker, world
+from zkboot.errors import DONE, ZkbootError, if_ended
+from zkboot.host.clock import NodeClock
+from zkboot.loop.lock import node_lock
+from zkboot.settings.keys import Settings
+
+if TYPE_CHECKING:
+    from zkboot.loop.turn import Say
+    from zkboot.world import World
+
+PREFIX = "backup.prefix="
+STORE = ("backup.bucket=", "backup.endpoint=", "backup.profile=")
+LEFT = "the new generation serves, but has no backup yet: type `zkboot backup`"
+
+
+def with_first_backup(options: Namespace, begin: "Callable[[World, Settings, Say], int]", done: str = "") -> int:
+    """Begin a generation, back it up, and say `done`. Returns the exit code.
+
+    A `--set` may name the place from which a restore reads. The new generation writes to the cluster's own place.
+    A failed backup is only a warning: a pipeline that repeats the command would replace the data again.
+    """
+    if (code := loop(_without(options, PREFIX), begin)) != DONE:
+        return code
+    settings, speak = settings_of(_without(options, PREFIX, *STORE)), speaker(options)
+    try:
+        with if_ended(LEFT):
+            _back_up(settings, speak)
+    except ZkbootError as error:
+        speak(f"WARNING: {LEFT}. The backup failed: {error}")
+    speak(done or "done: the new generation serves")
+    return DONE
+
+
+def _back_up(settings: Settings, speak: Callable[[str], None]) -> None:
+    from zkboot.aws.backups import S3Backups
+    from zkboot.upkeep import tasks
+
+    if settings.backup.interval:
+        with node_lock(f"{settings.node.state_dir}/backup", patience_of(settings), speak, NodeClock()):
+            tasks.make_first(world(settings), bucket_of(settings), settings, speak, S3Backups.of_copies(settings))
+
+
+def _without(options: Namespace, *beginnings: str) -> Namespace:
+    return Namespace(**vars(options) | {"set": [one for one in options.set or () if not one.startswith(beginnings)]})
