@@ -69,8 +69,9 @@ resource "aws_lb_target_group" "clients" {
   port     = local.fixed_ports.client
   # The server limits connections for each client address, so it must see the clients' own addresses.
   preserve_client_ip = true
-  # Short, because a member waits for this before it leaves. A client's session survives the end of its connection.
-  deregistration_delay = 30
+  # The instance lives at least so long after its deregistration, which takes effect late. Until then it refuses new clients at once.
+  # An ended instance would be silent, and kazoo would wait until its session is over.
+  deregistration_delay = 120
   tags                 = local.tags
 
   health_check {

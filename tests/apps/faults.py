@@ -4,8 +4,9 @@ A fault calls `last_work` at the worst moment: if it can lose writes, it loses t
 """
 
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
+from tests.apps.balancer import pace
 from tests.apps.lab import hosted, records
 from tests.lab import ensemble
 from tests.lab.group import Group
@@ -24,11 +25,14 @@ class Fault(NamedTuple):
     play: Callable[[Group, Work], None]
 
 
-def three(region: Region) -> Group:
-    """Return an ensemble as the README makes it: with DNS records, TLS, and the timers on which sessions depend."""
+def as_in_the_readme(region: Region) -> dict[str, Any]:
+    """Return settings with DNS records, TLS, and the timers on which sessions depend."""
     zookeeper = {"tick_time": Zookeeper().tick_time, "tls": Zookeeper().tls}
-    settings = {"dns": hosted(region), "zookeeper": zookeeper, "timing": {"start_limit": Timing().start_limit}}
-    zk = region.group(3, settings=settings, backups=(3600.0, 3600.0))
+    return {"dns": hosted(region), "zookeeper": zookeeper, "timing": {"start_limit": Timing().start_limit}}
+
+
+def three(region: Region) -> Group:
+    zk = region.group(3, settings=as_in_the_readme(region), backups=(3600.0, 3600.0))
     whole(zk, 1)
     return zk
 
@@ -50,6 +54,7 @@ def leader(zk: Group, last_work: Work) -> None:
 
 def change(zk: Group, last_work: Work) -> None:
     last_work()
+    pace(zk.region.autoscaling)
     replace_all(zk, zk.plan.settings)
     whole(zk, record(zk)["generation"])
 

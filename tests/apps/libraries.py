@@ -1,14 +1,17 @@
 """The client libraries.
 
 Each but kazoo has a small user in programs/. It caches one znode, and reads it again only if its watch fires or its session has
-expired. For each line of input it draws a sequence number below that znode, and prints "ok NUMBER CACHED" or "failed WHY".
+expired. For each line of input it draws a sequence number below that znode, and prints "ok NUMBER CACHED SESSION" or
+"failed WHY".
 """
 
 import subprocess
 import time
 from abc import abstractmethod
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
+
+from kazoo.exceptions import NodeExistsError
 
 from tests.apps.application import KEPT
 from tests.apps.balancer import load_balancer
@@ -44,7 +47,7 @@ class Library(Program):
         super().__init__(place)
         self._path = f"/{self.name}"
         self._numbers: list[str] = []
-        with place.operator() as client:
+        with place.operator() as client, suppress(NodeExistsError):
             client.create(self._path, b"first")
 
     @abstractmethod
@@ -55,7 +58,7 @@ class Library(Program):
         self._process = self.run(self.place.connect_string, self._path)
 
     def work(self) -> None:
-        number, self._cached = ask(self._process, "work")
+        number, self._cached, self.session = ask(self._process, "work")
         self._numbers.append(number)
 
     def change(self) -> None:
@@ -109,7 +112,9 @@ class GoBalanced(Go):
 
     def start(self) -> None:
         self._balancer = ExitStack()
-        self._process = self.run(self._balancer.enter_context(load_balancer(self.folder, self.place.in_service)), self._path)
+        # With AWS the client itself sees that a dead host does not answer. go-zookeeper gives up after a second.
+        balancer = load_balancer(self.folder, self.place.in_service, patience=1)
+        self._process = self.run(self._balancer.enter_context(balancer), self._path)
 
     def stop(self) -> None:
         super().stop()

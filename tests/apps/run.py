@@ -43,6 +43,11 @@ class Busy:
         program.start()
         threading.Thread(target=self._work, daemon=True).start()
 
+    @property
+    def worked(self) -> int:
+        """How many pieces of work have succeeded."""
+        return sum(well for _, well in list(self._results))
+
     def close(self) -> None:
         self._over.set()
         self.program.stop()

@@ -30,6 +30,6 @@ int main(int count, char **arguments) {
         }
         if (!error) error = zoo_create(client, child, "", 0, &ZOO_OPEN_ACL_UNSAFE, ZOO_SEQUENCE, number, sizeof number);
         if (error) printf("failed %s\n", zerror(error));
-        else printf("ok %s %.*s\n", number, length, cached);
+        else printf("ok %s %.*s %lld\n", number, length, cached, (long long)zoo_client_id(client)->client_id);
     }
 }

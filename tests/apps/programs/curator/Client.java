@@ -37,7 +37,8 @@ public class Client {
             if (!lock.acquire(5, TimeUnit.SECONDS)) throw new IllegalStateException("the lock is taken");
             try {
                 String number = client.create().withMode(CreateMode.PERSISTENT_SEQUENTIAL).forPath(path + "/n");
-                return number + " " + new String(cache.get(path).orElseThrow().getData());
+                long session = client.getZookeeperClient().getZooKeeper().getSessionId();
+                return number + " " + new String(cache.get(path).orElseThrow().getData()) + " " + session;
             } finally {
                 lock.release();
             }
@@ -67,7 +68,8 @@ public class Client {
                 cached = null;
             }
             if (cached == null) cached = new String(client.getData(path, true, null));
-            return client.create(path + "/n", null, ZooDefs.Ids.OPEN_ACL_UNSAFE, CreateMode.PERSISTENT_SEQUENTIAL) + " " + cached;
+            String number = client.create(path + "/n", null, ZooDefs.Ids.OPEN_ACL_UNSAFE, CreateMode.PERSISTENT_SEQUENTIAL);
+            return number + " " + cached + " " + client.getSessionId();
         }
     }
 }

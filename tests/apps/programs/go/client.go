@@ -51,7 +51,7 @@ func main() {
 		if number, err := work(); err != nil {
 			fmt.Println("failed", err)
 		} else {
-			fmt.Println("ok", number, string(cached))
+			fmt.Println("ok", number, string(cached), client.SessionID())
 		}
 	}
 }
