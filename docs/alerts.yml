@@ -54,6 +54,10 @@ groups:
         expr: max by (cluster) (zkboot_zone_majority) > 0
         for: 1h
         annotations: {summary: "{{ $labels.cluster }} loses its quorum if one zone is lost"}
+      - alert: dns-failed
+        expr: max by (cluster) (zkboot_dns_failure_seconds) > 0
+        for: 10m
+        annotations: {summary: "the DNS records of {{ $labels.cluster }} cannot be updated: type zkboot status"}
       - alert: no-figures
         expr: time() - zkboot_figures_timestamp_seconds > 600
         annotations: {summary: "zkboot writes no metrics on {{ $labels.instance }} of {{ $labels.cluster }}: look at sudo journalctl -u zkboot-recover"}

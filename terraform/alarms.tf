@@ -81,7 +81,18 @@ locals {
         threshold  = 0
         minutes    = 60
         missing    = "notBreaching"
-        meaning    = "The ensemble loses its quorum if one zone fails, although the subnets allow better. `zkboot status --cluster ${var.cluster}` shows the zones. Scale up by one and back to spread the members."
+        meaning    = "The ensemble loses its quorum if one zone fails, although the subnets allow better. `zkboot status --cluster ${var.cluster}` shows the zones, and with --wait why Auto Scaling does not spread the members."
+      }
+    },
+    module.objects.dns == null ? {} : {
+      dns-failed = {
+        metric     = "DnsFailure"
+        statistic  = "Maximum"
+        comparison = "GreaterThanThreshold"
+        threshold  = 0
+        minutes    = 10
+        missing    = "notBreaching"
+        meaning    = "The leader cannot update the DNS records in Route 53, so clients may find no member, and members cannot leave. `zkboot status --cluster ${var.cluster}` says why."
       }
     },
     # Only members that use TLS send this metric, so it may be missing. An ensemble may still speak plain text.
@@ -120,6 +131,16 @@ locals {
       }
     },
   )
+
+  # So many periods must breach. A turn may come late, so one is not enough.
+  breaches = { for name, alarm in local.alarms : name => max(2, ceil(60 * alarm.minutes / local.period)) }
+
+  # So many periods in between may look good, if an alarm takes the worst value of all members. A member's turns are more than a period
+  # apart, so some periods have only the good values of the others. That must not end the alarm.
+  gaps = {
+    for name, alarm in local.alarms :
+    name => (alarm.statistic == "Maximum") == (alarm.comparison == "GreaterThanThreshold") ? min(5, ceil(local.breaches[name] / 2)) : 0
+  }
 }
 
 resource "aws_sns_topic" "alarms" {
@@ -150,7 +171,8 @@ resource "aws_cloudwatch_metric_alarm" "ensemble" {
   comparison_operator = each.value.comparison
   threshold           = each.value.threshold
   period              = local.period
-  evaluation_periods  = max(2, ceil(60 * each.value.minutes / local.period)) # a turn may come late
+  evaluation_periods  = local.breaches[each.key] + local.gaps[each.key]
+  datapoints_to_alarm = local.breaches[each.key]
   treat_missing_data  = try(each.value.missing, "breaching")
   alarm_actions       = local.topic_arns
   ok_actions          = local.topic_arns

@@ -36,6 +36,18 @@ resource "aws_route53_zone" "own" {
   }
 }
 
+# Resolvers remember "no such name" for this record's TTL, by default 15 minutes. The leader writes the first names after the apply.
+resource "aws_route53_record" "soa" {
+  count = local.own_zone ? 1 : 0
+
+  zone_id         = aws_route53_zone.own[0].zone_id
+  name            = aws_route53_zone.own[0].name
+  type            = "SOA"
+  ttl             = 30
+  records         = ["${trimsuffix(aws_route53_zone.own[0].primary_name_server, ".")}. awsdns-hostmaster.amazon.com. 1 7200 900 1209600 86400"]
+  allow_overwrite = true # Route 53 makes it with the zone, and deletes it only with the zone
+}
+
 locals {
   own_zone         = module.objects.dns == null ? false : module.objects.dns.create_zone
   zone_id          = one(concat(aws_route53_zone.own[*].zone_id, data.aws_route53_zone.names[*].zone_id))

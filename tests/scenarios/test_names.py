@@ -2,9 +2,10 @@
 
 import socket
 import subprocess
+import tempfile
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -13,10 +14,11 @@ from kazoo.client import KazooClient
 from kazoo.protocol.states import KazooState
 
 from tests.apps.lab import NAME, hosted, records
+from tests.gray.watched import Lines, Watched
 from tests.lab.group import Group
 from tests.lab.region import Region
 from tests.lab.settings import zookeeper_home
-from tests.scenarios.story import every_write_kept, replace_all
+from tests.scenarios.story import LONG, every_write_kept, replace_all
 
 CHANGE = "route53:ChangeResourceRecordSets"
 
@@ -38,6 +40,12 @@ def zone(region: Region, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
 
     monkeypatch.setattr(socket, "getaddrinfo", resolve)
     yield zone
+
+
+@pytest.fixture
+def watched(region: Region) -> Iterator[Watched]:
+    with tempfile.TemporaryDirectory() as folder, closing(Lines(Path(folder) / "journal")) as lines:
+        yield Watched(region, lines)
 
 
 @contextmanager
@@ -119,3 +127,24 @@ def test_clients_that_know_one_name_outlive_the_replacement_of_all_members(regio
     written = region.calls(leader).get(CHANGE, 0)
     assert leader.zkboot("bootstrap").returncode == 0
     assert region.calls(leader).get(CHANGE, 0) == written, "nothing has changed, so nothing is written"
+
+
+@pytest.mark.long
+def test_a_member_serves_on_and_an_alarm_fires_while_the_records_cannot_be_written(
+    region: Region, zone: str, watched: Watched
+) -> None:
+    zk = watched.group(3, {"dns": {"zone_id": zone, "name": NAME}})
+    zk.wait_serving(3)
+    zk.wait_until(lambda: lead_to_the_members(names(region, zone), zk), "the names lead to the members")
+    watched.wait_alarm("dns-failed", fires=False)
+    taken = zk.followers()[0]
+    with region.deny(CHANGE):
+        region.take(taken)
+        zk.wait_until(lambda: len(zk.members()) == 4, "its successor is a member", LONG)
+        watched.wait_alarm("dns-failed")
+        assert "WARNING: the DNS records cannot be updated" in zk.leader().zkboot("status").stdout
+        assert "stays until the DNS records no longer lead to it" in taken.zkboot("plan").stdout
+        assert taken.answer() and taken.address in names(region, zone)[NAME]
+    zk.wait_serving(3, LONG)
+    zk.wait_until(lambda: lead_to_the_members(names(region, zone), zk), "the names lead to the new members")
+    watched.wait_alarm("dns-failed", fires=False)

@@ -26,8 +26,7 @@ class Route53(Names):
     def keep(self, serving: dict[int, str], members: frozenset[int]) -> str:
         """Write what differs, if anything. The listing is asked each time, because another leader may have written before."""
         zone, name = self._dns.zone_id, self._dns.name
-        with asking("route53:ListResourceRecordSets", f"the hosted zone {zone}"):
-            present = self._present()
+        present = self._present()
         edit = names.edit(name, serving, members, present.keys())
         if not (edit.write or edit.delete):
             return ""
@@ -42,15 +41,19 @@ class Route53(Names):
                 raise UnknownFact("Route 53 still works on an earlier change; the next turn writes the names") from error
         return f"; {name} now leads to {', '.join(sorted(serving.values()))}"
 
+    def lead_to(self, address: str) -> bool:
+        return any(address in one.addresses for one in self._present())
+
     def _present(self) -> dict[RecordSet, Any]:
         """The record sets of these names, as Route 53 has them. It lists by name from a given one on."""
         first, _, rest = self._dns.name.partition(".")
         own = re.compile(rf"{re.escape(first)}(-\d+)?\.{re.escape(rest)}\.?")
         found = {}
         for start, most in ((self._dns.name, len(TYPES)), (names.name_of(self._dns.name, 0), 300)):
-            answer = self._route53.list_resource_record_sets(
-                HostedZoneId=self._dns.zone_id, StartRecordName=start, StartRecordType=TYPES[0], MaxItems=str(most)
-            )
+            with asking("route53:ListResourceRecordSets", f"the hosted zone {self._dns.zone_id}"):
+                answer = self._route53.list_resource_record_sets(
+                    HostedZoneId=self._dns.zone_id, StartRecordName=start, StartRecordType=TYPES[0], MaxItems=str(most)
+                )
             for record in answer["ResourceRecordSets"]:
                 if record["Type"] in TYPES and own.fullmatch(record["Name"]):
                     addresses = frozenset(value["Value"] for value in record.get("ResourceRecords", ()))

@@ -133,7 +133,7 @@ def _figures(server: Server, figures: Mapping[int, Figures]) -> Row:
 
 def _crowded_zone(view: ClusterView) -> Iterator[str]:
     if zone := health.crowded_zone(view):
-        yield f"WARNING: most voters are in {zone}, so the ensemble stops if that zone fails. Scale up by one, and back"
+        yield f"WARNING: most voters are in {zone}, so the ensemble stops if that zone fails. Auto Scaling moves one if it can"
 
 
 def _doubts(told: Status) -> Iterator[str]:
@@ -146,6 +146,8 @@ def _doubts(told: Status) -> Iterator[str]:
             yield f"WARNING: the tree of server {server_id} differed from the leader's after {own.mismatches} transactions; {see}"
     if told.drill_failure:
         yield f"WARNING: {told.drill_failure}; {see}"
+    if told.dns_failure:
+        yield f"WARNING: the DNS records cannot be updated, so clients may find no member: {told.dns_failure}"
 
 
 def _refusals(view: ClusterView, figures: Mapping[int, Figures]) -> Iterator[str]:

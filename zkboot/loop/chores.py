@@ -7,9 +7,13 @@ from zkboot.actions.context import ActionContext
 from zkboot.actions.old_reports import delete_old_reports, end_dead_launches, end_their_hooks
 from zkboot.actions.writing import report_membership
 from zkboot.errors import UnknownFact
+from zkboot.loop.memory import Notes
 from zkboot.model import Action
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.terminating import to_be_named
 from zkboot.world import World
+
+NAMES = "update the DNS records"
 
 
 class Chore(NamedTuple):
@@ -41,8 +45,9 @@ CHORES = {
         "The leader deletes the reports of instances that EC2 has forgotten, if no decision can need them.",
         lambda a: delete_old_reports(a.world, a.settings, a.view),
     ),
-    "update the DNS records": Chore(
-        "The leader lets them point to the members that serve, unless this turn has just changed the members.",
+    NAMES: Chore(
+        "The leader lets them point to the members that serve and stay, unless this turn has just changed the members. "
+        "So does a terminating member while they lead to it.",
         lambda a: "" if a.decision.change else keep_names(a.world, a.view),
         always=True,
         urgent=True,
@@ -50,23 +55,37 @@ CHORES = {
 }
 
 
-def do_chores(a: ActionContext) -> tuple[str, bool]:
+def do_chores(a: ActionContext, notes: Notes) -> tuple[str, bool]:
     """Do the chores that are due. Returns an addition to the turn's message, and whether all urgent ones were done."""
-    said, done = "", True
+    said, failures = "", dict[str, str]()
     for name, chore in CHORES.items():
         try:
             if chore.always or a.decision.action is Action.HEALTHY:
                 said += chore.do(a) or ""
         except UnknownFact as error:
-            said, done = f"{said}; could not {name}: {error}", done and not chore.urgent
-    return said, done
+            failures[name] = str(error)
+            said += f"; could not {name}: {error}"
+    if a.settings.dns.name and not a.decision.change:
+        note_names(notes, a.view, failures.get(NAMES, ""))
+    return said, not any(CHORES[name].urgent for name in failures)
+
+
+def note_names(notes: Notes, view: ClusterView, failure: str) -> None:
+    """Note for the metrics and for `status` why the leader cannot update the DNS records, and since when."""
+    if view.quorum is None or not view.leads:
+        notes.state.pop("dns_failure", None)
+    else:
+        if failure and not notes.state.get("dns_failure"):
+            notes.mark("dns_failed")
+        notes.state["dns_failure"] = failure
+    notes.save()
 
 
 def keep_names(world: World, view: ClusterView) -> str:
-    """Let the DNS records point to the members that serve, if this node leads them. Raises UnknownFact."""
+    """Let the DNS records point to the members that serve, if this node leads them or must leave them. Raises UnknownFact."""
     quorum = view.quorum
-    if quorum is None or not view.leads:
+    if quorum is None or not (view.leads or view.seen.named is True):
         return ""
-    addresses = {server.id: server.address for server in quorum.configuration.servers}
+    addresses = {server.id: server.address for server in to_be_named(view)}
     serving = {server_id: address for server_id, address in addresses.items() if server_id in quorum.serving}
     return world.names.keep(serving, frozenset(addresses))

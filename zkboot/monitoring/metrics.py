@@ -42,6 +42,7 @@ METRICS: Mapping[str, Metric] = {
     "RestartDue": Metric("None", "1 while this member has a rolling restart ahead; else it is not sent"),
     "NewGeneration": Metric("None", "1 for an hour after a reseed or restore that may have lost writes, else 0"),
     "ZoneMajority": Metric("None", "1 if one zone's failure would end the quorum, although the subnets allow better, else 0"),
+    "DnsFailure": Metric("Seconds", "how long the DNS records could not be checked or updated, else 0 (sent by the leader)"),
     "HeapUsed": Metric("Percent", "the share of the heap that the tree needs, estimated from its znodes and their data"),
     "Pulse": Metric("Milliseconds", "time of a test write through this server; its time limit if it did not return", each=True),
     "Impaired": Metric("None", "1 if this server is stuck, was just restarted for that, or its tree differs, else 0", each=True),

@@ -2,8 +2,9 @@
 
 from zkboot.model import Action, Change, Decision, DiskState, Role, Server, State, Unknown
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.leader import next_change
 from zkboot.policy.shared import TERMINATING, as_voters, lasting, not_adopted, say
-from zkboot.policy.terms import NO_QUORUM, majority
+from zkboot.policy.terms import LEFT, NO_QUORUM, majority
 
 
 def can_go(w: ClusterView) -> bool:
@@ -22,7 +23,31 @@ def is_dispensable(w: ClusterView) -> bool:
     return w.seen.terminating is True and w.quorum is not None and w.group is not None and w.group.desired > 0 and can_go(w)
 
 
+def asks_dns(w: ClusterView) -> bool:
+    """Whether it matters now if a DNS record leads to this instance."""
+    return w.seen.terminating is True and w.seen.limits.named > 0 and LEFT not in w.seen.condition_ages
+
+
+def is_still_named(w: ClusterView) -> bool:
+    """DNS records may still send clients to this instance, which can serve them, or at least refuse them at once."""
+    goes_on = w.quorum is not None and w.group is not None and w.group.desired > 0
+    return w.seen.named is not False and goes_on and ((w.serves and place(w) is not None) or is_outside(w))
+
+
+def to_be_named(w: ClusterView) -> tuple[Server, ...]:
+    """The members that get DNS records: those that stay. If none of these serves, all members."""
+    assert w.quorum is not None
+    members, me = w.quorum.configuration.servers, w.seen.me.address if w.seen.terminating is True else ""
+    staying = tuple(server for server in members if server.address != me and not w.leaving(server))
+    return staying if any(server.id in w.quorum.serving for server in staying) else members
+
+
 def has_left(w: ClusterView) -> bool:
+    """This former member is in no DNS record. From now on only the caches of clients have its address."""
+    return is_outside(w) and w.seen.named is False
+
+
+def is_outside(w: ClusterView) -> bool:
     """Auto Scaling waits for this former member, whose server is stopped, and the others go on serving."""
     own = w.group.instances.get(w.seen.me.instance_id) if w.group and w.group.desired else None
     if own is None or own.lifecycle != "Terminating:Wait" or w.quorum is None:
@@ -33,6 +58,8 @@ def has_left(w: ClusterView) -> bool:
 def go(w: ClusterView) -> Decision:
     if holds_nothing(w):
         return say(Action.LET_GO, f"{TERMINATING}. It holds no cluster data, so it may go")
+    if is_still_named(w):
+        return stay_for_clients(w)
     own = place(w)
     if w.quorum is None:
         return to_zero(w, "no quorum serves")
@@ -45,6 +72,14 @@ def go(w: ClusterView) -> Decision:
     if change is None:
         return to_zero(w, "no other voter is left")
     return leave(w, TERMINATING, own, change)
+
+
+def stay_for_clients(w: ClusterView) -> Decision:
+    """This lasts as long as Route 53 is away, so a leader goes on with its work."""
+    if w.leads and w.own_server is not None and (step := next_change(w)).action is Action.RECONFIGURE:
+        return step
+    unknown = f"; they cannot be read: {w.seen.named.why}" if isinstance(w.seen.named, Unknown) else ""
+    return say(Action.WAIT, f"waiting: {TERMINATING}, which stays until the DNS records no longer lead to it{unknown}")
 
 
 def leave(w: ClusterView, why: str, own: Server, change: Change) -> Decision:
