@@ -69,9 +69,9 @@ resource "aws_autoscaling_group" "this" {
   health_check_type         = "EC2"
   health_check_grace_period = 300
 
-  # Rebalancing terminates healthy instances, several at a time. Without it, AWS launches in the zone with the fewest instances. AWS does
-  # not document how a refresh breaks a tie, so one zone may come to hold a majority: `zkboot status` warns of that.
-  suspended_processes = concat(["AZRebalance"], var.adopting ? ["HealthCheck", "ReplaceUnhealthy", "Terminate"] : [])
+  # A refresh or a lost zone can leave a majority in one zone. AZRebalance repairs that in the order of a refresh: it launches first, and
+  # the hooks keep the predecessor until the successor serves. So nobody leaves during a pause, or if the emptiest zone has no capacity.
+  suspended_processes = var.adopting ? ["AZRebalance", "HealthCheck", "ReplaceUnhealthy", "Terminate"] : []
   capacity_rebalance  = false
 
   # First instances with the oldest launch template, then the newest instance. That one is most likely a spare, because spares replace
