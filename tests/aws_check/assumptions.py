@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 from itertools import chain
 from typing import NamedTuple
 
+import boto3
 from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.aws_check.errors import CheckError
@@ -164,6 +165,19 @@ def spread(scene: Scene) -> tuple[str, bool]:
     return ", ".join(zones), len(set(zones)) == len(zones)
 
 
+def names(scene: Scene) -> tuple[str, bool]:
+    """The emulated region has no resolver, so there the records count."""
+    name = f"zk.{scene.stack.name}.internal"
+    if scene.stack.emulated:
+        route53 = boto3.client("route53", region_name=scene.stack.region)
+        (zone,) = (one for one in route53.list_hosted_zones()["HostedZones"] if f"zk.{one['Name']}" == f"{name}.")
+        records = route53.list_resource_record_sets(HostedZoneId=zone["Id"])["ResourceRecordSets"]
+        found = {value["Value"] for one in records if one["Name"] == f"{name}." for value in one["ResourceRecords"]}
+    else:
+        found = {line.split()[0] for line in scene.shell.run(scene.client, f"getent ahostsv4 {name} || true").splitlines()}
+    return ", ".join(sorted(found)) or "no address", found == {instance.address for instance in scene.instances()}
+
+
 FRESH = (
     Assumption("second-plan", "A second `terraform plan` changes nothing.", second_plan),
     Assumption(
@@ -193,7 +207,8 @@ AFTER = {  # the story of this name
     ),
     "change": (
         Assumption("successor-first", "An instance refresh takes no member before its successor serves.", successor_first),
-        Assumption("zones", "After an instance refresh, three members are still in three zones.", spread),
+        Assumption("zones", "After an instance refresh, Auto Scaling spreads three members over three zones.", spread),
+        Assumption("names", "After an instance refresh, a client's resolver finds the new members, and no others.", names),
     ),
     "halt": (Assumption("last-report-at-stop", "While EC2 stops a member, it sends its last report too.", last_reports),),
 }

@@ -23,6 +23,7 @@ ACTIONS = (
     *("iam:CreateRole", "iam:PutRolePolicy", "iam:CreateInstanceProfile", "iam:PassRole"),
     *("s3:CreateBucket", "s3:DeleteBucket", "s3:PutBucketVersioning", "logs:CreateLogGroup", "logs:DeleteLogGroup"),
     *("ssm:SendCommand", "ssm:GetCommandInvocation", "ssm:DeleteParameters", "ssm:CreateDocument"),
+    *("route53:CreateHostedZone", "route53:DeleteHostedZone", "route53:ListHostedZones"),
 )
 NO_CREDENTIALS = "There are no AWS credentials here: run `aws login` or `aws sso login`, or set AWS_PROFILE. Nothing was made."
 EXPIRED = "Your AWS credentials have expired: log in again (`aws login`, `aws sso login`). Nothing was made."
@@ -100,14 +101,14 @@ def denied(who: Account) -> list[str] | None:
     """
     iam = boto3.client("iam")
     region = {"ContextKeyName": "aws:RequestedRegion", "ContextKeyType": "string", "ContextKeyValues": [who.region]}
-    of_iam = [action for action in ACTIONS if action.startswith("iam:")]
+    worldwide = [action for action in ACTIONS if action.startswith(("iam:", "route53:"))]
     try:
         arn = iam.get_role(RoleName=who.arn.split("/")[1])["Role"]["Arn"] if ":assumed-role/" in who.arn else who.arn
         simulate = iam.get_paginator("simulate_principal_policy").paginate
-        # IAM's own calls go to another region.
+        # The calls of IAM and Route 53 go to another region.
         pages = [
-            *simulate(PolicySourceArn=arn, ActionNames=[one for one in ACTIONS if one not in of_iam], ContextEntries=[region]),
-            *simulate(PolicySourceArn=arn, ActionNames=of_iam),
+            *simulate(PolicySourceArn=arn, ActionNames=[one for one in ACTIONS if one not in worldwide], ContextEntries=[region]),
+            *simulate(PolicySourceArn=arn, ActionNames=worldwide),
         ]
     except (BotoCoreError, ClientError):
         return None

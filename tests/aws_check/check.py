@@ -153,7 +153,7 @@ class Check:
         self.narrator.reached(ami)
         self.begin(EMPTY)
         began = self.narrator.seconds
-        outputs = self.stack.apply(ami=ami)
+        outputs = self.stack.apply(ami=ami, dns=any(story.name == "change" for story in stories))
         scene = Scene(self.stack, outputs, self.narrator.moves)
         scene.start_client()
         scene.until_done(3)

@@ -19,7 +19,7 @@ PATIENCE = 900.0  # seconds until everything must be gone
 LOOK_EVERY = 3.0  # seconds
 ORDER = (
     *("auto-scaling-group", "instance", "launch-template", "image", "snapshot", "volume", "key-pair", "network-interface"),
-    *("security-group-rule", "security-group", "subnet", "internet-gateway", "route-table", "vpc"),
+    *("hosted-zone", "security-group-rule", "security-group", "subnet", "internet-gateway", "route-table", "vpc"),
     *("bucket", "log-group", "role", "alarm", "parameter", "document"),
 )
 ALIVE = ["pending", "running", "stopping", "stopped"]
@@ -46,12 +46,14 @@ class Region:
         self.ec2, self.autoscaling, self.iam = (session.client(name) for name in ("ec2", "autoscaling", "iam"))
         self.s3, self.logs, self.ssm = (session.client(name) for name in ("s3", "logs", "ssm"))
         self.cloudwatch = session.client("cloudwatch")
+        self.route53 = session.client("route53")
 
     # Finding
 
     def find(self, names: Iterable[str] = ()) -> list[Item]:
         """Return all leftovers in the order of their removal. Of the checks `names`, things without a tag may be left alone."""
         tagged = [*self._in_ec2(), *self._groups(), *self._buckets(), *self._log_groups(), *self._roles(), *self._documents()]
+        tagged += self._hosted_zones()
         known = {item.name for item in tagged} | set(names)
         found = {*tagged, *(item for name in known for item in self._by_name(name))}
         return sorted(found, key=lambda item: (item.name, ORDER.index(item.kind) if item.kind in ORDER else 0, item.id))
@@ -104,6 +106,14 @@ class Region:
                 yield from (
                     Item(tag["Value"], "document", document["Name"]) for tag in document.get("Tags", ()) if tag["Key"] == TAG
                 )
+
+    def _hosted_zones(self) -> Iterator[Item]:
+        """Route 53 knows no regions, but a private zone has the region of its VPC."""
+        for page in self._pages("route53", "list_hosted_zones"):
+            for zone in (one["Id"].rpartition("/")[2] for one in page["HostedZones"] if one["Name"].startswith("check-")):
+                tags = self.route53.list_tags_for_resource(ResourceType="hostedzone", ResourceId=zone)["ResourceTagSet"]
+                if self.region in (vpc["VPCRegion"] for vpc in self.route53.get_hosted_zone(Id=zone).get("VPCs", ())):
+                    yield from (Item(tag["Value"], "hosted-zone", zone) for tag in tags.get("Tags", ()) if tag["Key"] == TAG)
 
     def _by_name(self, name: str) -> Iterator[Item]:
         for page in self._pages("cloudwatch", "describe_alarms", AlarmNamePrefix=f"zkboot-{name}-"):
@@ -162,6 +172,7 @@ class Region:
             "volume": lambda: ec2.delete_volume(VolumeId=item.id),
             "key-pair": lambda: ec2.delete_key_pair(KeyPairId=item.id),
             "network-interface": lambda: ec2.delete_network_interface(NetworkInterfaceId=item.id),
+            "hosted-zone": lambda: self._remove_hosted_zone(item.id),
             "security-group-rule": lambda: self._remove_rule(item.id),
             "security-group": lambda: ec2.delete_security_group(GroupId=item.id),
             "subnet": lambda: ec2.delete_subnet(SubnetId=item.id),
@@ -182,6 +193,13 @@ class Region:
     def _remove_group(self, group: str) -> None:
         self.autoscaling.update_auto_scaling_group(AutoScalingGroupName=group, MinSize=0, MaxSize=0, DesiredCapacity=0)
         self.autoscaling.delete_auto_scaling_group(AutoScalingGroupName=group, ForceDelete=True)
+
+    def _remove_hosted_zone(self, zone: str) -> None:
+        pages = self._pages("route53", "list_resource_record_sets", HostedZoneId=zone)
+        if records := [one for page in pages for one in page["ResourceRecordSets"] if one["Type"] not in ("NS", "SOA")]:
+            changes = [{"Action": "DELETE", "ResourceRecordSet": one} for one in records]
+            self.route53.change_resource_record_sets(HostedZoneId=zone, ChangeBatch={"Changes": changes})
+        self.route53.delete_hosted_zone(Id=zone)
 
     def _remove_route_table(self, table: str) -> None:
         (told,) = self.ec2.describe_route_tables(RouteTableIds=[table])["RouteTables"]

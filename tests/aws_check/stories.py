@@ -93,7 +93,7 @@ STORIES = (
     Story("reboot", "2 of 3 are rebooted at once", 3, reboot),
     Story("majority", "2 of 3 are terminated at once", 6, majority, may_lose=True),
     Story("restore", "all are terminated, and the data come back from the bucket", 7, restore, True, back_up),
-    Story("change", "a changed setting replaces all members, one by one", 10, operating.change),
+    Story("change", "a changed setting replaces all members, one by one", 18, operating.change),
     Story("back", "a bad setting stops at the first instance, and the next apply goes back", 15, operating.back),
     Story("look", "an operator finds who fills the tree", 1, operating.look, prepare=back_up),
     Story("znode", "a deleted znode is brought back", 1, operating.znode, prepare=back_up),

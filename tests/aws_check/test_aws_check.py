@@ -199,10 +199,14 @@ def test_the_docs_list_each_assumption() -> None:
     assert listed == [finding.expected for finding in assumptions.not_seen([], "")]
 
 
-@pytest.mark.parametrize(("fewest", "zones", "verdicts"), [(3, "aab", [True, False]), (2, "abc", [False, True])])
-def test_an_instance_refresh_is_judged(fewest: int, zones: str, verdicts: list[bool]) -> None:
+@pytest.mark.parametrize(
+    ("fewest", "zones", "named", "verdicts"), [(3, "aab", 3, [True, False, True]), (2, "abc", 2, [False, True, False])]
+)
+def test_an_instance_refresh_is_judged(fewest: int, zones: str, named: int, verdicts: list[bool]) -> None:
     group = [one._replace(zone=zone) for one, zone in zip(GROUP, zones, strict=True)]
-    here = cast(Scene, SimpleNamespace(fewest=fewest, instances=lambda: group))
+    resolver = SimpleNamespace(run=lambda *_: "".join(f"{one.address}  STREAM zk\n" for one in group[:named]))
+    applied = SimpleNamespace(name="check-1", emulated=False)
+    here = cast(Scene, SimpleNamespace(fewest=fewest, instances=lambda: group, shell=resolver, client="i-c", stack=applied))
     assert [finding.holds for finding in assumptions.look(assumptions.AFTER["change"], here)] == verdicts
 
 
@@ -303,6 +307,25 @@ def launch_group(name: str, subnet: str, tags: list[dict[str, str]]) -> None:
         VPCZoneIdentifier=subnet,
         Tags=[{**tag, "PropagateAtLaunch": False} for tag in tags],
     )
+
+
+def test_a_hosted_zone_is_removed_with_its_records_in_its_own_region_alone(aws: None) -> None:
+    route53, zones = boto3.client("route53", region_name=HERE), []
+    for place in (HERE, "us-west-2"):
+        vpc = {"VPCRegion": place, "VPCId": boto3.client("ec2", place).create_vpc(CidrBlock="10.0.0.0/16")["Vpc"]["VpcId"]}
+        made = route53.create_hosted_zone(
+            Name="check-1.internal", CallerReference=place, VPC=vpc, HostedZoneConfig={"PrivateZone": True}
+        )
+        zones.append(zone := made["HostedZone"]["Id"].rpartition("/")[2])
+        route53.change_tags_for_resource(ResourceType="hostedzone", ResourceId=zone, AddTags=[{"Key": TAG, "Value": "check-1"}])
+        record = {"Name": "zk.check-1.internal", "Type": "A", "TTL": 30, "ResourceRecords": [{"Value": "10.0.0.4"}]}
+        route53.change_resource_record_sets(
+            HostedZoneId=zone, ChangeBatch={"Changes": [{"Action": "CREATE", "ResourceRecordSet": record}]}
+        )
+    region = Region(HERE)
+    assert region.find() == [Item("check-1", "hosted-zone", zones[0])]
+    region.remove(region.find(), print)
+    assert [one["Id"].rpartition("/")[2] for one in route53.list_hosted_zones()["HostedZones"]] == zones[1:]
 
 
 def test_leftovers_are_found_by_tag_and_nothing_else_is_removed(aws: None) -> None:

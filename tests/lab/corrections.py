@@ -17,6 +17,7 @@ from moto.ec2.models.security_groups import SecurityGroupRule
 from moto.iam.access_control import IAMPolicy, PermissionResult
 from moto.iam.exceptions import NotFoundException
 from moto.iam.models import IAMBackend
+from moto.route53 import models as route53
 from moto.s3.models import FakeBucket
 from moto.s3.responses import S3Response
 
@@ -81,8 +82,10 @@ def corrected() -> Iterator[None]:
         except ValueError:
             raise NotFoundException(f"Role {role_name} is not in the instance profile {profile_name}") from None
 
+    zone_id = route53.create_route53_zone_id
     replaced: list[tuple[Any, str, Any]] = [
         (IAMBackend, "remove_role_from_instance_profile", removed),
+        (route53, "create_route53_zone_id", lambda **told: f"Z{zone_id(**told)}"),  # as in AWS
         (LifecycleHook, "__init__", without_target),
         (FakeAutoScalingGroup, "update", updated),
         (LaunchTemplate, "create_version", version_of),

@@ -78,6 +78,12 @@ variable "data_volume" {
   default     = { size = 8 }
 }
 
+variable "dns" {
+  description = "Whether the members get DNS records, in a private zone."
+  type        = bool
+  default     = false
+}
+
 variable "cidr" {
   description = "The network's range."
   type        = string
@@ -205,6 +211,7 @@ module "zookeeper" {
   ami              = { id = var.ami }
   instance_type    = var.instance_type
   clients          = { security_groups = { check = aws_security_group.client.id } }
+  dns              = var.dns ? { name = "zk.${var.name}.internal", create_zone = true } : null
   bucket           = { force_destroy = true }
   data_volume      = var.data_volume
   instance_refresh = { checkpoint_percentages = [] }
