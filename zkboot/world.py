@@ -347,6 +347,10 @@ class Names:
         """
         return ""
 
+    def lead_to(self, address: str) -> bool:
+        """Whether one of the names leads to this address."""
+        return False
+
 
 NO_NAMES = Names()
 

@@ -62,8 +62,8 @@ run "with_nothing_said" {
   }
 
   assert {
-    condition     = aws_autoscaling_group.this.wait_for_capacity_timeout == "0" && aws_autoscaling_group.this.health_check_type == "EC2" && aws_autoscaling_group.this.suspended_processes == toset(["AZRebalance"])
-    error_message = "nothing but EC2's own checks ends an instance, and no wait taints the group"
+    condition     = aws_autoscaling_group.this.wait_for_capacity_timeout == "0" && aws_autoscaling_group.this.health_check_type == "EC2" && length(aws_autoscaling_group.this.suspended_processes) == 0
+    error_message = "only EC2's own checks find an instance unhealthy, the zones are rebalanced, and no wait taints the group"
   }
 
   assert {
@@ -219,7 +219,7 @@ run "with_everything_asked_for" {
   }
 
   assert {
-    condition     = output.connect_string == "zk.orders.internal:12181" && output.java_connect_string == "zk-1.orders.internal:12181,zk-2.orders.internal:12181,zk-3.orders.internal:12181" && length(aws_route53_zone.own) == 0
+    condition     = output.connect_string == "zk.orders.internal:12181" && output.java_connect_string == "zk-1.orders.internal:12181,zk-2.orders.internal:12181,zk-3.orders.internal:12181" && length(aws_route53_record.soa) == 0 && length(aws_route53_zone.own) == 0
     error_message = "clients are told of the name"
   }
 
@@ -575,6 +575,19 @@ run "with_a_name_for_clients" {
       strcontains(base64decode(yamldecode(local.user_data).write_files[0].content), "zone_id = \"${aws_route53_zone.own[0].zone_id}\"")
     )
     error_message = "the members know their own zone, and reach Route 53 without the internet"
+  }
+
+  assert {
+    condition     = aws_route53_record.soa[0].ttl == 30 && aws_cloudwatch_metric_alarm.ensemble["dns-failed"].metric_name == "DnsFailure"
+    error_message = "a name that was asked for too early is soon found, and wrong records are seen"
+  }
+
+  assert {
+    condition = [
+      for name in ["halted", "disk-filling", "certificates-expiring", "no-quorum"] :
+      "${aws_cloudwatch_metric_alarm.ensemble[name].datapoints_to_alarm} of ${aws_cloudwatch_metric_alarm.ensemble[name].evaluation_periods}"
+    ] == ["2 of 3", "5 of 8", "15 of 20", "3 of 3"]
+    error_message = "an alarm about one member bears minutes without that member's value"
   }
 
   assert {

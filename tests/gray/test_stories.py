@@ -120,15 +120,15 @@ def test_two_of_three_hang_and_the_successor_gives_the_command(region: Region, w
 
 
 @pytest.mark.long
-def test_a_majority_in_one_zone_is_shown_and_scaling_spreads_it(region: Region, watched: Watched) -> None:
+def test_a_majority_in_one_zone_is_shown_and_rebalancing_spreads_it(region: Region, watched: Watched) -> None:
     outage = region.lose_zone("c")
     zk = watched.group(3, {})
     zk.wait_serving(3)
     outage.end()
+    region.no_capacity("c")
     region.autoscaling.lost_zones.clear()
     watched.wait_alarm("zone-majority")
     assert "most voters are in eu-west-1a" in zk.followers()[0].zkboot("status").stdout
-    for size in (4, 3):
-        zk.scale(size)
-        zk.wait_serving(size, LONG)
+    region.no_capacity()
+    zk.wait_until(lambda: zk.in_service(3) and len({machine.zone for machine in zk.living}) == 3, "three zones", LONG)
     watched.wait_alarm("zone-majority", fires=False)

@@ -32,7 +32,8 @@ RESOURCE = {
     "statistic": "${each.value.statistic}",
     "comparison_operator": "${each.value.comparison}",
     "threshold": "${each.value.threshold}",
-    "evaluation_periods": "${max(2, ceil(60 * each.value.minutes / local.period))}",
+    "evaluation_periods": "${local.breaches[each.key] + local.gaps[each.key]}",
+    "datapoints_to_alarm": "${local.breaches[each.key]}",
     "dimensions": {"Cluster": "${local.cluster}"},
     "period": "${local.period}",
     "treat_missing_data": '${try(each.value.missing, "breaching")}',
@@ -43,7 +44,8 @@ PERIOD = "${60 * ceil(local.recover_interval / 60)}"
 class Alarm(NamedTuple):
     """An alarm for the whole cluster.
 
-    It rings if each of its periods breaches the threshold. A period without a value breaches too, unless the alarm is `bearable`.
+    It rings if `periods` of its last `periods + gaps` periods breach the threshold. A period without a value breaches too, unless
+    the alarm is `bearable`.
     """
 
     name: str
@@ -59,11 +61,16 @@ class Alarm(NamedTuple):
     def minutes(self) -> int:
         return self.period * self.periods
 
+    @property
+    def gaps(self) -> int:
+        worst = (self.statistic == "Maximum") == (self.comparison == "GreaterThanThreshold")
+        return min(5, math.ceil(self.periods / 2)) if worst else 0
+
     def rings(self, cluster: str, minutes: Sequence[Iterable[Document]]) -> bool:
         """Return whether the alarm rings after these minutes. Each minute has its events, and the last minute is now."""
         assert len(minutes) >= self.minutes
-        last = minutes[-self.minutes :]
-        return all(self._breaches(cluster, last[at : at + self.period]) for at in range(0, self.minutes, self.period))
+        ends = range(len(minutes), self.period - 1, -self.period)[: self.periods + self.gaps]
+        return sum(self._breaches(cluster, minutes[end - self.period : end]) for end in ends) >= self.periods
 
     def _breaches(self, cluster: str, minutes: Sequence[Iterable[Document]]) -> bool:
         found = [value for minute in minutes for document in minute for value in values(document, cluster, self.metric)]

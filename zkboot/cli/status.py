@@ -76,6 +76,7 @@ class Status(NamedTuple):
     stream: Stream | None = None  # None if it is off
     pause: Pause | None | Unknown = None
     drill_failure: str | None = None  # why the last drill failed or could not run; "" if it passed, None if that is unknown
+    dns_failure: str | None = None  # why this leader cannot update the DNS records; "" if it can, None on other members
 
     @property
     def tolerance(self) -> int | None:
@@ -124,6 +125,7 @@ def gather(world: World, settings: Settings, store: Store) -> Status:
         next=coming(world, settings, store, seen.server.mode if seen else Mode.NONE),
         stream=stream,
         drill_failure=backup.drill if backup else None,
+        dns_failure=Notes(world).state.get("dns_failure"),
     )
 
 

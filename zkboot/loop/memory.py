@@ -9,7 +9,7 @@ from zkboot.model import ConditionAge, Me, Pulse, Scope
 from zkboot.world import World
 
 KEPT_OVER_BOOTS = ("me", "copied", "created", "let_in", "server_id", "address", "version", "went_back")
-Moment = Literal["audited", "deleted", "reported", "started", "stuck", "progressed", "out_of_memory"]
+Moment = Literal["audited", "deleted", "reported", "started", "stuck", "progressed", "out_of_memory", "dns_failed"]
 
 
 class Noted(TypedDict, total=False):
@@ -32,12 +32,14 @@ class Noted(TypedDict, total=False):
     stalled: bool  # no write came back, and the zxid stands still
     mute: int  # other voters that say that they serve, and answer no write
     crowded: bool  # the quorum depends on one zone, although the subnets allow better
+    dns_failure: str  # why this leader could not update the DNS records; "" if they are right
     started: float  # each `Moment` is in seconds since boot
     reported: float
     deleted: float
     stuck: float
     progressed: float
     out_of_memory: float
+    dns_failed: float  # when `dns_failure` began
     audited: float  # this and what follows is for the quick check
     healthy: bool
     restart_due: bool  # this member has a rolling restart ahead

@@ -38,6 +38,7 @@ from zkboot.model import (
 from zkboot.policy import canary, losses, plan, reported, rolling
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.table import BY_NUMBER
+from zkboot.policy.terminating import asks_dns
 from zkboot.policy.terms import PARAMETER, majority, unclaimed
 from zkboot.policy.trust import damaged_if_foreign, deleted_beneath, is_ours, is_outdated
 from zkboot.record import store as records
@@ -135,6 +136,8 @@ def observe(world: World, settings: Settings, notes: Notes) -> Seen:
     seen = with_wishes(world, settings, seen)
     note_restart(notes, ClusterView(seen))
     seen = with_backup(world, with_others(world, ClusterView(seen), peers))
+    if asks_dns(ClusterView(seen)):
+        seen = seen._replace(named=learn(lambda: world.names.lead_to(me.address)))
     if canary.is_compared(ClusterView(seen)):
         assert isinstance(quorum, Quorum)
         leader = next(s.address for s in quorum.configuration.servers if s.id == quorum.leader)

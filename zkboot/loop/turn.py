@@ -140,7 +140,7 @@ def carry_out(world: World, settings: Settings, notes: Notes, found: Seen, decis
         sentence += f"; the lifecycle hook {hook} could not be extended: {kept.why}"
     elif seen.terminating is True and decision.action in IDLE:
         sentence += deadline(world, hook, seen)
-    chores, done = do_chores(context)
+    chores, done = do_chores(context, notes)
     if decision.action is Action.HEALTHY:
         allow_quick_checks(notes, view)
         notes.state["healthy"] = done and not needs_watching(view)

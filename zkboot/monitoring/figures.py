@@ -62,7 +62,8 @@ def write(settings: "Settings", verdict: Verdict) -> None:
     """
     if not settings.aws.log_group and not settings.zookeeper.metrics_port:
         return
-    me = _read(f"{settings.node.state_dir}/state.json").get("me")
+    notes = _read(f"{settings.node.state_dir}/state.json")
+    me = notes.get("me")
     if not me:
         return  # no turn has stored this node's instance id and address yet
     instance, address = me[0], me[1]
@@ -70,6 +71,8 @@ def write(settings: "Settings", verdict: Verdict) -> None:
     more = {"Decision": verdict.action, "Row": verdict.row, "Version": __version__}
     if verdict.reason:
         more |= {"Reason": verdict.reason, "RecordUnknown": verdict.record_unknown}
+    if values.get("DnsFailure"):
+        more["DnsError"] = notes.get("dns_failure", "")
     told = metrics.document(settings.cluster, instance, clock.NodeClock().now(), values, more)
     if settings.zookeeper.metrics_port:
         with contextlib.suppress(OSError):
@@ -132,6 +135,8 @@ def _of_the_leader(server: Mapping[str, str], notes: Mapping[str, Any]) -> Itera
     yield "Spares", number(server, "zk_synced_observers")
     if "crowded" in notes:
         yield "ZoneMajority", int(notes["crowded"])
+    if "dns_failure" in notes:
+        yield "DnsFailure", max(round(clock.NodeClock().monotonic() - notes["dns_failed"]), 1) if notes["dns_failure"] else 0
 
 
 def _heap_used(settings: "Settings", server: Mapping[str, str]) -> float | None:

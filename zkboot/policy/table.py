@@ -155,7 +155,7 @@ ROWS = named(
                 lambda w: terminating.can_go(w),
             ),
         ),
-        "Leave the configuration, stop the server, and let the termination continue.",
+        "Once no DNS record leads here: leave the configuration, stop the server, and let the termination continue.",
         "The ensemble must keep its quorum while instances go. The last ones make a backup first.",
         terminating.go,
     ),
