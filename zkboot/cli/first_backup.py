@@ -14,8 +14,8 @@ if TYPE_CHECKING:
     from zkboot.loop.turn import Say
     from zkboot.world import World
 
-PREFIX = "backup.prefix="
-STORE = ("backup.bucket=", "backup.endpoint=", "backup.profile=")
+PREFIX = "backup.prefix"
+STORE = ("backup.bucket", "backup.endpoint", "backup.profile")
 LEFT = "the new generation serves, but has no backup yet: type `zkboot backup`"
 
 
@@ -46,5 +46,5 @@ def _back_up(settings: Settings, speak: Callable[[str], None]) -> None:
             tasks.make_first(world(settings), bucket_of(settings), settings, speak, S3Backups.of_copies(settings))
 
 
-def _without(options: Namespace, *beginnings: str) -> Namespace:
-    return Namespace(**vars(options) | {"set": [one for one in options.set or () if not one.startswith(beginnings)]})
+def _without(options: Namespace, *keys: str) -> Namespace:
+    return Namespace(**vars(options) | {"set": {key: value for key, value in options.set.items() if key not in keys}})
