@@ -48,6 +48,11 @@ class UnknownFact(ZkbootError):
 
     exit_code = WAITING
 
+    @property
+    def lasts(self) -> bool:
+        """Whether asking again is of no use before an operator has acted."""
+        return self.exit_code != WAITING
+
 
 class Denied(UnknownFact):
     """AWS refuses a call, because the role or the credentials lack a permission."""

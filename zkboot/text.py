@@ -46,6 +46,17 @@ def readable(text: str, kept: str = "") -> str:
     return "".join(char if char.isprintable() or char in kept else char.encode("unicode_escape").decode() for char in text)
 
 
+def for_shell(word: str) -> str:
+    """A word as bash and zsh must get it, on one line and without characters that control a terminal."""
+    import shlex
+
+    if word.isprintable():
+        quoted = shlex.quote(word)
+        return f"'{word}'" if quoted.endswith((".", ",", ":")) else quoted  # otherwise it would pass for a sentence's end
+    escaped = (chr(b) if 32 <= b < 127 and chr(b) not in "'\\" else f"\\x{b:02x}" for b in word.encode(errors="surrogateescape"))
+    return f"$'{''.join(escaped)}'"
+
+
 def table(rows: Iterable[Sequence[str]], indent: str = "") -> list[str]:
     """The lines of a table, with aligned columns."""
     rows = list(rows)

@@ -14,7 +14,7 @@ from tests.lab.group import Group
 from tests.lab.iam import Call
 from tests.lab.machines import Machine
 from tests.lab.region import BUCKET, REGION, Region
-from zkboot.aws import imds, session
+from zkboot.aws import credentials, imds, session
 from zkboot.aws.group import AutoScaling, node_metadata
 from zkboot.aws.imds import Imds
 from zkboot.aws.s3 import S3Store
@@ -59,6 +59,7 @@ def node(size: int = 1, **aws: str) -> Iterator[Node]:
         patience.setattr(session, "METADATA_TIMEOUT", 60)
         patience.setattr(imds, "TIMEOUT", 60.0)
         clients.cache_clear()  # the next region uses the same addresses with other credentials
+        credentials.forget()
         group = region.group(size, name="zk", cluster=CLUSTER, command=IDLE, heartbeat_timeout=3600)
         region.wait_until(lambda: len(group.living) == size, "the group has launched its machines")
         yield node_of(region, group, group.living[0], aws)

@@ -9,7 +9,7 @@ import pytest
 from tests.integration.aws import BUCKET, CLUSTER, Node, cut_short, garbled, in_pages_of, node, settings_of
 from tests.lab import faults
 from tests.lab.region import Metadata
-from zkboot.aws import session
+from zkboot.aws import credentials, session
 from zkboot.aws.s3 import S3Store
 from zkboot.errors import Stale, UnknownFact
 
@@ -67,6 +67,7 @@ def impatient(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 def anew(found: Node, **changes: str) -> S3Store:
     """Return a store with new clients and the same settings, except for `changes`."""
     settings = found.settings._replace(aws=found.settings.aws._replace(**changes))
+    credentials.forget()
     store = S3Store(settings)
     store._clients = session.Clients(settings.aws)
     return store

@@ -113,12 +113,12 @@ def test_following_goes_on_until_it_is_interrupted(found: Node) -> None:
     ("arguments", "says"),
     [
         (["--log-group", "/zkboot/none"], "FilterLogEvents on the log group /zkboot/none: ResourceNotFoundException"),
-        (["--log-group", "/zkboot/none"], "create the log group, or correct its name (aws.log_group;"),
+        (["--log-group", "/zkboot/none"], "; check --cluster, --region, --log-group"),
     ],
 )
 def test_what_is_not_there_is_said(found: Node, arguments: list[str], says: str) -> None:
     done = run(of_an_operator(found), "--cluster", CLUSTER, *arguments)
-    assert done.returncode == 3 and says in done.stderr and "Traceback" not in done.stderr
+    assert done.returncode == 2 and says in done.stderr and "Traceback" not in done.stderr
 
 
 def test_who_may_not_read_hears_which_permission_it_is(found: Node) -> None:
@@ -131,7 +131,7 @@ def test_without_credentials_it_says_what_to_set(found: Node) -> None:
     environment = {k: v for k, v in of_an_operator(found).items() if "KEY" not in k}
     nowhere = {"AWS_EC2_METADATA_DISABLED": "true", "HOME": "/nonexistent"}
     done = run(environment | nowhere, "--cluster", CLUSTER)
-    assert done.returncode == 3 and "set AWS_PROFILE" in done.stderr, done.stderr
+    assert done.returncode == 2 and "set AWS_PROFILE" in done.stderr, done.stderr
 
 
 def test_a_reader_that_has_gone_is_no_bug(found: Node) -> None:

@@ -3,14 +3,17 @@
 import json
 import re
 import time
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
+from threading import Event
 from typing import Any
 
 import pytest
 
 from tests.remote.laptop import Typed, zkboot
 from zkboot.cli import answering, sending
-from zkboot.remote.request import QUESTION, Request, decoded
+from zkboot.errors import UnknownFact
+from zkboot.remote.request import QUESTION, Answer, Request, decoded, once
 
 
 @pytest.fixture(autouse=True)
@@ -52,7 +55,32 @@ def test_a_request_that_cannot_be_read(wrong: dict[str, Any]) -> None:
 def test_a_command_stops_at_its_question_even_with_confirm_and_comes_only_once() -> None:
     first, second = (answer("rescue", "reseed --confirm orders") for _ in range(2))
     assert first.code == 0 and json.loads(first.err.removeprefix(QUESTION))["effect"].startswith("stops every member")
-    assert second.code == 1 and "has arrived before" in second.err
+    assert second == first == answer("rescue", "reseed", expires=0), "also a copy that comes late"
+
+
+def test_a_second_copy_waits_for_the_first_and_never_runs(tmp_path: Path) -> None:
+    request, begun, may_end = Request("b" * 32, 10, 1, ["backup"]), Event(), Event()
+
+    def work() -> Answer:
+        begun.set()
+        assert may_end.wait(60)
+        return Answer(0, "done", "")
+
+    with ThreadPoolExecutor() as pool:
+        first = pool.submit(once, request, str(tmp_path), 0, work)
+        assert begun.wait(60)
+        second = pool.submit(once, request, str(tmp_path), 0, lambda: Answer(1, "twice", ""))
+        assert not wait([second], 0.2).done
+        may_end.set()
+        assert first.result() == second.result() == (0, "done", "")
+
+
+def test_after_a_first_copy_that_has_crashed_the_outcome_is_unknown(tmp_path: Path) -> None:
+    request = Request("b" * 32, 10, 1, ["backup"])
+    with pytest.raises(StopIteration):
+        once(request, str(tmp_path), 0, iter(()).__next__)
+    with pytest.raises(UnknownFact, match="the outcome is unknown"):
+        once(request, str(tmp_path), 20, lambda: Answer(0, "twice", ""))
 
 
 def test_a_late_request_does_nothing() -> None:

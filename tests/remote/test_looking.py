@@ -9,7 +9,7 @@ import pytest
 from tests.cli.schema import checked
 from tests.lab.region import BUCKET
 from tests.remote.laptop import CLUSTER, Account, account, zkboot
-from zkboot.remote import discovery
+from zkboot.remote import discovery, waiting
 
 
 @pytest.fixture(scope="module")
@@ -34,11 +34,15 @@ def test_the_parameter_of_a_stack_is_enough(region: Account) -> None:
 
 
 def test_the_backups_of_a_stack_that_is_gone_need_only_the_bucket(region: Account) -> None:
-    assert "`zkboot clusters` lists the clusters" in zkboot("backups", cluster="gone").err
+    assert (
+        "`zkboot clusters --region eu-west-1` lists the clusters"
+        in zkboot("backups", "--region", "eu-west-1", cluster="gone").err
+    )
     assert zkboot("backups", "--set", f"aws.bucket={BUCKET}", cluster="gone").code == 0
 
 
-def test_a_launch_that_aws_refuses_ends_the_wait(region: Account) -> None:
+def test_a_launch_that_aws_refuses_ends_the_wait(region: Account, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(waiting, "REFUSED", 0)
     typed = zkboot("status", "--wait", "--timeout", "1m")
     assert typed.code == 1 and "AWS refuses to launch an instance: " in typed.err and "capacity" in typed.err
 

@@ -8,10 +8,11 @@ import pytest
 
 from tests.cli.schema import checked
 from tests.lab import ensemble
-from tests.lab.faults import Fault, deny
+from tests.lab.faults import Fault, deny, disruption
 from tests.lab.group import Group
 from tests.lab.settings import NO_AUTO_RESTORE
 from tests.remote.laptop import CLUSTER, LOG_GROUP, Agents, Typed, account, shipped_metrics, zkboot
+from zkboot.aws.session import clients
 from zkboot.cli import sending
 from zkboot.remote.request import decoded
 
@@ -80,6 +81,21 @@ def test_what_a_policy_allows(zk: Group, role: str, allowed: list[str], denied: 
             assert "your credentials need this permission" in zkboot(*line.split()).err, line
 
 
+def test_commands_work_while_a_zone_and_the_logs_are_away(zk: Group, agents: Agents, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("zkboot.aws.session.ATTEMPTS", 1)
+    clients.cache_clear()
+    away = min(machine.instance_id for machine in zk.living)
+    with zk.region.gateway.add(Fault(disruption([away]), calls="ec2:DescribeInstances")):
+        assert "healthy: 3 of 3" in done("status").out
+        assert "some versions are unknown" in zkboot("clusters", cluster="").err
+        with zk.region.throttle(calls="logs:FilterLogEvents"):
+            assert "some facts are missing: logs:FilterLogEvents" in zkboot("status").out
+            done("config")
+            assert agents.sent[-1][0] != away
+            assert done("config", "--instance", away).err.count("unknown") == 0, "a named member needs neither"
+    clients.cache_clear()
+
+
 def test_without_the_agent_it_says_what_to_type(agents: Agents) -> None:
     agents.running = False
     typed = zkboot("restore", "--path", "/a b", "--before", "0x5")
@@ -118,7 +134,13 @@ def test_a_restore_goes_to_the_transaction_that_was_shown(zk: Group, monkeypatch
         assert zk.leader().zkboot("backup").returncode == 0
 
     write_and_back_up("/shown")
-    assert "stops every member and goes back to transaction" in done("restore", "--dry-run").out
+    first = zkboot("backups", "--json").out
+    write_and_back_up("/too")
+    name = max(one["name"] for one in checked(first, "backup"))
+    assert "At least " in (said := done("restore", name, "--dry-run").out) and "the ensemble, and all sessions end" in said
+    monkeypatch.setattr(sending, "confirm", lambda *_: pytest.fail("it asks, and refuses afterwards"))
+    for command in ("restore", "reseed"):
+        assert "add --replace-live" in zkboot(command).err
     monkeypatch.setattr(sending, "confirm", lambda *_: write_and_back_up("/later"))
     done("restore", "--replace-live")
     done("status", "--wait", "--timeout", "5m")
@@ -126,7 +148,7 @@ def test_a_restore_goes_to_the_transaction_that_was_shown(zk: Group, monkeypatch
         assert session.exists("/shown") and not session.exists("/later")
 
 
-def test_a_halt_ends_the_wait_and_is_answered_once(zk: Group, agents: Agents) -> None:
+def test_a_halt_ends_the_wait_and_is_answered_once(zk: Group, agents: Agents, monkeypatch: pytest.MonkeyPatch) -> None:
     """The last write is only in what the members send when they shut down."""
     assert zk.leader().zkboot("backup").returncode == 0
     old = zk.living
@@ -141,11 +163,13 @@ def test_a_halt_ends_the_wait_and_is_answered_once(zk: Group, agents: Agents) ->
     assert zkboot("status").code != 0, "their last metrics are still fresh"
     halted = zkboot("status", "--wait", "--timeout", "5m")
     assert halted.code == 4 and "loses no write" in halted.err, "\n".join([halted.err, *(one.last_words() for one in old)])
-    done("restore", *CONFIRM)
+    assert f"`zkboot restore --cluster {CLUSTER}" in halted.err
+    monkeypatch.setattr(sending, "confirm", lambda *_: zk.region.lose_answer("ssm:SendCommand"))
+    assert "No write is lost" in done("restore", *CONFIRM).err and agents.sent[-1] == agents.sent[-2]
     assert "nothing was lost" in done("status", "--wait", "--timeout", "5m").out
     instance, document, request = agents.sent[-1]
     in_time = decoded(request)._replace(expires=decoded(request).expires + 3600)
-    assert "has arrived before" in agents.deliver(instance, document, in_time.encoded()).err
+    assert agents.deliver(instance, document, in_time.encoded()).code == 0, "the outcome of the first copy"
     assert (
         "nothing was done, because generation" in agents.deliver(instance, document, in_time._replace(id="0" * 32).encoded()).err
     )

@@ -8,10 +8,11 @@ import pytest
 from tests.cli.schema import checked
 from tests.cli.situation import DATA, IDENTITY, RECORD
 from zkboot.cli import overview
-from zkboot.errors import UnknownFact, UsageError
+from zkboot.cli.hints import Place
+from zkboot.errors import UnknownFact, UsageError, ZkbootError
 from zkboot.model import Holds, Report, Restart, State
 from zkboot.policy import canary, rules
-from zkboot.remote import run_command, verdict, waiting
+from zkboot.remote import choice, verdict, waiting
 from zkboot.remote.facts import Activity, Facts, Member, Refresh
 
 FOLLOWS = {"Time": 950, "Quorum": 1, "Znodes": 5, "Decision": "healthy"}
@@ -70,6 +71,7 @@ CASES = {
     "no S3 yet": (launching("MidLifecycleAction", 900, RecordUnknown=True), "degraded", "launching", ""),
     "no S3": (launching("MidLifecycleAction", 600, RecordUnknown=True), "degraded", "launching", "a way to S3"),
     "no AWS": (launching("MidLifecycleAction", 0)._replace(mute=("i-3",)), "degraded", "launching", "a way to AWS"),
+    "EC2 is away": (WELL._replace(unknown=("ec2 fails",)), "healthy", "ec2 fails", ""),
     "restarting": (WELL._replace(record=RECORD._replace(restart=Restart(("i-1", "i-9"), "i-2"))), "healthy", "2 to restart", ""),
     "the leader has just stopped": (WELL._replace(recorded=960), "healthy", "not confirmed", ""),
     "TLS is on its way": (WELL._replace(tls_steps=2), "healthy", "TLS", ""),
@@ -108,12 +110,35 @@ def test_a_wait_outlasts_a_late_change_a_single_failure_and_an_outage(monkeypatc
         waiting.wait(lambda: REFRESHING, print, 0)
 
 
+def test_a_wait_gives_up_only_after_minutes_of_refused_launches(monkeypatch: pytest.MonkeyPatch) -> None:
+    def refused(minutes: int) -> Facts:
+        failures = [launching("Failed", 990 + 60 * minute).activities[0] for minute in range(minutes, -1, -1)]
+        return launching("Failed", 0)._replace(now=1000 + 60 * minutes, activities=tuple(failures))
+
+    monkeypatch.setattr(waiting, "AGAIN", 0)
+    assert waiting.wait(iter([*map(refused, range(4)), WELL, WELL]).__next__, print, 3600) == WELL
+    with pytest.raises(ZkbootError, match="AWS refuses to launch an instance: the reason"):
+        waiting.wait(map(refused, range(8)).__next__, print, 3600)
+
+
+def test_a_halt_is_a_list_of_commands_for_this_machine() -> None:
+    reason = "halted: an operator must choose: `zkboot reseed` on i-2 continues (a; b); `zkboot adopt` here adopts"
+    shown = overview.status(cluster({}, ALONE, HALTS | {"Reason": reason}), Place("orders"))
+    assert "\n  - `zkboot reseed --cluster orders --instance i-2` on i-2 continues (a; b)\n" in shown
+    assert "\n  - `zkboot adopt --cluster orders --instance i-3` here" in shown
+
+
 def test_work_goes_to_a_living_follower_and_a_reseed_to_the_newest_data() -> None:
-    assert run_command.choose(cluster(LEADS, {}, FOLLOWS), None).id == "i-3"
+    assert [one.id for one in choice.suitable(cluster(LEADS, {}, FOLLOWS))] == ["i-3", "i-1", "i-2"]
+    assert choice.suitable(cluster({}, {}, {}, state="running"))[0].id == "i-3", "EC2 tells only of its zone"
     zxids = {"i-1": 5, "i-2": 7, "i-3": 6, "i-terminated": 9}
     reports = {i: Report(i, "", Holds.DATA, IDENTITY, 1, 1, DATA._replace(zxid=zxid), ()) for i, zxid in zxids.items()}
-    assert run_command.with_newest_data(cluster(HALTS, HALTS, HALTS), reports) == "i-2"
+    assert choice.with_newest_data(cluster(HALTS, HALTS, HALTS), reports) == "i-2"
     with pytest.raises(UsageError, match="--instance"):
-        run_command.with_newest_data(WELL, reports)
+        choice.with_newest_data(WELL, reports)
+    fresh = {i: report._replace(modified=990) for i, report in reports.items()}
+    assert choice.with_newest_data(cluster({}, {}, {}), fresh) == "i-2", "it needs no metrics"
+    with pytest.raises(UsageError, match="`zkboot restore` continues"):
+        choice.with_newest_data(cluster(HALTS, HALTS, HALTS), {})
     with pytest.raises(UsageError, match="choose one of: i-1, i-2, i-3"):
-        run_command.choose(WELL, "i-")
+        choice.named(WELL, "i-")

@@ -15,6 +15,7 @@ from moto.s3.models import s3_backends
 from tests.integration.aws import CLUSTER, IDLE, Node, node_of
 from tests.lab.iam import ACCOUNT, PARTITION
 from tests.lab.region import BUCKET, Region
+from zkboot.aws import credentials
 from zkboot.aws.session import clients
 from zkboot.model import (
     Claim,
@@ -139,6 +140,7 @@ class Ensemble:
 
     def __init__(self, region: Region, size: int) -> None:
         clients.cache_clear()  # the next region uses the same addresses with other credentials
+        credentials.forget()
         group = region.group(size, name="zk", cluster=CLUSTER, command=IDLE, heartbeat_timeout=3600, max_size=size, hooks=False)
         region.wait_until(lambda: len(group.asg.instance_states) == size, "the group has its instances", 120)
         self.node: Node = node_of(region, group, next(iter(group.machines.values())), {})

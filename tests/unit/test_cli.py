@@ -480,7 +480,7 @@ def test_zk_recovery_takes_the_region_from_the_environment(
 @pytest.mark.parametrize(
     ("typed", "code", "said"),
     [
-        (b"another\n", 2, "nothing was done: to confirm, give the cluster's name"),
+        (b"another\n", 2, "nothing was done: you typed 'another', but the cluster is "),
         (b"\x04", 2, "nothing was done: to confirm, give the cluster's name"),  # Ctrl-D
         (b"\x03", 130, "ended by SIGINT; nothing was done"),  # Ctrl-C
     ],

@@ -391,3 +391,20 @@ def test_without_a_line_the_operator_learns_what_to_check(
     assert parser.run(["logs", "--cluster", "orders", "--region", "eu-west-1", "--unit", "zkboot"]) == 0
     printed = capsys.readouterr()
     assert printed.out == "" and "/zkboot/orders has no such line: check --since, --unit and --instance" in printed.err
+
+
+def test_each_line_says_whose_it_is_and_has_its_time_once() -> None:
+    told = StoredEvent("1", "i-1/zookeeper", 0, "2026-11-22 13:31:22,127 [myid:] WARN  a\n1970-01-01T00:00:00.000Z i-2 b")
+    begins = "1970-01-01T00:00:00.000Z i-1 zookeeper: "
+    assert log_search.as_text(told).splitlines() == [f"{begins}WARN  a", f"{begins}1970-01-01T00:00:00.000Z i-2 b"]
+
+
+@pytest.mark.parametrize("everything", [False, True])
+def test_the_warnings_of_each_election_need_all(everything: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    warns = "2026-11-22 13:31:22,127 [myid:] WARN  [RecvWorker:1:QuorumCnxManager$RecvWorker@1402] "
+    routine = [f"{warns}Connection broken for id 1, my id = 2", "java.io.EOFException: null"]
+    trouble = [f"{warns}Cannot open channel to 1", "java.net.ConnectException: Connection refused"]
+    events = [StoredEvent(text, "i-1/zookeeper", 0, text) for text in routine + trouble]
+    monkeypatch.setattr(log_search.LogGroup, "read", lambda *_: events)
+    asked = log_search.Asked(Aws("", region="eu-west-1"), "group", 0, None, "", "", False, everything)
+    assert [told.message for told in log_search.tell(asked)] == routine * everything + trouble

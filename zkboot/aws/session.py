@@ -23,7 +23,6 @@ from botocore.exceptions import (
     ConnectionError,
     CredentialRetrievalError,
     HTTPClientError,
-    LoginError,
     MetadataRetrievalError,
     NoCredentialsError,
     ParamValidationError,
@@ -31,14 +30,13 @@ from botocore.exceptions import (
     ProfileNotFound,
     ProxyConnectionError,
     SSLError,
-    SSOError,
-    TokenRetrievalError,
 )
 from botocore.parsers import ResponseParserError
 
 from zkboot import __version__
-from zkboot.aws import proxy
+from zkboot.aws import credentials, own_machine, proxy
 from zkboot.aws.imds import Imds
+from zkboot.aws.own_machine import SIGNED_OUT
 from zkboot.errors import Denied, UnknownFact
 from zkboot.settings.keys import Aws
 
@@ -65,7 +63,7 @@ TOO_MANY = {"RequestLimitExceeded", "SlowDown", "TooManyRequestsException", "Thr
 
 
 WITHOUT_CREDENTIALS = (NoCredentialsError, PartialCredentialsError, CredentialRetrievalError, MetadataRetrievalError)
-SIGNED_OUT = (SSOError, LoginError, TokenRetrievalError)  # on an operator's own machine
+NO_CONNECTION = (ConnectionError, HTTPClientError)
 
 
 class Clients:
@@ -87,16 +85,15 @@ class Clients:
     def client(self, service: str) -> Any:
         """The client of a service.
 
-        Raises UnknownFact if the region must come from the metadata service, and the service does not answer. Raises
-        NoCredentialsError if there are no credentials yet: on a new instance, the metadata service may not have the role yet.
+        Raises UnknownFact if the region must come from the metadata service, and the service does not answer. Call it inside
+        `asking`: there may be no credentials yet, for example on a new instance. The next call looks for them again.
         """
         with self._lock:
             if service not in self._made:
-                self._session = self._session or _session(self._aws, self._profile, self._credentials)
-                if self._session.get_credentials() is None:  # a client without credentials would never look for them again
-                    raise NoCredentialsError
-                endpoint = self._aws.endpoint_url or None
-                self._made[service] = self._session.client(service, endpoint_url=endpoint, config=self._config)
+                with credentials.of_the_profile():
+                    self._session = self._session or _session(self._aws, self._profile, self._credentials)
+                    endpoint = self._aws.endpoint_url or None
+                    self._made[service] = self._session.client(service, endpoint_url=endpoint, config=self._config)
             return self._made[service]
 
 
@@ -112,7 +109,7 @@ def _loader() -> Any:
     return botocore.loaders.create_loader()
 
 
-def _session(aws: Aws, profile: str, credentials: str) -> boto3.session.Session:
+def _session(aws: Aws, profile: str, file: str) -> boto3.session.Session:
     core = botocore.session.get_session()
     region = aws.region or Imds(aws.metadata_endpoint).region()
     proxy.keep_out(aws.metadata_endpoint)
@@ -121,10 +118,11 @@ def _session(aws: Aws, profile: str, credentials: str) -> boto3.session.Session:
     core.set_config_variable("ec2_metadata_v1_disabled", True)
     core.set_config_variable("metadata_service_timeout", METADATA_TIMEOUT)
     core.set_config_variable("metadata_service_num_attempts", ATTEMPTS)
-    if credentials:
-        core.set_config_variable("credentials_file", credentials)
+    if file:
+        core.set_config_variable("credentials_file", file)
     session = boto3.session.Session(botocore_session=core, region_name=region, profile_name=profile or None)
     proxy.trust(core)
+    credentials.shared(profile, file, aws.metadata_endpoint).lend_to(core)
     return session
 
 
@@ -152,18 +150,52 @@ def asking(action: str, subject: str) -> Iterator[None]:
     """
     try:
         yield
-    except ClientError as error:
-        kind = Denied if code_of(error) in DENIED else UnknownFact
-        raise kind(f"{action} on {subject}: {_refusal(error)}", _after_refusal(error, action)) from error
     except ParamValidationError:
         raise  # a bug in zkboot: trying again would not help
-    except BotoCoreError as error:
-        raise UnknownFact(f"{action} on {subject}: {_failure(error)}", _after_failure(error)) from error
+    except credentials.Unusable as error:
+        raise _without_credentials(f"{action} on {subject}", error.kwargs["error"]) from error
+    except (ClientError, BotoCoreError) as error:
+        raise _unknown(f"{action} on {subject}: {_failure(error)}", error, action) from error
     except ResponseParserError as error:
         # The error's own message is not used, because it contains the whole answer.
-        raise UnknownFact(f"{action} on {subject}: the answer was cut off, or is not from AWS", "zkboot asks again") from error
+        raise _unknown(f"{action} on {subject}: the answer was cut off, or is not from AWS", error, action) from error
     except LookupError as error:
-        raise UnknownFact(f"{action} on {subject}: the answer lacks {error}", "zkboot asks again") from error
+        raise _unknown(f"{action} on {subject}: the answer lacks {error}", error, action) from error
+
+
+def _without_credentials(call: str, cause: Exception) -> UnknownFact:
+    """Never Denied: AWS has not seen the call."""
+    if not own_machine.is_here():
+        return UnknownFact(f"{call}: {_failure(cause)}", _after_failure(cause))
+    if isinstance(cause, NO_CONNECTION) or (isinstance(cause, ClientError) and is_passing(cause)):
+        return _unknown(f"your AWS credentials cannot be fetched: {_failure(cause)}", cause, "")
+    return own_machine.of_profile(cause)
+
+
+def _unknown(problem: str, error: Exception, action: str) -> UnknownFact:
+    """The error with its cure, for a node or for an operator's own machine."""
+    if not isinstance(error, ClientError):
+        if not own_machine.is_here():
+            return UnknownFact(problem, _after_failure(error))
+        if isinstance(error, SSLError):
+            return UnknownFact(problem, "check this machine's clock; if a proxy decrypts TLS, name its CA in AWS_CA_BUNDLE")
+        return UnknownFact(problem, own_machine.NETWORK if isinstance(error, NO_CONNECTION) else own_machine.AGAIN)
+    code, cure = code_of(error), _after_refusal(error, action)
+    kind = Denied if code in DENIED else UnknownFact
+    if not own_machine.is_here():
+        return kind(problem, cure)
+    if code in own_machine.REFUSALS:
+        return own_machine.lasting(kind(problem, own_machine.REFUSALS[code]))
+    if code in NOT_BELIEVED:
+        return own_machine.lasting(kind(problem, f"AWS does not accept your credentials: {own_machine.SIGN_IN}"))
+    if code in DENIED or (status_of(error) == 403 and code != "InvalidObjectState"):
+        return own_machine.lasting(kind(problem, "your credentials need this permission (docs/remote.md lists the policies)"))
+    return kind(problem, cure.replace("zkboot asks again", own_machine.AGAIN))
+
+
+def is_passing(error: ClientError) -> bool:
+    """Whether AWS is busy or broken, and has nothing against the call itself."""
+    return code_of(error) in TOO_MANY or status_of(error) == 429 or status_of(error) >= 500
 
 
 def code_of(error: ClientError) -> str:
@@ -226,8 +258,7 @@ def _after_refusal(error: ClientError, action: str) -> str:
     if code in DENIED or (status == 403 and code not in NOT_BELIEVED):
         return f"the instance role needs the permission {action}{HINTS.get(action, '')}"
     if code in NOT_BELIEVED:
-        node = "check the instance role, and the node's clock (chronyc tracking)"
-        return f"AWS does not accept the credentials: {node}; on another machine, sign in again or check AWS_PROFILE"
+        return "AWS does not accept the credentials: check the instance role, and the node's clock (chronyc tracking)"
     if code in TOO_MANY or status == 429:
         return "AWS limits the rate of calls; zkboot asks again"
     if status >= 500:
@@ -240,27 +271,28 @@ def _after_refusal(error: ClientError, action: str) -> str:
 
 
 HINTS = {
-    "logs:FilterLogEvents": " (on another machine: your own credentials need it)",
     "s3:GetObject": ", and s3:ListBucket for the bucket: without it, S3 also answers so if the object does not exist",
     "ssm:GetParameter": ", and kms:Decrypt if the parameter is encrypted with your own key",
 }
 
 
-def _failure(error: BotoCoreError) -> str:
+def _failure(error: Exception) -> str:
     """botocore's message. If the message lacks the cause, such as an address that is not found, the cause is added."""
     if isinstance(error, ProxyConnectionError):
         return proxy.failure(error)
-    cause = error.kwargs.get("error")
+    if isinstance(error, ClientError):
+        return _refusal(error)
+    cause = error.kwargs.get("error") if isinstance(error, BotoCoreError) else None
     return str(error) if cause is None or str(cause) in str(error) else f"{error} ({cause})"
 
 
-def _after_failure(error: BotoCoreError) -> str:
+def _after_failure(error: Exception) -> str:
     if isinstance(error, ProfileNotFound):
-        return "add the profile to /etc/zkboot/credentials, or correct its name in the settings (on another machine: AWS_PROFILE)"
+        return "add the profile to /etc/zkboot/credentials, or correct its name in the settings"
     if isinstance(error, SIGNED_OUT):
         return "sign in again, with aws sso login or aws login"
     if isinstance(error, WITHOUT_CREDENTIALS):
-        return "attach the instance role, and check aws.metadata_endpoint (on another machine: set AWS_PROFILE)"
+        return "attach the instance role, and check aws.metadata_endpoint"
     if isinstance(error, ProxyConnectionError):
         return proxy.after_failure(error)
     if isinstance(error, SSLError):
@@ -268,7 +300,7 @@ def _after_failure(error: BotoCoreError) -> str:
             "check this node's clock; if a proxy decrypts TLS, the image needs the proxy's CA"
             " (packer/README.md); zkboot asks again"
         )
-    if isinstance(error, (ConnectionError, HTTPClientError)):
+    if isinstance(error, NO_CONNECTION):
         return "check name resolution, routes, security groups, VPC endpoints and aws.proxy; zkboot asks again"
     return "zkboot asks again"
 
@@ -276,7 +308,7 @@ def _after_failure(error: BotoCoreError) -> str:
 def region_of_environment() -> str:
     """The region, as every AWS tool finds it: from AWS_REGION, AWS_DEFAULT_REGION, or the profile. "" if there is none.
 
-    Raises UnknownFact if the profile does not exist.
+    Raises UnknownFact if the profile cannot be read.
     """
-    with asking("finding the region", "this machine"):
+    with asking("finding the region", "this machine"), credentials.of_the_profile():
         return os.environ.get("AWS_REGION") or botocore.session.get_session().get_config_variable("region") or ""

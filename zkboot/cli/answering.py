@@ -9,6 +9,7 @@ import time
 from argparse import Namespace
 from collections.abc import Callable
 from contextlib import redirect_stdout
+from functools import partial
 
 from zkboot.aws.s3 import S3Store
 from zkboot.cli.command import Document
@@ -18,7 +19,7 @@ from zkboot.loop import say
 from zkboot.monitoring import figures
 from zkboot.monitoring.logs.journal import INFO
 from zkboot.record import store as records
-from zkboot.remote.request import AGAIN, QUESTION, Question, Request, accept_once, decoded
+from zkboot.remote.request import AGAIN, QUESTION, Answer, Question, Request, decoded, once
 from zkboot.settings.keys import Settings
 from zkboot.text import readable
 
@@ -37,6 +38,10 @@ class Operator(io.StringIO):
         self._request = request
         self._settings = settings
         self._document = document
+
+    @property
+    def agreed(self) -> bool:
+        return bool(self._request.plan)
 
     def write(self, text: str) -> int:
         self.log(text)
@@ -61,7 +66,7 @@ class Operator(io.StringIO):
         found = records.read(S3Store(self._settings), self._settings.cluster)
         if (now := found[0].generation if found else 0) != self._request.generation:
             raise ZkbootError(
-                f"nothing was done, because generation {now} has begun since you typed the command", "see zkboot status"
+                f"nothing was done, because generation {now} has begun since you typed the command", "see `zkboot status`"
             )
 
 
@@ -73,26 +78,44 @@ def answer(given: Namespace, parse: Callable[[list[str]], Namespace]) -> int:
         raise UsageError(f"the document {document} does not run `zkboot {options.command}`")
     way.expect_allowed(request.argv)
     options.config, options.set = given.config, given.set
-    options.operator = operator = Operator(request, settings, document)
+    options.operator = Operator(request, settings, document)
     if request.before and getattr(options, "before", None):
         options.before = request.before
     elif request.before:  # unlike --before, the end includes what members sent when they shut down
         options.end = request.before
+    carry_out = partial(_carry_out, options, request)
     try:
-        if document is not Document.LOOK:
-            accept_once(request, settings.node.run_dir, time.time())
-        operator.log(f"{'confirmed' if request.plan else 'requested'}: zkboot {readable(shlex.join(request.argv))}")
-        with redirect_stdout(operator):
-            return int(options.definition(options))
-    except Asks as asks:
-        print(QUESTION + json.dumps(asks.args[0]._asdict()), file=sys.stderr)
-        return DONE
+        told = carry_out() if document is Document.LOOK else once(request, settings.node.run_dir, time.time(), carry_out)
     except ZkbootError as error:
-        operator.log(error_line(error, as_json=False))
-        print(error_line(error, options.json), file=sys.stderr)
-        return error.exit_code
-    finally:
-        sys.stdout.write(shortened(operator.getvalue(), options.json))
+        told = _failed(options, error)
+    sys.stdout.write(told.output)
+    sys.stderr.write(told.errors)
+    return told.code
+
+
+def _carry_out(options: Namespace, request: Request) -> Answer:
+    operator: Operator = options.operator
+    operator.log(f"{'confirmed' if request.plan else 'requested'}: zkboot {readable(shlex.join(request.argv))}")
+    try:
+        with redirect_stdout(operator):
+            code = int(options.definition(options))
+    except Asks as asks:
+        return Answer(DONE, _output(options), f"{QUESTION}{json.dumps(asks.args[0]._asdict())}\n")
+    except ZkbootError as error:
+        return _failed(options, error)
+    except BaseException:  # a signal or a bug: the operator still needs what was done until then
+        sys.stdout.write(_output(options))
+        raise
+    return Answer(code, _output(options), "")
+
+
+def _failed(options: Namespace, error: ZkbootError) -> Answer:
+    options.operator.log(error_line(error, as_json=False))
+    return Answer(error.exit_code, _output(options), f"{error_line(error, options.json)}\n")
+
+
+def _output(options: Namespace) -> str:
+    return shortened(options.operator.getvalue(), options.json)
 
 
 def shortened(output: str, as_json: bool) -> str:

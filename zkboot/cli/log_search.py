@@ -20,6 +20,15 @@ from zkboot.text import instant_in_ms, readable
 
 # Lines that show neither a decision nor a problem: ZooKeeper's lines below WARN, and the frames of a stack trace.
 ASIDE = re.compile(r"\S+ \S+ \[myid:\S*\] (TRACE|DEBUG|INFO) |\s+(at |\.\.\. \d+ more)")
+# ZooKeeper warns of each connection between servers that ends. That happens at every election and change of members.
+OF_ELECTIONS = re.compile(
+    r"\S+ \S+ \[myid:\S*\] (WARN|ERROR) +\[.*?\] (Connection broken for id|Interrupting SendWorker|Send worker leaving thread"
+    r"|Interrupted while waiting for message on queue|Exception when using channel|Restarting Leader Election"
+    r"|Exception while submitting quorum connection request|PeerState set to LOOKING|Got zxid 0x\w+ expected 0x1$"
+    r"|Clobbering already-set|\*+ GOODBYE|Peer type from servers list|Unable to find proposals from txnlog|maxCnxns is not)"
+)
+CAUSE = re.compile(r"(Caused by: )?([a-z]\w*\.)+[\w$]*(Exception|Error)\b")  # the line after a warning
+OWN_TIME = re.compile(r"^[-\d]{10}(T[:\d]{8}Z| [:\d]{8},\d{3}( \[myid:\S*\])?) ")
 # Of cloud-init's units only these lines matter: zkboot's own, its problems with the settings, and what sounds like trouble.
 OF_THE_BOOT = re.compile(r"^[-\d]+T[:\d]+Z |zkboot[:.]|warn|error|critical|fail|traceback|cannot|not found|denied|killed", re.I)
 REQUEST = "zkboot-request"  # each command that comes through Run Command has its own unit, with a random end
@@ -69,21 +78,24 @@ def instant_of(text: str, now: float) -> int:
 def tell(asked: Asked) -> Iterator[StoredEvent]:
     """The events, in the order of time. With --follow, an event that arrives late is shown when it arrives.
 
-    A request that fails does not end --follow, unless it is the first one: then nothing may be right.
+    A request that fails does not end --follow, unless it is the first one: then nothing may be right. Credentials that
+    have expired end it too.
     """
     group = LogGroup(asked.aws, asked.group)
     since, seen = asked.since, dict[str, int]()
     begun, failure = False, ""
+    after_routine = set[str]()  # streams whose last warning was routine
     while True:
         try:
             for told in group.read(since, asked.until, asked.instance):
-                if told.id not in seen and _wanted(asked, told):
+                new = told.id not in seen and _wanted(asked, told)
+                if new and (asked.all or asked.unit or not _is_of_election(told, after_routine)):
                     yield told
                 if asked.follow:
                     seen[told.id] = told.time
             begun, failure = True, ""
         except UnknownFact as error:
-            if not begun:
+            if not begun or error.lasts:
                 raise
             if str(error) != failure:
                 print(f"zkboot: {error}", file=sys.stderr)
@@ -98,8 +110,10 @@ def tell(asked: Asked) -> Iterator[StoredEvent]:
 
 
 def as_text(told: StoredEvent) -> str:
+    """Clients wrote parts of it. So each of its lines says whose it is, and none can pass for another instance's."""
     instance, unit = _parts(told)
-    return readable(f"{instant_in_ms(told.time / 1000)} {instance} {unit}: {told.message}", "\n\t")  # clients wrote parts of it
+    lines = OWN_TIME.sub("", told.message.removeprefix(f"{unit}: ")).rstrip("\n").split("\n")
+    return "\n".join(readable(f"{instant_in_ms(told.time / 1000)} {instance} {unit}: {line}", "\t") for line in lines)
 
 
 def as_json(told: StoredEvent) -> str:
@@ -132,6 +146,15 @@ def _wanted(asked: Asked, told: StoredEvent) -> bool:
         return unit == asked.unit
     routine = not OF_THE_BOOT.search(told.message) if unit.startswith("cloud-") else ASIDE.match(told.message)
     return unit != METRICS and (asked.all or not routine)
+
+
+def _is_of_election(told: StoredEvent, after_routine: set[str]) -> bool:
+    """Whether it is a routine warning, or the exception that belongs to one. It keeps `after_routine` up to date."""
+    if OF_ELECTIONS.match(told.message):
+        after_routine.add(told.stream)
+    elif not CAUSE.match(told.message):
+        after_routine.discard(told.stream)
+    return told.stream in after_routine
 
 
 def _parts(told: StoredEvent) -> tuple[str, str]:

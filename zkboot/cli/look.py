@@ -10,8 +10,9 @@ from operator import attrgetter
 from zkboot import __version__
 from zkboot.cli import watch
 from zkboot.cli.command import FROM_ANYWHERE, REGION, Document, Group, OnMember, command, duration, one_of, option
-from zkboot.cli.shared import bucket_of, own_credentials, print_as, runs_longer, settings_of, speaker, world
-from zkboot.errors import DONE, UsageError
+from zkboot.cli.hints import place_of
+from zkboot.cli.shared import bucket_of, error_line, print_as, runs_longer, settings_of, speaker, world
+from zkboot.errors import DONE, UnknownFact, UsageError
 from zkboot.settings import secrets
 from zkboot.settings.keys import EXTRA, KEYS
 from zkboot.settings.loading import load_with_origins
@@ -71,7 +72,7 @@ def _status_from_outside(options: Namespace) -> int:
 
     runs_longer()
     look = partial(facts.gather, settings_of(options))
-    show = overview.status_json if options.json else overview.status
+    show = partial(overview.status_json if options.json else overview.status, place=place_of(options))
     if options.watch is not None:
         watch.repeat(lambda: show(look()), options.watch, options.json)
     found = waiting.wait(look, speaker(options), options.timeout) if options.wait else look()
@@ -88,8 +89,10 @@ def clusters(options: Namespace) -> int:
     from zkboot.cli import overview
     from zkboot.remote import clusters, discovery
 
-    with own_credentials():
-        print_as(options, clusters.of_region(discovery.access(options.region)), overview.clusters, overview.clusters_json)
+    found, unknown = clusters.of_region(discovery.access(options.region))
+    print_as(options, found, overview.clusters, overview.clusters_json)
+    for why in unknown:
+        print(error_line(UnknownFact(f"some versions are unknown: {why}"), options.json), file=sys.stderr)
     return DONE
 
 
@@ -118,7 +121,7 @@ def plan(options: Namespace) -> int:
 @command(
     Group.LOOK,
     "zkboot logs --cluster orders --region eu-west-1 --since 2h --follow",
-    option("--since WHEN", "how long ago (90s, 30m, 2h, 3d), or a time (2026-11-22T07:16:02Z); default: 1h", default="1h"),
+    option("--since WHEN", "a time, such as 2026-11-22T07:16:02Z or '2h ago'; default: 1h ago", default="1h"),
     option("--until WHEN", "written like --since; default: now"),
     option("--all", "also show the routine messages of the servers and of cloud-init"),
     option("--unit UNIT", "show all messages of one unit: zkboot-recover, zookeeper, cloud-init-main, kernel, metrics, ..."),
@@ -135,6 +138,7 @@ def logs(options: Namespace) -> int:
     """
     from zkboot.cli import log_search
 
+    runs_longer()
     signal.signal(signal.SIGINT, signal.SIG_DFL)  # Ctrl-C is the usual way to end --follow: no message
     asked, found = log_search.of_options(options), False
     for told in log_search.tell(asked):

@@ -3,7 +3,9 @@
 import json
 from typing import Any
 
+from zkboot.cli.hints import AS_SAID, Place
 from zkboot.cli.schema import plain
+from zkboot.errors import UnknownFact
 from zkboot.policy import losses
 from zkboot.remote import verdict
 from zkboot.remote.clusters import Cluster
@@ -17,8 +19,8 @@ WARNINGS = {  # by the metric that is 1
 }
 
 
-def status(facts: Facts) -> str:
-    told = _status(facts)
+def status(facts: Facts, place: Place = AS_SAID) -> str:
+    told = _status(facts, place)
     lines = [
         f"cluster {facts.cluster}: "
         + (f"generation {facts.record.generation}, {facts.record.state}" if facts.record else "no record yet")
@@ -27,8 +29,9 @@ def status(facts: Facts) -> str:
         lines.append(losses.told(facts.record))
     if facts.members:
         keys = ("instance", "zone", "lifecycle", "server", "zkboot", "behind", "connections", "action")
-        rows = [(*(_cell(one[key]) for key in keys), _age(one["age"])) for one in told["members"]]
-        lines += table([(*keys[:-2], "clients", "last turn", "age of this"), *rows], "  ")
+        rows = [(*(_cell(one[key]) for key in keys), _ago(one["age"])) for one in told["members"]]
+        lines += table([(*keys[:-2], "clients", "zkboot does", "reported"), *rows], "  ")
+    lines += [f"image: {version}" for version in told["versions"]]
     lines.append(f"age of the newest backup: {_age(told['backup_age'])}")
     if facts.pause:
         lines.append(f"{facts.pause}: no node changes the ensemble by itself; `zkboot resume` ends this")
@@ -36,22 +39,29 @@ def status(facts: Facts) -> str:
         lines.append(f"under way: {'; '.join(told['changes'])}")
     for metric, warning in WARNINGS.items():
         if senders := [member.id for member in facts.members if member.metrics.get(metric)]:
-            lines.append(f"WARNING: {warning}; add --instance {senders[0]} for details")
-    lines += [problem["error"] for problem in told["problems"]]
+            lines.append(f"WARNING: {warning}; `zkboot status --instance {senders[0]}` has the details")
+    lines += [_in_lines(problem["error"]) for problem in told["problems"]]
     serving = f"{sum(member.serves for member in facts.members)} of {facts.desired} instances are known to serve"
     more = "" if told["tolerance"] is None else f"; {told['tolerance']} more may fail"
     if told["health"] is verdict.Health.UNKNOWN:
-        more = "; no leader has sent fresh metrics: see `zkboot logs`, or ask a member with --live"
-    return readable("\n".join([*lines, f"{told['health']}: {serving}{more}"]), "\n")
+        more = "; no fresh metrics of a leader are known: see `zkboot logs`, or ask a member: `zkboot status --live`"
+    return readable(place.text("\n".join([*lines, f"{told['health']}: {serving}{more}"])), "\n")
 
 
-def status_json(facts: Facts) -> str:
-    return json.dumps(_status(facts))
+def _in_lines(problem: str) -> str:
+    """A halt's choices, one on each line. A metric has them in one."""
+    why, chooses, choices = readable(problem).partition(" must choose: ")
+    return f"{why} must choose:\n  - " + choices.replace("; `", "\n  - `") if chooses else why
 
 
-def _status(facts: Facts) -> dict[str, Any]:
+def status_json(facts: Facts, place: Place = AS_SAID) -> str:
+    return json.dumps(_status(facts, place))
+
+
+def _status(facts: Facts, place: Place) -> dict[str, Any]:
     ensemble = verdict.of_ensemble(facts)
     obstacles = {error.next_step: error for error in verdict.obstacles(facts)}  # all members tell of the same halt
+    missing = [UnknownFact(f"some facts are missing: {why}") for why in facts.unknown]
     return {
         "cluster": facts.cluster,
         "health": verdict.health(facts),
@@ -62,8 +72,9 @@ def _status(facts: Facts) -> dict[str, Any]:
         "losses": plain(facts.record.losses) if facts.record else [],
         "backup_age": _whole(ensemble["BackupAge"]),
         "paused_for": round(facts.pause.left) if facts.pause else None,
+        "versions": list(facts.versions),
         "changes": list(verdict.changes(facts)),
-        "problems": [error.facts for error in obstacles.values()],
+        "problems": [place.error(error).facts for error in (*obstacles.values(), *missing)],
         "members": [_member(member, facts.now) for member in facts.members],
     }
 
@@ -92,7 +103,7 @@ def clusters(found: list[Cluster]) -> str:
             c.health,
             _cell(c.tolerance),
             f"{c.in_service} of {c.desired}",
-            ", ".join(c.versions),
+            "; ".join(c.versions),
             _age(c.backup_age),
             "; ".join(c.changes),
         )
@@ -113,6 +124,10 @@ def _whole(number: float | None) -> int | None:
 
 def _cell(value: object) -> str:
     return "?" if value is None else str(value)
+
+
+def _ago(seconds: float | None) -> str:
+    return "?" if seconds is None else f"{span(seconds)} ago"
 
 
 def _age(seconds: float | None) -> str:

@@ -16,7 +16,8 @@ from typing import Any, NoReturn
 from zkboot.cli import bucket, look, maintain, migrate, repair, services
 from zkboot.cli.command import Command, Document, Group, command, option
 from zkboot.cli.completion import script
-from zkboot.cli.shared import error_line, own_credentials
+from zkboot.cli.hints import place_of
+from zkboot.cli.shared import error_line
 from zkboot.errors import DONE, FAILED, Ended, UsageError, ZkbootError
 from zkboot.loop import say
 from zkboot.settings import secrets
@@ -25,7 +26,7 @@ EXIT_CODES = """\
 exit codes:
   0  done, or healthy
   1  failed
-  2  the command line or the settings cannot be used
+  2  the command line, the settings or your AWS credentials cannot be used
   3  waiting, or a fact is unknown: try again later
   4  halted: an operator must decide
   128+N  ended by signal N (130: Ctrl-C)"""
@@ -121,6 +122,8 @@ def _command_first(argv: list[str]) -> list[str]:
     for place, word in enumerate(argv):
         if word.startswith("-") or (place and argv[place - 1] in ("--config", "--set", "--cluster", "--region")):
             continue
+        if word == "help":
+            return _command_first([*argv[:place], *argv[place + 1 :], "--help"])
         if word not in COMMANDS:
             guess = "".join(f" (did you mean {name}?)" for name in get_close_matches(word, COMMANDS, 1))
             raise UsageError(f"there is no command {secrets.without(word)}{guess}", "see zkboot --help")
@@ -130,9 +133,12 @@ def _command_first(argv: list[str]) -> list[str]:
 
 def _dispatch(options: argparse.Namespace, argv: list[str]) -> int:
     chosen = COMMANDS[options.command]
-    if getattr(options, "cluster", None) is None:
+    if getattr(options, "cluster", None) is None and chosen is not look.clusters:
         return chosen(options)
-    with own_credentials():
+
+    from zkboot.aws import own_machine
+
+    with own_machine.operating(), place_of(options).in_errors():
         if chosen.on_member and chosen.on_member.when(options):
             from zkboot.cli import sending
 

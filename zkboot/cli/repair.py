@@ -5,7 +5,7 @@ from argparse import Namespace
 
 from zkboot.cli.command import CONFIRM, FROM_ANYWHERE, Document, Group, OnMember, command, duration, option
 from zkboot.cli.first_backup import with_first_backup
-from zkboot.cli.shared import confirm, loop, settings_of, speaker, world
+from zkboot.cli.shared import confirm, loop, nothing_done, settings_of, speaker, world
 from zkboot.errors import DONE, UsageError
 from zkboot.text import span
 
@@ -89,17 +89,20 @@ def create(options: Namespace) -> int:
     Every member archives its data on its own disk. Then a new, empty generation is created.
     """
     if not (options.accept_data_loss or options.abort):
-        raise UsageError("zkboot create starts with an empty tree, and all data may be lost:", "to go on, add --accept-data-loss")
+        raise UsageError("this command starts with an empty tree, and all data may be lost:", "to go on, add --accept-data-loss")
     return new_generation(options, "create", "stops every member and starts again with an EMPTY tree")
 
 
 def new_generation(options: Namespace, name: str, effect: str) -> int:
+    from zkboot.cli import question
     from zkboot.operator import commands
 
     settings = settings_of(options)
     if options.abort:
         speaker(options)(commands.abort(world(settings), settings))
         return DONE
+    with nothing_done():
+        question.expect_possible(options, world(settings), settings)
     confirm(options, settings, effect)
     return with_first_backup(options, lambda w, s, tell: commands.replace(w, s, tell, name, options.replace_live))
 

@@ -1,48 +1,53 @@
 """A command with --cluster that a member must carry out: the operator's end. `answering` is the member's."""
 
 import json
-import shlex
 import sys
 import time
 from argparse import Namespace
+from collections.abc import Callable
+from functools import partial
 from uuid import uuid4
 
 from zkboot.aws.s3 import S3Store
-from zkboot.cli.command import OnMember
+from zkboot.cli.command import Document, OnMember
+from zkboot.cli.hints import place_of
 from zkboot.cli.shared import confirm, nothing_done, settings_of
-from zkboot.errors import UsageError
+from zkboot.errors import DONE, UnknownFact, UsageError, ZkbootError
 from zkboot.loop import say
 from zkboot.record import store as records
-from zkboot.remote import run_command
-from zkboot.remote.facts import Facts, Member, gather
-from zkboot.remote.request import LIFE, QUESTION, Question, Request
-from zkboot.remote.run_command import NoWay
+from zkboot.remote import choice, run_command
+from zkboot.remote.facts import Facts, Member, for_command
+from zkboot.remote.request import LIFE, QUESTION, Answer, Question, Request
+from zkboot.remote.run_command import TOO_OLD, NoWay
 from zkboot.settings.keys import Settings
+from zkboot.text import for_shell
+
+MOST_TRIED = 3  # members, one after the other
 
 
 def send(options: Namespace, argv: list[str], way: OnMember) -> int:
     """Let a member run the command line, and ask its question here. Returns the member's exit code."""
-    argv = for_member(argv)
+    argv, place = for_member(argv), place_of(options)
     way.expect_allowed(argv)
+    progress = say.Say(sys.stderr, say.as_json if options.json else say.as_text)
     with nothing_done():
         settings = settings_of(options)
-        facts = gather(settings)
-        member = _member(options, settings, facts)
+        facts = for_command(settings, choosing=options.instance is None, acting=way.document is not Document.LOOK)
+        for why in facts.unknown:
+            progress(f"going on, although this is unknown: {why}")
+        members = _members(options, settings, facts)[:MOST_TRIED]
     skew, generation = facts.now - time.time(), facts.record.generation if facts.record else 0
-    progress = say.Say(sys.stderr, say.as_json if options.json else say.as_text)
 
-    def run(plan: str = "", before: str = "") -> tuple[int, str]:
+    def run(member: Member, plan: str = "", before: str = "") -> tuple[int, str]:
+        if member.metrics and "Version" not in member.metrics:
+            raise NoWay(TOO_OLD.format(member.id))
         request = Request(uuid4().hex, int(time.time() + skew) + LIFE, generation, argv, plan, before)
         answer = run_command.run(settings, way.document, member.id, request, progress)
-        errors, _, question = answer.errors.partition(QUESTION) if answer.code == 0 else (answer.errors, "", "")
-        print(answer.output, end="", flush=True)
-        sys.stderr.write(errors.partition("failed to run commands: exit status")[0])  # the agent adds these words
-        return answer.code, question
+        return answer.code, _show(answer, partial(place.output, speaker=member.id))
 
+    member = members[0]
     try:
-        if member.metrics and "Version" not in member.metrics:
-            raise NoWay(f"the image of {member.id} is too old to take commands from here")
-        code, asked = run()
+        member, (code, asked) = _first_that_answers(members, run, way.document is Document.LOOK, progress)
         if not asked:
             return code
         question = Question(**json.loads(asked.splitlines()[0]))
@@ -50,11 +55,35 @@ def send(options: Namespace, argv: list[str], way: OnMember) -> int:
         if options.confirm or not sys.stdin.isatty():
             progress(f"`zkboot {options.command}` {effect}")
         confirm(options, settings, effect)
-        return run(question.plan, question.before)[0]
+        return run(member, question.plan, question.before)[0]
     except NoWay as error:
-        raise NoWay(
-            f"nothing was done, because {error}", f"log in to {member.id} and type: sudo zkboot {shlex.join(argv)}"
-        ) from error
+        by_hand = f"log in to {member.id} and type: sudo zkboot {' '.join(map(for_shell, argv))}"
+        raise NoWay(f"nothing was done, because {error}", by_hand) from error
+
+
+def _first_that_answers(
+    members: list[Member], run: Callable[[Member], tuple[int, str]], harmless: bool, tell: Callable[[str], None]
+) -> tuple[Member, tuple[int, str]]:
+    """A member that may have got the command is the last, unless the command is `harmless`. Raises the first one's error."""
+    failures: list[ZkbootError] = []
+    for member in members:
+        if failures:
+            tell(f"trying {member.id}, because {failures[-1].problem}")
+        try:
+            return member, run(member)
+        except (NoWay, UnknownFact) as error:
+            if isinstance(error, UnknownFact) and (error.lasts or not harmless):
+                raise
+            failures.append(error)
+    raise failures[0]
+
+
+def _show(answer: Answer, adapted: Callable[[str], str]) -> str:
+    """Print what the member has printed. Returns its question, or ""."""
+    errors, _, question = answer.errors.partition(QUESTION) if answer.code == DONE else (answer.errors, "", "")
+    print(adapted(answer.output), end="", flush=True)
+    sys.stderr.write(adapted(errors))
+    return question
 
 
 def for_member(argv: list[str]) -> list[str]:
@@ -68,10 +97,11 @@ def for_member(argv: list[str]) -> list[str]:
     return kept
 
 
-def _member(options: Namespace, settings: Settings, facts: Facts) -> Member:
+def _members(options: Namespace, settings: Settings, facts: Facts) -> list[Member]:
+    """The members that may do it, the best first."""
     named = options.instance
     if named is None and options.command == "leave":
         raise UsageError("it is not known which member shall leave", "name it with --instance")
     if named is None and options.command == "reseed" and not (options.abort or (facts.record and facts.record.intent)):
-        named = run_command.with_newest_data(facts, records.read_reports(S3Store(settings), settings.cluster))
-    return run_command.choose(facts, named)
+        named = choice.with_newest_data(facts, records.read_reports(S3Store(settings), settings.cluster))
+    return choice.suitable(facts) if named is None else [choice.named(facts, named)]

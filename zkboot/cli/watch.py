@@ -9,7 +9,7 @@ from shutil import get_terminal_size
 from typing import NoReturn
 
 from zkboot.cli.shared import error_line
-from zkboot.errors import SettingsError, ZkbootError
+from zkboot.errors import USAGE, SettingsError, UnknownFact, ZkbootError
 
 TOP, END_OF_LINE, REST = "\x1b[H", "\x1b[K", "\x1b[J"  # go to the top left corner; clear the rest of a line, of the screen
 
@@ -27,6 +27,8 @@ def repeat(look: Callable[[], str], pause: float, as_json: bool) -> NoReturn:
         except SettingsError:
             raise
         except ZkbootError as error:
+            if error.exit_code == USAGE and isinstance(error, UnknownFact):  # asking again may cost an MFA code each time
+                raise
             text = error_line(error, as_json)
         if not as_json:
             text = f"{time.strftime('%Y-%m-%d %H:%M:%S UTC', time.gmtime())}\n{text}"

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from zkboot.aws.session import asking, clients
 from zkboot.monitoring.metrics import DIMENSION, NAMESPACE
 from zkboot.remote import discovery, verdict
-from zkboot.remote.facts import FRESH, members_of
+from zkboot.remote.facts import FRESH, Dispensable, describe, members_of, versions_of
 from zkboot.settings.keys import Aws
 
 # How the values of all members in one minute become one.
@@ -26,19 +26,22 @@ class Cluster(NamedTuple):
     changes: tuple[str, ...]
 
 
-def of_region(aws: Aws) -> list[Cluster]:
+def of_region(aws: Aws) -> tuple[list[Cluster], list[str]]:
+    """The clusters, and why some of their versions are unknown."""
     groups, now = discovery.groups(aws)
-    metrics, versions = _metrics(aws, list(groups), now), _versions(aws)
+    metrics, optional = _metrics(aws, list(groups), now), Dispensable(strict=True)
+    instances = describe(aws, [], [member for own in groups.values() for member in members_of(own)], optional)
+    versions = versions_of(aws, {image for _, image in instances.values()}, optional)
     found = []
     for name, own in sorted(groups.items()):
         members, desired, told = list(members_of(own)), sum(group["DesiredCapacity"] for group in own), metrics[name]
         in_service = sum(member.lifecycle == "InService" for member in members)
         health = verdict.health_of(told, desired, in_service)
         tolerance = int(told["Tolerance"]) if "Tolerance" in told and told.get("Quorum") else None
-        images = tuple(sorted({versions[member.id] for member in members if member.id in versions}))
+        images = tuple(sorted({versions[instances[member.id][1]] for member in members if member.id in instances}))
         changes = (*verdict.group_changes(members, desired), *["rolling restart"] * ("RestartDue" in told))
         found.append(Cluster(name, health, tolerance, in_service, desired, images, told.get("BackupAge"), changes))
-    return found
+    return found, optional.failures
 
 
 def _metrics(aws: Aws, names: list[str], now: float) -> dict[str, dict[str, float]]:
@@ -63,16 +66,3 @@ def _metrics(aws: Aws, names: list[str], now: float) -> dict[str, dict[str, floa
                 name, metric = asked[result["Id"]]
                 found[name].setdefault(metric, max(result["Values"][: 2 if metric == "Halted" else 1]))
     return found
-
-
-def _versions(aws: Aws) -> dict[str, str]:
-    """The versions of zkboot and ZooKeeper by instance id. For an image without these tags, or of another account: its id."""
-    with asking("ec2:DescribeInstances", aws.region):
-        ec2 = clients(aws).client("ec2")
-        pages = ec2.get_paginator("describe_instances").paginate(Filters=[{"Name": "tag-key", "Values": [discovery.TAG]}])
-        images: dict[str, str] = dict(pages.search("Reservations[].Instances[].[InstanceId, ImageId]"))
-    with asking("ec2:DescribeImages", aws.region):
-        own = ec2.describe_images(Owners=["self"], Filters=[{"Name": "tag-key", "Values": ["zkboot:version"]}])["Images"]
-    tags = {image["ImageId"]: discovery.tags_of(image) for image in own}
-    named = {image: f"{of['zkboot:version']} (ZooKeeper {of.get('zkboot:zookeeper', '?')})" for image, of in tags.items()}
-    return {instance: named.get(image, image) for instance, image in images.items()}

@@ -15,6 +15,7 @@ from zkboot.errors import SettingsError, UsageError
 from zkboot.settings import forms
 from zkboot.settings.keys import Aws, Settings
 from zkboot.settings.loading import load
+from zkboot.text import readable
 
 TAG = "zkboot:cluster"
 # The settings that hold on this machine too. No other is taken over: they name the nodes' programs, folders, proxy and profiles.
@@ -28,10 +29,10 @@ IN_USER_DATA = re.compile(r"path: /etc/zkboot/zkboot\.toml\n(?: {4}.*\n)*? {4}co
 def access(region: str | None, cluster: str | None = None) -> Aws:
     """The way to AWS from this machine, for what the operator typed. Raises UsageError."""
     if cluster is not None and not forms.NAME.fits(cluster):
-        raise UsageError(f"--cluster {cluster}: a cluster's name is {forms.NAME.words}")
+        raise UsageError(f"--cluster {readable(cluster)}: a cluster's name is {forms.NAME.words}")
     region = region or region_of_environment()
     if not re.fullmatch(r"[a-z]+(-[a-z]+)+-\d+", region):
-        problem = f"{region} is not a region such as eu-west-1" if region else "no region is known"
+        problem = f"{readable(region)} is not a region such as eu-west-1" if region else "no region is known"
         raise UsageError(problem, "name the region of the cluster: --region, or AWS_REGION in the environment")
     return Aws(bucket="", region=region)
 
@@ -46,7 +47,10 @@ def groups(aws: Aws, cluster: str = "") -> tuple[dict[str, list[Any]], float]:
         for group in sorted((g for page in pages for g in page["AutoScalingGroups"]), key=lambda g: g["AutoScalingGroupName"]):
             found.setdefault(tags_of(group)[TAG], []).append(group)
     if cluster and cluster not in found:
-        advice = "check --cluster, --region and AWS_PROFILE; `zkboot clusters` lists the clusters"
+        advice = (
+            "check --cluster, --region and AWS_PROFILE; `zkboot clusters` lists the clusters."
+            " If the stack is gone, --set aws.bucket=BUCKET finds its backups"
+        )
         raise UsageError(f"no Auto Scaling group in {aws.region} has the tag {TAG}={cluster}", advice)
     return found, date_of(pages[0])
 

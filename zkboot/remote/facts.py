@@ -5,7 +5,7 @@ Times are seconds since 1970 by AWS's clock, never by this machine's.
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, nullcontext, suppress
 from typing import Any, NamedTuple
 
 from zkboot.aws.group import template_of
@@ -13,13 +13,14 @@ from zkboot.aws.imds import OBSERVERS
 from zkboot.aws.logs import LogGroup
 from zkboot.aws.s3 import S3Store
 from zkboot.aws.session import asking, clients
+from zkboot.errors import UnknownFact
 from zkboot.loop import pause
 from zkboot.loop.pause import Pause
 from zkboot.model import Record
 from zkboot.monitoring.logs.journal import METRICS
 from zkboot.record import store as records
 from zkboot.remote import discovery
-from zkboot.settings.keys import Settings
+from zkboot.settings.keys import Aws, Settings
 from zkboot.tls import wish
 from zkboot.tls.levels import WANTED_LEVEL
 from zkboot.tls.status import TlsStatus
@@ -38,6 +39,9 @@ class Member(NamedTuple):
     observer: bool = False  # it is in the observers' group
     metrics: Mapping[str, Any] = {}  # its newest, with "Time"; empty unless they are fresh
     reasons: tuple[str, ...] = ()  # why it was not healthy, for each of its fresh metrics, the newest last
+    state: str = "unknown"  # as EC2 says, such as running
+    group: str = ""  # its name
+    image: str = ""  # its id, if EC2 has told it
 
     @property
     def serves(self) -> bool:
@@ -75,6 +79,8 @@ class Facts(NamedTuple):
     tls_steps: int = 0  # how often the servers must still restart until they use TLS as the settings ask
     tls_holdouts: tuple[str, ...] = ()  # members that will not do that by themselves
     recorded: float = 0.0  # when the record was last written
+    versions: tuple[str, ...] = ()  # of the members' images
+    unknown: tuple[str, ...] = ()  # the calls that have failed, and whose facts are missing here
 
     def launching_for(self, member: Member) -> float:
         """Seconds since the launch of an instance that is not in service yet; else 0."""
@@ -82,13 +88,44 @@ class Facts(NamedTuple):
         return self.now - launch.time if launch and member.lifecycle.startswith("Pending") else 0.0
 
 
+class Dispensable:
+    """Calls that a command can do without. It keeps why they failed. If `strict`, an error that lasts is raised."""
+
+    def __init__(self, strict: bool) -> None:
+        self.failures: list[str] = []
+        self._strict = strict
+
+    @contextmanager
+    def __call__(self) -> Iterator[None]:
+        try:
+            yield
+        except UnknownFact as error:
+            if self._strict and error.lasts:
+                raise
+            self.failures.append(error.problem)
+
+
+def for_command(settings: Settings, choosing: bool, acting: bool) -> Facts:
+    """The few facts for a command that a member carries out. Raises UnknownFact, UsageError.
+
+    It needs the group, and for `acting` the record. EC2 and the metrics only help in `choosing` a member.
+    """
+    found, now = discovery.groups(settings.aws, settings.cluster)
+    members, optional, record = list(members_of(found[settings.cluster])), Dispensable(strict=False), None
+    if choosing:
+        members = _living(settings, members, now, optional)
+    with nullcontext() if acting else optional():
+        record, _ = records.read(S3Store(settings), settings.cluster) or (None, "")
+    desired = sum(group["DesiredCapacity"] for group in found[settings.cluster])
+    return Facts(settings.cluster, now, desired, tuple(sorted(members)), record, unknown=tuple(optional.failures))
+
+
 def gather(settings: Settings) -> Facts:
     """Raises UnknownFact, and UsageError if there is no such cluster."""
     cluster, store, logs = settings.cluster, S3Store(settings), LogGroup(settings.aws, settings.aws.log_group)
     found, now = discovery.groups(settings.aws, cluster)
-    names = [group["AutoScalingGroupName"] for group in found[cluster]]
-    metrics = _metrics(logs, now - max(FRESH, 3 * settings.timing.recover_interval))
-    members = {member.id: member for member in _living(settings, list(members_of(found[cluster])), metrics)}
+    names, optional = [group["AutoScalingGroupName"] for group in found[cluster]], Dispensable(strict=True)
+    members = {member.id: member for member in _living(settings, list(members_of(found[cluster])), now, optional)}
     record, _ = records.read(store, cluster) or (None, "")
     levels = {number: claim.tls for number, claim in record.members.items() if claim.instance_id in members} if record else {}
     tls = TlsStatus(levels, wish.named(settings.zookeeper, levels.values()), None)
@@ -107,33 +144,81 @@ def gather(settings: Settings) -> Facts:
         recorded=max((entry.modified for entry in store.list(records.record_key(cluster))), default=0.0),
     )
     late = (member for member in facts.members if not member.metrics and facts.launching_for(member) > MUTE)
-    mute = (one.id for one in late if not any(logs.read(int((now - facts.launching_for(one)) * 1000), None, one.id)))
-    return facts._replace(mute=tuple(mute))
+    with optional():
+        mute = (one.id for one in late if not any(logs.read(int((now - facts.launching_for(one)) * 1000), None, one.id)))
+        facts = facts._replace(mute=tuple(mute))
+    images = {member.image for member in facts.members if member.image}
+    versions = versions_of(settings.aws, images, Dispensable(strict=False))  # without them, an image's id says as much
+    return facts._replace(versions=tuple(sorted(map(versions.__getitem__, images))), unknown=tuple(optional.failures))
 
 
 def members_of(groups: Sequence[Any]) -> Iterator[Member]:
     for group in groups:
-        wanted, observer = template_of(group), group["AutoScalingGroupName"].endswith(OBSERVERS)
+        wanted, name = template_of(group), group["AutoScalingGroupName"]
+        observer = name.endswith(OBSERVERS)
         for one in group["Instances"]:
             outdated = bool(wanted) and template_of(one) != wanted
-            yield Member(one["InstanceId"], one["AvailabilityZone"], one["LifecycleState"], outdated, observer)
+            yield Member(one["InstanceId"], one["AvailabilityZone"], one["LifecycleState"], outdated, observer, group=name)
 
 
-def _living(settings: Settings, members: list[Member], metrics: Mapping[str, list[dict[str, Any]]]) -> Iterator[Member]:
-    """The members that EC2 has not terminated, with their metrics if they run.
+def _living(settings: Settings, members: list[Member], now: float, optional: Dispensable) -> list[Member]:
+    """The members that EC2 is not known to have terminated, with their metrics unless they have stopped.
 
     A group notices only after minutes that an instance has ended, and then lists it until its termination hook has ended.
     """
-    with asking("ec2:DescribeInstances", settings.cluster):
-        paginator = clients(settings.aws).client("ec2").get_paginator("describe_instances")
-        pages = paginator.paginate(Filters=[{"Name": f"tag:{discovery.TAG}", "Values": [settings.cluster]}])
-        states = dict(pages.search("Reservations[].Instances[].[InstanceId, State.Name]"))
+    instances = describe(settings.aws, [settings.cluster], members, optional)
+    metrics: dict[str, list[dict[str, Any]]] = {}
+    with optional():
+        since = now - max(FRESH, 3 * settings.timing.recover_interval)
+        metrics = _metrics(LogGroup(settings.aws, settings.aws.log_group), since)
+    living = []
     for member in members:
-        state, told = states.get(member.id, "running"), metrics.get(member.id)
-        if told and state == "running":
-            yield member._replace(metrics=told[-1], reasons=tuple(str(one.get("Reason", "")) for one in told))
-        elif state != "terminated":
-            yield member
+        state, image = instances.get(member.id, ("unknown", ""))
+        told = metrics.get(member.id, []) if state in ("running", "unknown") else []
+        reasons = tuple(str(one.get("Reason", "")) for one in told)
+        if state != "terminated":
+            living.append(member._replace(state=state, image=image, metrics=told[-1] if told else {}, reasons=reasons))
+    return living
+
+
+def describe(aws: Aws, clusters: list[str], members: Sequence[Member], optional: Dispensable) -> dict[str, tuple[str, str]]:
+    """The state and the image of each instance that EC2 tells of. Without `clusters`: of all clusters.
+
+    While a zone is disrupted, EC2 answers only calls that name instances of other zones ("DescribeInstances" in its API
+    reference).
+    """
+
+    def ask(subject: str, **which: object) -> dict[str, tuple[str, str]]:
+        with asking("ec2:DescribeInstances", subject):
+            pages = clients(aws).client("ec2").get_paginator("describe_instances").paginate(**which)
+            found = pages.search("Reservations[].Instances[].[InstanceId, State.Name, ImageId]")
+            return {instance: (state, image) for instance, state, image in found}
+
+    tagged = {"Name": f"tag:{discovery.TAG}", "Values": clusters} if clusters else {"Name": "tag-key", "Values": [discovery.TAG]}
+    with optional():
+        try:
+            return ask(aws.region, Filters=[tagged])
+        except UnknownFact as error:
+            if error.lasts or not members:
+                raise
+        by_zones: dict[str, tuple[str, str]] = {}
+        for zone in sorted({member.zone for member in members}):
+            with optional():
+                by_zones |= ask(zone, InstanceIds=[member.id for member in members if member.zone == zone])
+        return by_zones
+    return {}
+
+
+def versions_of(aws: Aws, images: set[str], optional: Dispensable) -> dict[str, str]:
+    """For each image its versions of zkboot, ZooKeeper and Java, and its id. Only the image's owner sees the versions."""
+    named = {image: image for image in images}
+    with optional(), asking("ec2:DescribeImages", aws.region):
+        wanted = [{"Name": "tag-key", "Values": ["zkboot:version"]}]
+        for image in clients(aws).client("ec2").describe_images(Owners=["self"], Filters=wanted)["Images"]:
+            tags, own = discovery.tags_of(image), image["ImageId"]
+            parts = f"ZooKeeper {tags.get('zkboot:zookeeper', '?')}, Java {tags.get('zkboot:java', '?')}, {own}"
+            named[own] = f"{tags['zkboot:version']} ({parts})"
+    return named
 
 
 def _metrics(logs: LogGroup, since: float) -> dict[str, list[dict[str, Any]]]:

@@ -5,23 +5,33 @@ The second request has the question that the operator has agreed to. The member 
 """
 
 import base64
+import fcntl
 import json
 import os
 import re
+from collections.abc import Callable
+from contextlib import suppress
 from typing import NamedTuple
 
 from zkboot import files
-from zkboot.errors import UsageError, ZkbootError
+from zkboot.errors import UnknownFact, UsageError, ZkbootError
 
 LIFE = 120  # seconds for which a request is valid
 QUESTION = "zkboot asks: "  # begins the last line on standard error, if the member has a question
 AGAIN = "run the command again"
+BEGUN = b"begun\n"  # in the file of a request; the answer follows
 
 
 class Question(NamedTuple):
     effect: str  # for the operator
     plan: str  # a digest of what would be done
     before: str = ""  # replaces --before, so that "the newest moment" or "10m ago" stays the same transaction
+
+
+class Answer(NamedTuple):
+    code: int
+    output: str
+    errors: str
 
 
 class Request(NamedTuple):
@@ -49,12 +59,28 @@ def decoded(text: str) -> Request:
     return request
 
 
-def accept_once(request: Request, run_dir: str, now: float) -> None:
-    """Raises ZkbootError if the request is late, or was here before."""
-    if now > request.expires:
-        raise ZkbootError(f"nothing was done, because the request arrived {now - request.expires:.0f} s too late", AGAIN)
+def once(request: Request, run_dir: str, now: float, carry_out: Callable[[], Answer]) -> Answer:
+    """Carry a request out, if it is in time. A further copy of it waits for the first, and gets the same answer."""
     with files.unknown_on_error():
-        try:
-            os.makedirs(f"{run_dir}/requests/{request.id}")
-        except FileExistsError:
-            raise ZkbootError("nothing was done, because this request has arrived before") from None
+        os.makedirs(f"{run_dir}/requests", exist_ok=True)
+        kept = os.fdopen(os.open(f"{run_dir}/requests/{request.id}", os.O_RDWR | os.O_CREAT, 0o600), "r+b", buffering=0)
+    with kept:
+        with files.unknown_on_error():
+            fcntl.flock(kept, fcntl.LOCK_EX)
+            if stored := kept.read():
+                return _of_first_copy(stored)
+            if now > request.expires:
+                raise ZkbootError(f"nothing was done, because the request arrived {now - request.expires:.0f} s too late", AGAIN)
+            kept.write(BEGUN)
+        answer = carry_out()
+        with suppress(OSError):  # then a further copy says that the outcome is unknown
+            kept.write(json.dumps(answer).encode())
+        return answer
+
+
+def _of_first_copy(stored: bytes) -> Answer:
+    try:
+        return Answer(*json.loads(stored.removeprefix(BEGUN)))
+    except ValueError:
+        problem = "the outcome is unknown: the request was sent twice, and the first copy has ended without an answer"
+        raise UnknownFact(problem, "see `zkboot logs` and `zkboot status`") from None

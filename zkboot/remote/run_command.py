@@ -1,112 +1,149 @@
-"""Sends a request to one member with SSM Run Command, and waits for its end."""
+"""Sends a request to one member with SSM Run Command, and waits for its end.
+
+Once SSM may have taken a request, the outcome is the member's own answer, or unknown. It is never "nothing was done".
+"""
 
 import time
-from collections.abc import Callable, Mapping
-from typing import NamedTuple
+from collections.abc import Callable
 
-from botocore.exceptions import ClientError
+from botocore.config import Config
+from botocore.exceptions import ClientError, ConnectionError, SSLError
 
-from zkboot.aws.session import asking, clients, code_of
-from zkboot.errors import Denied, UnknownFact, UsageError, ZkbootError, if_ended
-from zkboot.model import Report, State
-from zkboot.remote.facts import Facts, Member
-from zkboot.remote.request import Request
+from zkboot.aws.credentials import Unusable
+from zkboot.aws.session import ATTEMPTS, Clients, asking, clients, code_of, is_passing, status_of
+from zkboot.errors import DONE, HALTED, UnknownFact, ZkbootError, if_ended
+from zkboot.remote.request import LIFE, Answer, Request
 from zkboot.settings.keys import Settings
 
 DELIVERY = 60  # seconds in which the agent must begin
 AGAIN = 1.0  # seconds between two looks
-LOST = 180.0  # seconds without a sign that the command runs, after which the wait ends; longer than a request is valid
+PROBE = 60.0  # seconds without a sign of life, after which the agent must answer another command
+LOST = LIFE + 60.0  # seconds without a sign of life, after which the wait ends; by then the request is no longer valid
+LOOKING = 90.0  # seconds for the answer to a command that only looks
 LONGEST = 16000  # characters of a request that the documents accept
+# SendCommand has no token against repetition. So botocore must not repeat it unnoticed.
+ONCE = Config(read_timeout=20.0, retries={"mode": "standard", "total_max_attempts": 1})
+OF_THE_AGENT = "failed to run commands: exit status"  # the agent adds this to the errors
+WAITS = ("InProgress", "Pending", "Delayed", "Cancelling")  # states of a command that has not ended
+TOO_OLD = "the image of {} is too old to take commands from here"
+# How zkboot 0.8.0 refuses the second copy of a request. The first copy may have run all the same.
+A_COPY, LATE = "because this request has arrived before", "s too late"
 
 
 class NoWay(ZkbootError):
     """The request cannot reach the instance. Nothing was done."""
 
 
-class Answer(NamedTuple):
-    code: int
-    output: str
-    errors: str
-
-
-def choose(facts: Facts, named: str | None) -> Member:
-    """The named instance; else one that is alive, has begun the command in progress, serves and does not lead, if possible."""
-    if named is not None:
-        fitting = [member for member in facts.members if named and member.id.startswith(named)]
-        if len(fitting) != 1:
-            known = ", ".join(member.id for member in facts.members) or "none"
-            raise UsageError(f"--instance {named} does not name one instance of {facts.cluster}", f"choose one of: {known}")
-        return fitting[0]
-    staying = [member for member in facts.members if not member.observer and not member.lifecycle.startswith("Terminat")]
-    if not staying:
-        raise ZkbootError(f"cluster {facts.cluster} has no instance that could do this", "raise the group's desired capacity")
-    record, begun = facts.record, ""
-    if record and (record.intent or record.state is not State.CREATED):
-        begun = record.intent.instance_id if record.intent else record.seed
-    return max(staying, key=lambda one: (bool(one.metrics), one.id == begun, one.serves, "Tolerance" not in one.metrics))
-
-
-def with_newest_data(facts: Facts, reports: Mapping[str, Report]) -> str:
-    """The instance from which a reseed loses least. Raises UsageError unless the reports of a halted cluster say so."""
-    held = [
-        (identity.generation, data.current_epoch, data.zxid, member.id)
-        for member in facts.members
-        if (report := reports.get(member.id)) and not member.lifecycle.startswith("Terminat")
-        for identity, data in [
-            (report.identity, report.data),
-            *((one.identity, one) for one in report.archives if not one.damaged),
-        ]
-        if data and identity and facts.record and identity.cluster_id == facts.record.cluster_id
-    ]
-    if not held or not any(member.metrics.get("Halted") for member in facts.members):  # members that serve write no reports
-        raise UsageError("it is not known which instance has the newest data", "name one with --instance; see `status --live`")
-    return max(held)[-1]
-
-
 def run(settings: Settings, level: str, instance: str, request: Request, tell: Callable[[str], None]) -> Answer:
-    """Raises NoWay; and UnknownFact if the outcome is not known."""
-    document, text = f"zkboot-{settings.cluster}-{level}", request.encoded()
-    if len(text) > LONGEST:
+    """Raises NoWay; and UnknownFact if the request was not sent, or if the outcome is not known."""
+    if len(request.encoded()) > LONGEST:
         raise NoWay("the command line is too long for Run Command")
-    reasons = {
-        "InvalidDocument": f"the stack has no SSM document {document} (Terraform: session_manager = true)",
-        "InvalidInstanceId": f"the SSM agent does not run on {instance}, or has not registered yet",
-    }
-    follow = f"it may go on there: see `zkboot logs --cluster {settings.cluster} --instance {instance} --follow`"
-    with if_ended(f"the command was sent to {instance}, and {follow}"):
-        with asking("ssm:SendCommand", f"{document} and {instance}"):
-            try:
-                ssm = clients(settings.aws).client("ssm")
-                sent = ssm.send_command(
-                    InstanceIds=[instance], DocumentName=document, Parameters={"request": [text]}, TimeoutSeconds=DELIVERY
-                )
-            except ClientError as error:
-                if code_of(error) in reasons:
-                    raise NoWay(reasons[code_of(error)]) from error
-                raise
+    agent = Agent(settings, instance)
+    follow = f"`zkboot logs --cluster {settings.cluster} --instance {instance} --follow` shows whether it runs or has ended"
+    if level == "look":
+        follow = "it changes nothing, so you can run it again"
+    with if_ended(f"the command may go on at {instance}: {follow}"):
         try:
-            return _await(settings, sent["Command"]["CommandId"], instance, tell)
-        except UnknownFact as error:
-            raise UnknownFact(f"the outcome on {instance} is unknown: {error.problem}", follow) from error
+            answer = _await(agent, agent.send(level, request), level == "look", request, tell)
+            if answer.code != DONE and (A_COPY in answer.errors or (agent.taken > 1 and LATE in answer.errors)):
+                raise UnknownFact("the request was sent twice, and the first copy's answer is lost")
+        except (NoWay, UnknownFact) as error:
+            if not agent.taken:
+                raise
+            first = f"{error.next_step}; then " if isinstance(error, UnknownFact) and error.lasts else ""
+            raise UnknownFact(f"the outcome on {instance} is unknown: {error.problem}", first + follow) from error
+    if "there is no command answer" in answer.errors:
+        raise NoWay(TOO_OLD.format(instance))
+    return answer
 
 
-def _await(settings: Settings, command: str, instance: str, tell: Callable[[str], None]) -> Answer:
-    heard, trouble = time.monotonic(), "the agent has not fetched the command"
-    while time.monotonic() - heard < LOST:
+class Agent:
+    """The SSM agent of one instance. `taken` counts the copies of a request that SSM may have taken."""
+
+    def __init__(self, settings: Settings, instance: str) -> None:
+        self.settings = settings
+        self.instance = instance
+        self.taken = 0
+
+    def send(self, level: str, request: Request) -> str:
+        """The command's id. A member carries a request out once, and gives each further copy the outcome of the first."""
+        document, once = f"zkboot-{self.settings.cluster}-{level}", Clients(self.settings.aws, more=ONCE)
+        asked = {"InstanceIds": [self.instance], "DocumentName": document, "Parameters": {"request": [request.encoded()]}}
+        attempts = 0
+        while True:
+            attempts += 1
+            try:
+                with asking("ssm:SendCommand", f"{document} and {self.instance}"):
+                    command = str(once.client("ssm").send_command(**asked, TimeoutSeconds=DELIVERY)["Command"]["CommandId"])
+            except UnknownFact as error:
+                cause = error.__cause__
+                refused = isinstance(cause, ClientError) and status_of(cause) < 500
+                self.taken += not (refused or _never_left(cause))
+                if isinstance(cause, ClientError) and not is_passing(cause):
+                    raise self._no_way(code_of(cause), document) or error from cause
+                if error.lasts or attempts == ATTEMPTS:
+                    raise
+                time.sleep(AGAIN * attempts)
+            else:
+                self.taken += 1
+                return command
+
+    def _no_way(self, code: str, document: str) -> NoWay | None:
+        if code == "InvalidDocument":
+            return NoWay(f"the stack has no SSM document {document} (Terraform: session_manager = true)")
+        if code == "InvalidInstanceId":
+            return NoWay(
+                f"the SSM agent does not run on {self.instance}, or has not registered yet"
+                " (after session_manager was switched on, that takes up to 30 minutes, or a reboot of the instance)"
+            )
+        return None
+
+    def state(self, command: str) -> tuple[str, Answer]:
+        """The status of a command, and what it has printed. Raises UnknownFact, also while SSM does not know it yet."""
+        with asking("ssm:GetCommandInvocation", command):
+            told = clients(self.settings.aws).client("ssm").get_command_invocation(CommandId=command, InstanceId=self.instance)
+            errors = told.get("StandardErrorContent", "").partition(OF_THE_AGENT)[0]
+            answer = Answer(told["ResponseCode"], told.get("StandardOutputContent", ""), errors)
+            if told["Status"] in ("Success", "Failed") and answer.code >= 0:
+                return "Ended", answer
+            return told["Status"] if told["Status"] in WAITS else told["StatusDetails"], answer
+
+
+def _never_left(cause: BaseException | None) -> bool:
+    """botocore also reports a failure of TLS in the middle of the answer as a ConnectionError."""
+    return isinstance(cause, (Unusable, ConnectionError)) and not isinstance(cause, SSLError)
+
+
+def _await(agent: Agent, command: str, looks: bool, request: Request, tell: Callable[[str], None]) -> Answer:
+    """SSM says `InProgress` for two days if the instance or its agent has died. So only another command's answer shows life."""
+    heard, probe, trouble = time.monotonic(), "", "the agent has not fetched the command"
+    while time.monotonic() - heard < (LOOKING if looks else LOST):
         time.sleep(AGAIN)
         try:
-            with asking("ssm:GetCommandInvocation", command):
-                told = clients(settings.aws).client("ssm").get_command_invocation(CommandId=command, InstanceId=instance)
-        except Denied:
-            raise
-        except UnknownFact as error:  # also in the first moment, in which SSM does not know the command yet
+            status, answer = agent.state(command)
+            if status == "InProgress":
+                tell(f"waiting for the answer of {agent.instance}")
+                trouble = "the instance or its SSM agent does not answer"
+            if status == "InProgress" and not looks and time.monotonic() - heard >= PROBE:
+                probe = probe or Agent(agent.settings, agent.instance).send("look", request._replace(argv=["config"]))
+                if (probed := agent.state(probe)[0]) not in WAITS:
+                    heard, probe = time.monotonic() if probed == "Ended" else heard, ""
+        except (NoWay, UnknownFact) as error:
+            if isinstance(error, UnknownFact) and error.lasts:
+                raise
             trouble = error.problem
             continue
-        if told["Status"] in ("Success", "Failed") and told["ResponseCode"] >= 0:
-            return Answer(told["ResponseCode"], told["StandardOutputContent"], told["StandardErrorContent"])
-        if told["Status"] == "InProgress":
-            heard = time.monotonic()
-            tell(f"running on {instance}")
-        elif told["Status"] not in ("Pending", "Delayed", "Cancelling"):
-            raise UnknownFact(f"Run Command ended with {told['StatusDetails']}")
+        if status == "Ended":
+            return _of_zkboot(answer)
+        if status not in WAITS:
+            raise UnknownFact(f"Run Command ended with {status}")
     raise UnknownFact(trouble)
+
+
+def _of_zkboot(answer: Answer) -> Answer:
+    """zkboot says why it fails. If the agent or systemd fails instead, the command may go on in its own unit."""
+    last = answer.errors.strip().rpartition("\n")[2]
+    spoke = answer.output.strip() or last.startswith(("zkboot: ", "{"))
+    if answer.code == DONE or (spoke and (answer.code <= HALTED or "ended by SIG" in last)):
+        return answer
+    raise UnknownFact(f"Run Command ended with exit code {answer.code} and no answer of zkboot" + (f" ({last})" if last else ""))

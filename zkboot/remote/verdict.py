@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from enum import StrEnum
+from itertools import takewhile
 from typing import Any
 
 from zkboot.errors import DONE, HALTED, WAITING, Halted, ZkbootError
@@ -9,6 +10,7 @@ from zkboot.model import State
 from zkboot.remote.facts import Facts, Member
 
 REFRESHING = ("Pending", "InProgress", "Baking", "Cancelling", "RollbackInProgress")
+LAUNCH_FIRST = "MinHealthyPercentage=100,MaxHealthyPercentage=110"  # without these, AWS terminates a member first
 NO_BUCKET = 300.0  # seconds after its launch by which an instance reads the bucket; a new role needs some of them
 # Words of a member's reason for waiting.
 WORSE, CRASHES = "not as good as the others", "the server has ended soon after"
@@ -90,7 +92,7 @@ def changes(facts: Facts) -> Iterator[str]:
 
 def awaited(facts: Facts) -> list[str]:
     """What `status --wait` still waits for; nothing if all is done."""
-    if (under_way := list(changes(facts))) or not facts.desired:
+    if (under_way := [*changes(facts), *facts.unknown]) or not facts.desired:
         return under_way
     if (found := health(facts)) is not Health.HEALTHY:
         return [f"the health is {found}"]
@@ -100,16 +102,17 @@ def awaited(facts: Facts) -> list[str]:
     return []
 
 
-def obstacles(facts: Facts, since: float = 0.0, halts_since: float = 0.0) -> Iterator[ZkbootError]:
+def obstacles(facts: Facts, since: float = 0.0, halts_since: float = 0.0, patience: float = 0.0) -> Iterator[ZkbootError]:
     """Why waiting will not help, with the cure.
 
-    A launch that failed before `since` does not count, nor a halt before `halts_since`: the cause may be gone.
+    A launch that failed before `since` does not count, nor a halt before `halts_since`: the cause may be gone. AWS repeats
+    a launch that it has refused, so refusals count only after `patience` seconds without a success.
     """
     logs = f"zkboot logs --cluster {facts.cluster}"
     for member in facts.members:
         reason = member.metrics.get("Reason") or f"`{logs} --instance {member.id}` says why"
         if member.metrics.get("Halted") and facts.desired and member.metrics["Time"] >= halts_since:
-            yield Halted(f"{member.id}: {reason}", f"to answer this halt from here, add --cluster {facts.cluster} to the command")
+            yield Halted(f"{member.id}: {reason}", "see docs/halted.md")
         elif member.metrics.get("RecordUnknown") and facts.launching_for(member) > NO_BUCKET:
             cure = "give the subnets a way to S3 (a gateway endpoint, NAT or http_proxy), and let the role read the bucket"
             yield ZkbootError(f"{member.id} cannot read the bucket: {reason}", cure)
@@ -121,14 +124,16 @@ def obstacles(facts: Facts, since: float = 0.0, halts_since: float = 0.0) -> Ite
         yield ZkbootError(f"{instance} has sent no log message since its launch", cure)
     refreshing = any(refresh.status in REFRESHING for refresh in facts.refreshes)
     if refreshing or any(group_changes(facts.members, facts.desired)):
-        yield from _failed_launches(facts, max([since, *(refresh.began for refresh in facts.refreshes)]), logs)
+        yield from _failed_launches(facts, max([since, *(refresh.began for refresh in facts.refreshes)]), patience, logs)
     if refreshing or any(member.lifecycle != "InService" for member in facts.members):
         return
     if outdated := [member.id for member in facts.members if member.outdated]:
         ended = [
             f"the instance refresh is {one.status} {one.reason}".strip() for one in facts.refreshes if one.status != "Successful"
         ]
-        cure = "correct the cause, then apply again or run `aws autoscaling start-instance-refresh`"
+        group = min(member.group for member in facts.members if member.outdated)
+        refresh = f"aws autoscaling start-instance-refresh --auto-scaling-group-name {group} --preferences {LAUNCH_FIRST}"
+        cure = f"correct the cause, then apply again or run `{refresh}`"
         yield ZkbootError(f"{', '.join(outdated)} will not be replaced: {'; '.join(ended) or 'no instance refresh runs'}", cure)
     elif facts.tls_holdouts:
         why = "the image is too old, or the members' settings differ"
@@ -137,7 +142,7 @@ def obstacles(facts: Facts, since: float = 0.0, halts_since: float = 0.0) -> Ite
         )
 
 
-def _failed_launches(facts: Facts, since: float, logs: str) -> Iterator[ZkbootError]:
+def _failed_launches(facts: Facts, since: float, patience: float, logs: str) -> Iterator[ZkbootError]:
     go_back = f"`{logs}` has the details; apply the former image and settings again"
     for new in (one for one in facts.members if one.lifecycle.startswith("Pending") and not one.outdated):
         if sum(WORSE in reason for reason in new.reasons[-IN_A_ROW:]) == IN_A_ROW:
@@ -147,7 +152,9 @@ def _failed_launches(facts: Facts, since: float, logs: str) -> Iterator[ZkbootEr
             yield ZkbootError(f"the server on {new.id} ends soon after each start", go_back)
     launches = [one for one in facts.activities if one.description.startswith("Launching") and one.time > since]
     ended = [one for one in launches if one.status in ("Successful", "Failed", "Cancelled")]
-    if launches and launches[0].status == "Failed":
-        yield ZkbootError(f"AWS refuses to launch an instance: {launches[0].message}", "correct that, then apply again")
+    if refused := list(takewhile(lambda one: one.status == "Failed", launches)):
+        if facts.now - refused[-1].time >= patience or not patience:
+            cure = "AWS tries again; if this stays, correct the cause, then apply again"
+            yield ZkbootError(f"AWS refuses to launch an instance: {refused[0].message}", cure)
     elif ended and ended[0].status == "Cancelled":  # its successor is launched at once, so it is seldom the newest
         yield ZkbootError(f"a new instance did not come into service: {ended[0].message}", go_back)

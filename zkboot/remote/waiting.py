@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable
 
-from zkboot.errors import Denied, Halted, UnknownFact
+from zkboot.errors import Halted, UnknownFact
 from zkboot.remote import verdict
 from zkboot.remote.facts import Facts
 from zkboot.text import span
@@ -11,6 +11,7 @@ from zkboot.text import span
 AGAIN = 10.0  # seconds between two looks
 CONFIRMING = "all seems done, and is checked once more"
 APPLY = 120.0  # seconds before the wait in which a failed launch still counts: the apply has caused it
+REFUSED = 300.0  # seconds for which AWS may refuse launches: a new instance profile or a lack of capacity takes a minute or two
 
 
 def wait(look: Callable[[], Facts], tell: Callable[[str], None], timeout: float) -> Facts:
@@ -19,7 +20,7 @@ def wait(look: Callable[[], Facts], tell: Callable[[str], None], timeout: float)
     Only two looks in a row end the wait. AWS shows a change a moment late, and tries another zone after a failed launch.
     """
     facts, end = look(), time.monotonic() + timeout
-    since = (facts.now - APPLY, facts.now)
+    since = (facts.now - APPLY, facts.now, REFUSED)
     while True:
         causes = ["halted" if isinstance(one, Halted) else one.problem for one in verdict.obstacles(facts)][:1]
         left = "; ".join([*verdict.awaited(facts), *([str(facts.pause)] if facts.pause else []), *causes]) or CONFIRMING
@@ -31,9 +32,9 @@ def wait(look: Callable[[], Facts], tell: Callable[[str], None], timeout: float)
         time.sleep(AGAIN)
         try:
             before, facts = facts, look()
-        except Denied:
-            raise
         except UnknownFact as error:
+            if error.lasts:
+                raise
             tell(f"waiting: {error}")
             continue
         if not verdict.awaited(before) and not verdict.awaited(facts):

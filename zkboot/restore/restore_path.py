@@ -5,7 +5,6 @@ The former znodes come from a backup and the stream. They are compared with the 
 
 import json
 import secrets
-import shlex
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, suppress
 from itertools import chain
@@ -19,7 +18,7 @@ from zkboot.record import store as records
 from zkboot.restore import difference, moment, subtree
 from zkboot.restore.difference import Acls, Change, Count, Plan, Tree
 from zkboot.settings.loading import Settings
-from zkboot.text import instant, mib, readable
+from zkboot.text import for_shell, instant, mib, readable
 from zkboot.world import World
 from zkboot.zookeeper import membership
 from zkboot.zookeeper.membership import IDENTITY_NODE, Session
@@ -137,7 +136,7 @@ def expect_possible(former: Tree, now: Tree, plan: Plan, longest: int) -> None:
 
 def history_of(path: str) -> str:
     """The command that an operator can copy."""
-    return f"zkboot history {shlex.quote(readable(path))}"
+    return f"zkboot history {for_shell(path)}"
 
 
 def exists(session: Session, path: str) -> bool:

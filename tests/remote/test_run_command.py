@@ -1,0 +1,122 @@
+"""Whatever SSM and its agent do, the outcome of a request is the member's answer, or unknown. SSM answers as its guide says."""
+
+import json
+import threading
+from collections.abc import Callable, Iterator
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from typing import Any
+
+import pytest
+
+from zkboot.aws import own_machine
+from zkboot.cli import sending
+from zkboot.errors import UnknownFact
+from zkboot.remote import run_command
+from zkboot.remote.facts import Member
+from zkboot.remote.request import Answer, Request
+from zkboot.remote.run_command import NoWay
+from zkboot.settings.keys import Aws, Settings
+
+RUNS = {"Status": "InProgress", "ResponseCode": -1}
+LOST, TAKEN = "the answer is lost", "taken"
+
+
+def ended(code: int, errors: str = "", output: str = "") -> dict[str, Any]:
+    status = "Failed" if code else "Success"
+    return {"Status": status, "ResponseCode": code, "StandardOutputContent": output, "StandardErrorContent": errors}
+
+
+class Ssm(HTTPServer):
+    sends: list[str]  # what happens to each SendCommand: LOST, TAKEN or an error code; later ones are taken
+    state: Callable[[str], dict[str, Any]]  # by the level of the document
+    sent: list[str]
+
+    def run(self, level: str = "rescue") -> Answer:
+        settings = Settings("orders", Aws("", region="eu-west-1", endpoint_url=f"http://127.0.0.1:{self.server_port}"))
+        with own_machine.operating():
+            return run_command.run(settings, level, "i-1", Request("a" * 32, 0, 1, ["restore"]), lambda text: None)
+
+
+class Handler(BaseHTTPRequestHandler):
+    server: Ssm
+
+    def do_POST(self) -> None:
+        asked, status = json.loads(self.rfile.read(int(self.headers["Content-Length"]))), 200
+        if "CommandId" in asked:
+            told = self.server.state(asked["CommandId"].strip("-"))
+        else:
+            self.server.sent.append(level := asked["DocumentName"].rpartition("-")[2])
+            happens = self.server.sends.pop(0) if self.server.sends else TAKEN
+            if happens == LOST:
+                return
+            told = {"Command": {"CommandId": level.ljust(36, "-")}}
+            if happens != TAKEN:
+                status, told = 400, {"__type": happens}
+        self.send_response(status)
+        self.end_headers()
+        self.wfile.write(json.dumps(told).encode())
+
+    def log_message(self, *_: Any) -> None:
+        pass
+
+
+@pytest.fixture
+def ssm(monkeypatch: pytest.MonkeyPatch) -> Iterator[Ssm]:
+    for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"):
+        monkeypatch.setenv(name, "x")
+    clock = iter(range(10**6))  # each look at the clock takes a second
+    monkeypatch.setattr(run_command, "time", type("Time", (), {"monotonic": clock.__next__, "sleep": lambda seconds: None}))
+    with Ssm(("127.0.0.1", 0), Handler) as server:
+        server.sends, server.sent = [], []
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        yield server
+        server.shutdown()
+
+
+OLD_IMAGE = "zkboot: nothing was done, because "
+
+
+@pytest.mark.parametrize(
+    ("sends", "state"),
+    [
+        pytest.param([LOST], ended(1, f"{OLD_IMAGE}this request has arrived before\n"), id="a second copy at an old image"),
+        pytest.param([LOST], ended(1, f"{OLD_IMAGE}the request arrived 3 s too late\n"), id="a late copy at an old image"),
+        pytest.param([LOST] * 3, RUNS, id="all answers are lost"),
+        pytest.param([LOST, "InvalidInstanceId"], RUNS, id="the agent ends after the first copy"),
+        pytest.param([], ended(1), id="the agent's worker crashes"),
+        pytest.param([], ended(255, "zkboot: a warning\nfailed to run commands: exit status 255"), id="zkboot is killed"),
+        pytest.param([], {"Status": "TimedOut", "StatusDetails": "DeliveryTimedOut", "ResponseCode": -1}, id="timed out"),
+        pytest.param([], RUNS, id="the instance or its agent is dead"),
+    ],
+)
+def test_the_outcome_is_unknown(ssm: Ssm, sends: list[str], state: dict[str, Any]) -> None:
+    ssm.sends, ssm.state = sends, lambda level: state
+    with pytest.raises(UnknownFact, match=r"^the outcome on i-1 is unknown: .*`zkboot logs ") as raised:
+        ssm.run()
+    assert "nothing was done" not in str(raised.value) and raised.value.exit_code == 3
+
+
+def test_a_long_command_is_waited_for_while_its_agent_answers(ssm: Ssm) -> None:
+    ssm.sends = ["ThrottlingException", LOST]
+    ssm.state = lambda level: ended(0) if level == "look" else RUNS if ssm.sent.count("look") < 5 else ended(0, output="done")
+    assert ssm.run() == (0, "done", "")
+
+
+def test_a_refusal_of_the_only_copy_has_done_nothing(ssm: Ssm) -> None:
+    ssm.sends = ["ThrottlingException", "InvalidInstanceId"]
+    with pytest.raises(NoWay, match="30 minutes, or a reboot"):
+        ssm.run()
+
+
+def test_only_a_look_goes_to_the_next_member_after_an_unknown_outcome(ssm: Ssm) -> None:
+    ssm.state = lambda level: RUNS
+    members = [Member(f"i-{number}", "a", "InService") for number in range(3)]
+
+    def run(member: Member) -> tuple[int, str]:
+        if member.id == "i-0":
+            raise NoWay("no agent")
+        return (ssm.run("look").code if member.id == "i-1" else 0), ""
+
+    assert sending._first_that_answers(members, run, True, print)[0].id == "i-2"
+    with pytest.raises(UnknownFact):
+        sending._first_that_answers(members, run, False, print)

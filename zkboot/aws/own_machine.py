@@ -1,0 +1,80 @@
+"""What a failed AWS call means on an operator's own machine, which has no instance role, no settings file and no next turn."""
+
+import json
+import os
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from botocore import exceptions as boto
+
+from zkboot.errors import USAGE, UnknownFact
+from zkboot.text import readable
+
+SIGNED_OUT = (boto.SSOError, boto.LoginError, boto.TokenRetrievalError)
+AGAIN = "try again"
+SIGN_IN = "sign in again, with aws sso login or aws login, or export new credentials"
+NETWORK = f"check this machine's network, HTTPS_PROXY and the region's name, then {AGAIN}"
+REFUSALS = {  # by AWS's error code
+    "NoSuchBucket": "check --cluster, --region and AWS_PROFILE, and the bucket's name",
+    "ResourceNotFoundException": "check --cluster, --region, --log-group and AWS_PROFILE; `zkboot clusters` lists the clusters",
+    "RequestTimeTooSkewed": "set this machine's clock",
+    "InvalidSignatureException": "check this machine's clock, and the secret key of your credentials",
+    "SignatureDoesNotMatch": "check this machine's clock, and the secret key of your credentials",
+}
+
+_operating = threading.Event()  # not a context variable: the threads of a command must see it too
+
+
+@contextmanager
+def operating() -> Iterator[None]:
+    """In here, this process works for an operator, with the operator's credentials."""
+    _operating.set()
+    try:
+        yield
+    finally:
+        _operating.clear()
+
+
+def is_here() -> bool:
+    return _operating.is_set()
+
+
+def lasting(error: UnknownFact) -> UnknownFact:
+    """Waiting does not help. So a script must be able to tell this error from a sick ensemble, whose exit code is 3."""
+    error.exit_code = USAGE
+    return error
+
+
+def of_profile(cause: Exception) -> UnknownFact:
+    """The error for a profile that gives no credentials, although the network and AWS work."""
+    name = os.environ.get("AWS_PROFILE") or os.environ.get("AWS_DEFAULT_PROFILE")
+    whose = f"the AWS profile {name}" if name else "this machine's AWS configuration"
+    problem, cure = _mistake(cause)
+    return lasting(UnknownFact(readable(f"{whose} cannot be used: {problem.strip().rstrip('.')}"), cure))
+
+
+def _mistake(cause: Exception) -> tuple[str, str]:
+    file = os.environ.get("AWS_CONFIG_FILE", "~/.aws/config")
+    match cause:
+        case boto.ProfileNotFound():
+            return str(cause), "correct AWS_PROFILE; `aws configure list-profiles` lists the profiles"
+        case boto.NoCredentialsError():
+            return "it has no credentials", "set AWS_PROFILE, or sign in with aws sso login or aws login"
+        case boto.MissingDependencyException():
+            return "its credentials need a further package", "install zkboot with [login] (docs/remote.md)"
+        case boto.ConfigParseError():
+            return str(cause), "correct that file: look for a section that is there twice, or a byte order mark"
+        case boto.ClientError():
+            return str(cause), f"use a new MFA code, or sign in again, or correct the profile's role in {file}"
+        case boto.ParamValidationError() if "TokenCode" in str(cause):
+            return "the MFA code is too short", "run the command again, and type all six digits"
+        case EOFError():
+            return "it needs an MFA code, and none was typed", "run the command in a terminal, or export credentials"
+        case json.JSONDecodeError():
+            return "its credential_process prints no JSON", f"run that program by hand, or correct it in {file}"
+        case RuntimeError() if "expired" in str(cause):
+            return "your credentials have expired", SIGN_IN
+        case _ if isinstance(cause, SIGNED_OUT):
+            return str(cause), SIGN_IN
+    return str(cause), f"correct the profile in {file}, or the AWS_ variables of the environment"

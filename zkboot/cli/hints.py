@@ -1,0 +1,111 @@
+"""Makes the commands that a message names work as printed.
+
+Messages are written for an operator on an instance: "`zkboot resume` ends this". On the operator's own machine each such
+command needs the options that say where the cluster is. They are added here, also to what a member of any version has said.
+"""
+
+import json
+import re
+from argparse import Namespace
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import NamedTuple
+
+from zkboot.errors import Ended, ZkbootError
+from zkboot.settings import secrets
+from zkboot.text import for_shell
+
+ON_MEMBER = (
+    *("plan", "config", "leave", "reseed", "create", "restart", "reload"),
+    *("backup", "verify", "prune", "restore", "adopt", "import"),
+)
+HERE = ("status", "logs", "pause", "resume", "authority", "client", "backups", "history", "show", "top")
+OF_BUCKET = ("backups", "history", "show", "top", "verify")  # these know --copies
+
+_WORD = r"""(?:\$?'[^']*'|"'"|[^\s`'";()])+(?<![.,:])"""
+_VALUED = "--cluster|--region|--instance|--confirm|--set|--unit|--to|issue|revoke"
+_ARGUMENT = rf"(?:{_VALUED}) {_WORD}|--[a-z-]+|(?:renew|list)\b|(?=[/'$0-9]|[A-Z]{{2}}){_WORD}"
+# What follows a command may say where to type it: `zkboot reseed` on i-0a1, `zkboot adopt` here.
+ZKBOOT = re.compile(
+    rf"(?P<sudo>sudo )?\bzkboot (?P<name>{'|'.join((*ON_MEMBER, *HERE, 'clusters'))})\b(?! in )"
+    rf"(?P<arguments>(?: (?:{_ARGUMENT}))*)"
+    r"(?=` on (?P<on>i-[0-9a-f]+)|` (?P<here>t?here)\b|)"
+)
+AWS = re.compile(r"\baws (?:ec2|autoscaling|ssm|s3api) [a-z-]+(?![a-z-]| --region)")
+SENTENCES = ("message", "error", "next_step")  # keys of JSON; the others are data
+
+
+class Place(NamedTuple):
+    """Where the operator has said that the cluster is. `region` is "" if the environment names it."""
+
+    cluster: str = ""
+    region: str = ""
+    overrides: tuple[str, ...] = ()  # KEY=VALUE
+    copies: bool = False
+
+    def text(self, text: str, speaker: str = "") -> str:
+        """The text, with commands for this place. `speaker` is the instance that has said it."""
+        if not speaker and (quoted := re.match(r"(i-[0-9a-f]+): ", text)):
+            speaker = quoted[1]
+        if self.cluster:
+            text = ZKBOOT.sub(lambda found: self._command(found, speaker), text)
+        return AWS.sub(lambda found: f"{found[0]} --region {for_shell(self.region)}", text) if self.region else text
+
+    def output(self, output: str, speaker: str) -> str:
+        """The same for lines that may be JSON."""
+        return "\n".join(self._line(line, speaker) for line in output.split("\n"))
+
+    def _line(self, line: str, speaker: str) -> str:
+        if not line.startswith("{"):
+            return self.text(line, speaker)
+        try:
+            told = json.loads(line)
+        except ValueError:  # Run Command has cut it off
+            return line
+        return json.dumps(told | {key: self.text(told[key], speaker) for key in SENTENCES if isinstance(told.get(key), str)})
+
+    def _command(self, found: re.Match[str], speaker: str) -> str:
+        given = found["arguments"].split()
+        if found["sudo"] or "--help" in given:
+            return found[0]
+        if "--through" in given:  # adopting a server works only on its own machine
+            return f"sudo {found[0]}"
+        return " ".join([found[0], *self._missing(found, speaker)])
+
+    def _missing(self, found: re.Match[str], speaker: str) -> Iterator[str]:
+        name, given = found["name"], found["arguments"].split()
+        instance = found["on"] or (speaker if found["here"] or name == "plan" else "")
+        wanted = [("--cluster", self.cluster if name != "clusters" else ""), ("--region", self.region)]
+        wanted += [("--instance", instance if name in (*ON_MEMBER, "status") else "")]
+        sent = name in ON_MEMBER or (name == "status" and (instance or {"--live", "--instance"} & {*given}))
+        wanted += [("--set", one) for one in self.overrides if not sent and name != "clusters"]
+        yield from (f"{flag} {for_shell(value)}" for flag, value in wanted if value and flag not in given)
+        if self.copies and name in OF_BUCKET and "--copies" not in given:
+            yield "--copies"
+
+    def error(self, error: ZkbootError) -> ZkbootError:
+        """The same error, changed."""
+        error.args = (self.text(str(error)),)
+        error.problem, error.next_step = self.text(error.problem), self.text(error.next_step)
+        return error
+
+    @contextmanager
+    def in_errors(self) -> Iterator[None]:
+        try:
+            yield
+        except ZkbootError as error:
+            self.error(error)
+            raise
+        except Ended as ended:
+            ended.left = self.text(ended.left)
+            raise
+
+
+AS_SAID = Place()  # on an instance
+
+
+def place_of(options: Namespace) -> Place:
+    if not getattr(options, "cluster", None):
+        return AS_SAID
+    overrides = tuple(secrets.without(f"{key}={value}") for key, value in options.set.items())
+    return Place(options.cluster, options.region or "", overrides, getattr(options, "copies", False))

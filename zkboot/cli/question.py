@@ -1,0 +1,87 @@
+"""Before `reseed`, `restore` or `create` asks for the cluster's name: whether it can be done at all, and what it costs."""
+
+from argparse import Namespace
+
+from zkboot.backup.source import source_of
+from zkboot.backup.store import Store
+from zkboot.errors import UnknownFact, ZkbootError
+from zkboot.loop.turn import plan
+from zkboot.model import Observation, Record, State
+from zkboot.operator import commands
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.losses import loses_nothing
+from zkboot.restore import moment
+from zkboot.restore.whole import Chosen
+from zkboot.settings.keys import Settings
+from zkboot.world import World
+
+COUNTER = (1 << 32) - 1  # the part of a zxid that counts within its epoch
+SESSIONS = "all sessions end"
+
+
+def expect_possible(options: Namespace, world: World, settings: Settings) -> None:
+    """Raise Refused if the command would refuse after the question. It checks all this again itself, and more."""
+    if not _is_answered(options, settings):
+        _expect_possible(world, settings, _look(world, settings), options.replace_live)
+
+
+def _is_answered(options: Namespace, settings: Settings) -> bool:
+    """Whether the operator has agreed already, so that nobody is asked."""
+    if operator := getattr(options, "operator", None):
+        return bool(operator.agreed)
+    return bool(options.confirm == settings.cluster)
+
+
+def _look(world: World, settings: Settings) -> Observation | None:
+    """None if nothing is known. Then the operator is asked all the same, and the command decides."""
+    try:
+        return plan(world, settings).observation
+    except UnknownFact:
+        return None
+
+
+def _expect_possible(world: World, settings: Settings, seen: Observation | None, live: bool) -> None:
+    if seen is None or not isinstance(seen.record, Record):
+        return
+    commands.expect_no_pause(world, settings)
+    goes_on = seen.record.intent is not None or seen.record.state is State.RESTORING  # the command may be typed again
+    if not (live or goes_on) and (serving := commands.may_serve(seen, seen.record)):
+        raise commands.Refused(f"{serving}: nothing was done. To replace it anyway, add --replace-live")
+
+
+def of_restore(options: Namespace, world: World, store: Store, settings: Settings, chosen: Chosen) -> str:
+    """The effect of a restore, and what is lost by it. Raises Refused."""
+    if not chosen.recorded or (_is_answered(options, settings) and not options.dry_run):
+        return chosen.effect
+    seen = _look(world, settings)
+    if not options.dry_run:
+        _expect_possible(world, settings, seen, options.replace_live)
+    if seen is None or not isinstance(seen.record, Record):
+        return f"{chosen.effect}. It is unknown how many later transactions are lost; {SESSIONS}"
+    if (source_of(chosen.source).cluster_id or chosen.manifest.cluster_id) != seen.record.cluster_id:
+        return f"{chosen.effect}. All present data leaves the ensemble, and {SESSIONS}"
+    if _is_proved_whole(world, seen, chosen):
+        return f"{chosen.effect}. No write is lost"
+    return f"{chosen.effect}. {_later(store, settings, seen.record.cluster_id, chosen.last)}, and {SESSIONS}"
+
+
+def _is_proved_whole(world: World, seen: Observation, chosen: Chosen) -> bool:
+    try:
+        return loses_nothing(ClusterView(seen), world.backups.backup(chosen.source))
+    except UnknownFact:
+        return False
+
+
+def _later(store: Store, settings: Settings, cluster_id: str, last: int) -> str:
+    """The bucket may lack the newest transactions, so its count is only the least."""
+    try:
+        end = moment.find(store, settings, moment.END, cluster_id, differed=True)
+        way = end.stream.way(last, end.last) if last < end.last else []
+    except ZkbootError as error:
+        return f"All later transactions leave the ensemble (their number is unknown: {error.problem})"
+    if way is None:
+        return "All transactions of the present history since then leave the ensemble"
+    count = sum(part.last - part.after for part in way if part.last & COUNTER)  # a gap ends before an epoch's first
+    if not count:
+        return "Writes that have not reached the bucket leave the ensemble"
+    return f"At least {count:,} later {'transaction leaves' if count == 1 else 'transactions leave'} the ensemble"

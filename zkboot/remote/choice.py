@@ -1,0 +1,60 @@
+"""Which member carries out a command. No I/O."""
+
+from collections.abc import Mapping
+
+from zkboot.errors import UsageError, ZkbootError
+from zkboot.model import Report, State
+from zkboot.remote.facts import FRESH, Facts, Member
+
+
+def named(facts: Facts, beginning: str) -> Member:
+    fitting = [member for member in facts.members if beginning and member.id.startswith(beginning)]
+    if len(fitting) != 1:
+        known = ", ".join(member.id for member in facts.members) or "none"
+        raise UsageError(f"--instance {beginning} does not name one instance of {facts.cluster}", f"choose one of: {known}")
+    return fitting[0]
+
+
+def suitable(facts: Facts) -> list[Member]:
+    """The best first: it is alive, has begun the command in progress, serves and does not lead."""
+    staying = [member for member in _staying(facts) if not member.observer]
+    if not staying:
+        raise ZkbootError(f"cluster {facts.cluster} has no instance that could do this", "raise the group's desired capacity")
+    record, begun = facts.record, ""
+    if record and (record.intent or record.state is not State.CREATED):
+        begun = record.intent.instance_id if record.intent else record.seed
+
+    def merit(one: Member) -> tuple[bool, ...]:
+        return one.state == "running", bool(one.metrics), one.id == begun, one.serves, "Tolerance" not in one.metrics
+
+    return sorted(staying, key=merit, reverse=True)
+
+
+def with_newest_data(facts: Facts, reports: Mapping[str, Report]) -> str:
+    """The instance from which a reseed loses least. Raises UsageError unless the reports say so.
+
+    Members that serve write no reports. So the reports count if the cluster has halted, or if all of them are fresh.
+    """
+    members = _staying(facts)
+    fresh = all(member.id in reports and facts.now - reports[member.id].modified < FRESH for member in members)
+    halted = any(member.metrics.get("Halted") for member in members)
+    if not (halted or fresh) or facts.record is None:
+        raise UsageError("it is not known which instance has the newest data", "name one with --instance; see `zkboot plan`")
+    # Of equal data the policy's choice comes first: a voter before an observer, a disk before an archive, the lowest id.
+    held = [
+        ((identity.generation, data.current_epoch, data.zxid, not member.observer, data is report.data), member.id)
+        for member in members
+        if (report := reports.get(member.id))
+        for identity, data in [
+            (report.identity, report.data),
+            *((one.identity, one) for one in report.archives if not one.damaged),
+        ]
+        if data and identity and identity.cluster_id == facts.record.cluster_id
+    ]
+    if not held:
+        raise UsageError("no instance has reported data to continue from", "`zkboot restore` continues from the backups")
+    return max(held, key=lambda one: one[0])[1]
+
+
+def _staying(facts: Facts) -> list[Member]:
+    return [member for member in facts.members if not member.lifecycle.startswith("Terminat")]
