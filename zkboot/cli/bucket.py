@@ -8,6 +8,7 @@ from contextlib import nullcontext
 from zkboot.backup.store import Store
 from zkboot.cli.command import FROM_ANYWHERE, Document, Group, OnMember, command, one_of, option
 from zkboot.cli.first_backup import with_first_backup
+from zkboot.cli.hints import place_of
 from zkboot.cli.repair import NEW_GENERATION, new_generation
 from zkboot.cli.shared import (
     advice_on_damage,
@@ -73,7 +74,7 @@ def backups(options: Namespace) -> int:
     store = bucket_of(settings)
     listed = table.read(store, settings.backup.prefix)
     listed = listed._replace(stream=learn(lambda: reach.of_backups(store, settings, listed.complete)))
-    print_as(options, listed, table.as_text, table.as_json)
+    print_as(options, listed, lambda told: place_of(options).text(table.as_text(told)), table.as_json)
     return FAILED if listed.unreadable else DONE
 
 
@@ -159,7 +160,7 @@ def history(options: Namespace) -> int:
     since = moment.point_of(options.since)
     settings, store, cluster_id = _past(options)
     told = history.read(store, settings, cluster_id, options.path, options.below, since)
-    print_as(options, told, lambda told: past.history(told, options.below, options.cluster), past.history_json)
+    print_as(options, told, lambda told: past.history(told, options.below, place_of(options)), past.history_json)
     return DONE if told.events else FAILED
 
 
@@ -258,6 +259,7 @@ def restore(options: Namespace) -> int:
     With --path, nothing stops: it shows how one znode and everything below it differ from what they were, asks, and writes the
     differences into the ensemble. If a client changes one of these znodes meanwhile, nothing is written.
     """
+    from zkboot.cli import question
     from zkboot.restore import whole
     from zkboot.restore.moment import Point, point_of
 
@@ -277,12 +279,11 @@ def restore(options: Namespace) -> int:
     asked = whole.Asked(options.name, point_of(options.before), options.adopt_cluster_id, end)
     with nothing_done(), advice_on_damage("nothing was done; zkboot backups lists the other backups"):
         chosen = whole.choose(world(settings), bucket_of(settings), settings, asked, speaker(options))
+        effect = question.of_restore(options, world(settings), bucket_of(settings), settings, chosen)
     if options.dry_run:
-        speaker(options)(f"without --dry-run, `zkboot restore` {chosen.effect}")
+        speaker(options)(f"without --dry-run, this command {effect}")
         return DONE
-    confirm(
-        options, settings, chosen.effect, f"{chosen.manifest.cluster_id} {chosen.last}", None if options.name else chosen.last
-    )
+    confirm(options, settings, effect, f"{chosen.manifest.cluster_id} {chosen.last}", None if options.name else chosen.last)
     return with_first_backup(options, lambda w, s, tell: whole.restore(w, s, tell, chosen, options.replace_live), chosen.done)
 
 

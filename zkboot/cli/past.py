@@ -5,13 +5,13 @@ Clients wrote the paths and the data. So in text, characters that would control 
 
 import base64
 import json
-import shlex
 from typing import NamedTuple
 
+from zkboot.cli.hints import AS_SAID, Place
 from zkboot.restore.history import Event, History
 from zkboot.restore.moment import Moment
 from zkboot.restore.top import Top
-from zkboot.text import instant_in_ms, mib, readable, span, table
+from zkboot.text import for_shell, instant_in_ms, mib, readable, span, table
 from zkboot.zookeeper.znodes import Znode
 
 KEPT = "\n\t"  # in data
@@ -33,7 +33,7 @@ def seen(path: str, found: Moment, tree: dict[str, Znode]) -> Seen:
     return Seen(path, found, tree.get(path), tuple(sorted(name for name in children if "/" not in name)))
 
 
-def history(told: History, below: bool, cluster: str | None = None) -> str:
+def history(told: History, below: bool, place: Place = AS_SAID) -> str:
     path, backup = readable(told.path), told.whole.manifest.name
     gap = f", because {told.whole.gap}" if told.whole.gap else ""
     until = f"The bucket has all changes up to {span(told.whole.age)} ago{gap}."
@@ -47,8 +47,8 @@ def history(told: History, below: bool, cluster: str | None = None) -> str:
         lines.append(f"From before backup {backup}, only the first and the last change of each znode are known.")
     lines.append(until)
     if last.what != "created":
-        again = f"zkboot show {shlex.quote(readable(last.path))} --before 0x{last.zxid:x}"
-        lines.append(f"As it was before the last change: {again}{f' --cluster {cluster}' if cluster else ''}")
+        again = f"zkboot show {for_shell(last.path)} --before 0x{last.zxid:x}"
+        lines.append(f"As it was before the last change: {place.text(again)}")
     return "\n".join(lines)
 
 

@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, TypeVar
 
 from zkboot import files
 from zkboot.backup.store import Store
-from zkboot.errors import Damaged, Denied, Ended, SettingsError, UsageError, ZkbootError, if_ended
+from zkboot.cli.hints import place_of
+from zkboot.errors import Damaged, Ended, SettingsError, UsageError, ZkbootError, if_ended
 from zkboot.host.clock import NodeClock
 from zkboot.loop import say
 from zkboot.loop.lock import node_lock
@@ -194,7 +195,8 @@ def error_line(error: ZkbootError, as_json: bool) -> str:
 
 
 def speaker(options: argparse.Namespace) -> say.Say:
-    return say.Say(sys.stdout, say.as_json if options.json else say.as_text)
+    write, place = say.as_json if options.json else say.as_text, place_of(options)
+    return say.Say(sys.stdout, lambda now, sentence, facts: write(now, place.text(sentence), facts))
 
 
 def confirm(options: argparse.Namespace, settings: Settings, effect: str, plan: str = "", last: int | None = None) -> None:
@@ -210,7 +212,8 @@ def confirm(options: argparse.Namespace, settings: Settings, effect: str, plan: 
     if not typed and sys.stdin.isatty():
         typed = ask(f"`zkboot {options.command}` {effect}.\nType the cluster's name to go on: ")
     if typed.strip() != settings.cluster:
-        raise UsageError("nothing was done:", f"to confirm, give the cluster's name: --confirm {settings.cluster}")
+        wrong = f" you typed {typed.strip()!r}, but the cluster is {settings.cluster}" if typed.strip() else ""
+        raise UsageError(f"nothing was done:{wrong}", f"to confirm, give the cluster's name: --confirm {settings.cluster}")
 
 
 def ask(question: str) -> str:
@@ -240,13 +243,3 @@ def advice_on_damage(advice: str) -> Iterator[None]:
         yield
     except Damaged as damage:
         raise Damaged(str(damage), advice) from damage
-
-
-@contextmanager
-def own_credentials() -> Iterator[None]:
-    """On an operator's machine, a missing permission is not one of the instance's role."""
-    try:
-        yield
-    except Denied as error:
-        advice = "your credentials need this permission (docs/remote.md lists the policies)"
-        raise Denied(error.problem, advice) from error
