@@ -188,8 +188,7 @@ def bucket_deleted(scene: Scene) -> End:
     scene.bucket.keys.clear()
     s3.put_bucket_versioning(BUCKET, "Enabled")
     scene.stream_was_interrupted = scene.bucket_was_deleted = True
-    if any(scene.region.ec2_state(machine) != "running" for machine in scene.zk.machines.values()):
-        scene.excuse()  # their last reports are gone
+    scene.excuse()  # without the record, last reports and members prove nothing
     return None
 
 
