@@ -30,7 +30,7 @@ SETTINGS = {
 }
 BACKUPS = (600.0, 1200.0)  # seconds: the longest that the image's timer takes, after a boot and between two checks
 HOOKS = 900  # seconds, as in the stack
-DISK = "128m"
+DISK = "192m"  # a restore wants 128 MiB free
 LONG = 300.0  # seconds
 MOMENT = 20.0  # seconds until the next event begins although its moment has not come
 
