@@ -192,3 +192,27 @@ def test_a_command_tells_of_data_that_came_back_while_it_waited(directed: Direct
     directed.wait(lambda: directed.record().generation == 2, "the command names its seed")
     assert any(f"newer data of {back.id}" in text for text in said), "\n".join(said)
     directed.ends_well()
+
+
+@pytest.mark.parametrize("left", [1, 3])
+def test_a_reseed_goes_on_from_the_disks_if_the_bucket_and_then_the_quorum_are_lost(directed: Director, left: int) -> None:
+    sim, nodes = directed.sim, directed.grow(3)
+    for node in nodes:
+        sim.power_off(node)
+    for listed in sim.bucket.list(""):
+        sim.bucket.delete(listed.key)
+    sim.ledger.records.clear()
+    directed.terminate(*nodes[left:])
+    for node in nodes[1:left]:
+        sim.boot(node)
+    if left > 1:
+        directed.run(30)
+        sim.type_in(nodes[1], "reseed")
+        directed.run(10)
+        assert any(f"no report came from {nodes[0].id}" in line for line in sim.story) and not records.exists(sim.bucket, "c")
+    sim.boot(nodes[0])
+    directed.run(60)
+    (named,) = [node for node in nodes if f"`zkboot reseed` on {node.id} " in nodes[0].said]
+    sim.type_in(named, "reseed")
+    directed.wait(lambda: directed.leads(named) and directed.record().generation == 2, "it leads", 120)
+    directed.ends_well()

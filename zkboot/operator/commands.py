@@ -21,6 +21,7 @@ from zkboot.loop.repeat import bootstrap
 from zkboot.loop.rest import LISTING, wait_until
 from zkboot.loop.turn import Say, Turn, turn
 from zkboot.model import Action, Change, Decision, DiskState, Holds, Intent, Observation, Quorum, Record, Report, State, Unknown
+from zkboot.policy import lost_record
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.losses import loses_nothing
 from zkboot.policy.terms import ACCEPTED, rank
@@ -48,7 +49,10 @@ def replace(world: World, settings: Settings, say: Say, command: str, live: bool
         found = observe(world, settings, Notes(world))
     if source and under_way(found.observation, source):
         return bootstrap(world, settings, say)
-    record = intend(world, settings, found, command, live, source)
+    if command == "reseed" and found.observation.record is None:
+        record = intend_without_record(world, settings, found.observation)
+    else:
+        record = intend(world, settings, found, command, live, source)
     with say_how_to_cancel(command):
         carry_out(world, settings, say, record, found.observation)
     with if_ended("the next turn goes on from here"):
@@ -142,6 +146,18 @@ def intend(world: World, settings: Settings, found: Seen, command: str, live: bo
                     f"nothing was done, because another node has just changed the record: run the command again ({error})"
                 ) from error
     return record
+
+
+def intend_without_record(world: World, settings: Settings, seen: Observation) -> Record:
+    """Write the record again from the disks, with the intent to reseed: the quorum was lost before it could do so."""
+    view = ClusterView(seen)
+    if refusal := lost_record.why_no_reseed(view, world.store.secret(settings.aws.witness)):
+        raise Refused(f"nothing was done: cluster {settings.cluster} has no record, and {refusal}")
+    with step("intend"), say_how_to_cancel("reseed"):
+        try:
+            return records.create(world.store, settings.cluster, lost_record.for_reseed(view))[0]
+        except Stale as error:
+            raise Refused(f"nothing was done, because another node has just written the record ({error})") from error
 
 
 def may_serve(seen: Observation, record: Record) -> str:

@@ -3,16 +3,19 @@
 from zkboot.model import Action, Decision, DiskState, State
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.conflicts import versions
+from zkboot.policy.lost_record import newest_disk
 from zkboot.policy.shared import TERMINATING, halt, say
 from zkboot.policy.terms import ACCEPTED, PARAMETER
 
 
 def halt_record_lost(w: ClusterView) -> Decision:
     deleted = "If that cluster was deleted on purpose, delete the parameter too: a new, empty cluster then begins. Else the"
+    best = newest_disk(w)
     return halt(
         f"cluster {w.seen.cluster} has no record, but there is {remains(w)}. {deleted if only_parameter_left(w) else 'The'} "
         "record is lost, and zkboot never creates a cluster over existing data. An operator must choose:",
         f"put the record back: {versions(w)}",
+        *([f"if the bucket has no version of it, `zkboot reseed` on {best} continues from the newest disk"] if best else []),
         "if only backups are left, or this is a new region, run `zkboot restore --adopt-cluster-id` on one node: "
         "it continues from the newest backup",
         *filter(None, [adopting(w, "if ")]),
