@@ -41,9 +41,17 @@ WELL, OLD = cluster(), cluster(outdated=True)
 REFRESHING = OLD._replace(refreshes=(Refresh("InProgress", 33, "", 900),))
 WORSE = "waiting: server 4 is the first with a new image, and not as good as the others: its tree differs. It stays out"
 CRASHES = "waiting: the server has ended soon after each of its last 5 starts"
+CROWDED = cluster(LEADS | {"ZoneMajority": 1}, FOLLOWS, FOLLOWS)
+NO_CAPACITY = Activity("Launching a new EC2 instance", "Failed", "no capacity", 900)
+NAMELESS = LEADS | {"DnsFailure": 181, "DnsError": "denied"}
 # The facts, the health, what a wait is for, and the obstacle.
 CASES = {
     "well": (WELL, "healthy", "", ""),
+    "two voters in one zone": (CROWDED, "healthy", "in one zone", ""),
+    "the third zone is full": (CROWDED._replace(activities=(NO_CAPACITY,)), "healthy", "in one zone", "no capacity"),
+    "no rebalancing": (CROWDED._replace(rebalances=False), "healthy", "in one zone", "AZRebalance is suspended"),
+    "Route 53 has just failed": (cluster(NAMELESS | {"DnsFailure": 1}, FOLLOWS, FOLLOWS), "healthy", "DNS records", ""),
+    "Route 53 stays away": (cluster(NAMELESS, FOLLOWS, FOLLOWS), "healthy", "DNS records", "DNS records: denied"),
     "no fresh metrics": (cluster({}, {}, {}), "unknown", "unknown", ""),
     "none of the leader": (cluster({}, FOLLOWS, FOLLOWS), "unknown", "unknown", ""),
     "none of a follower": (cluster(LEADS, FOLLOWS, {}), "degraded", "degraded", ""),

@@ -12,10 +12,11 @@ from zkboot.remote.clusters import Cluster
 from zkboot.remote.facts import Facts, Member
 from zkboot.text import readable, span, table
 
-WARNINGS = {  # by the metric that is 1
+WARNINGS = {  # by the metric that is above 0
     "Impaired": "a server is stuck, was just restarted for that, or its tree differs",
     "DrillFailed": "the last test restore failed",
     "ZoneMajority": "the loss of one zone would end the quorum",
+    "DnsFailure": "the DNS records cannot be updated",
 }
 
 

@@ -79,6 +79,7 @@ class Facts(NamedTuple):
     tls_steps: int = 0  # how often the servers must still restart until they use TLS as the settings ask
     tls_holdouts: tuple[str, ...] = ()  # members that will not do that by themselves
     recorded: float = 0.0  # when the record was last written
+    rebalances: bool = True  # Auto Scaling may move instances of the voters' group to other zones
     versions: tuple[str, ...] = ()  # of the members' images
     unknown: tuple[str, ...] = ()  # the calls that have failed, and whose facts are missing here
 
@@ -141,6 +142,11 @@ def gather(settings: Settings) -> Facts:
         activities=tuple(sorted((one for name in names for one in _activities(settings, name)), key=lambda one: -one.time)),
         tls_steps=tls.refreshes,
         tls_holdouts=tuple(i for i, report in reports.items() if i in members and report.tls_wish != WANTED_LEVEL[tls.wish]),
+        rebalances=not any(
+            one["ProcessName"] == "AZRebalance" and not group["AutoScalingGroupName"].endswith(OBSERVERS)
+            for group in found[cluster]
+            for one in group.get("SuspendedProcesses", ())
+        ),
         recorded=max((entry.modified for entry in store.list(records.record_key(cluster))), default=0.0),
     )
     late = (member for member in facts.members if not member.metrics and facts.launching_for(member) > MUTE)

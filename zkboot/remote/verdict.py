@@ -12,6 +12,8 @@ from zkboot.remote.facts import Facts, Member
 REFRESHING = ("Pending", "InProgress", "Baking", "Cancelling", "RollbackInProgress")
 LAUNCH_FIRST = "MinHealthyPercentage=100,MaxHealthyPercentage=110"  # without these, AWS terminates a member first
 NO_BUCKET = 300.0  # seconds after its launch by which an instance reads the bucket; a new role needs some of them
+NO_DNS = 180.0  # seconds for which the leader may fail to update the DNS records: Route 53 throttles, and a new role needs time
+CROWDED = "most voters are in one zone, until Auto Scaling has moved one"
 # Words of a member's reason for waiting.
 WORSE, CRASHES = "not as good as the others", "the server has ended soon after"
 IN_A_ROW = 3  # metrics in which a canary must be worse; an election or a burst of writes can spoil one comparison
@@ -99,7 +101,8 @@ def awaited(facts: Facts) -> list[str]:
     leader = of_ensemble(facts)
     if leader["Decision"] != "healthy" or max([facts.recorded, *(one.time for one in facts.activities)]) > leader["Time"]:
         return ["the leader has not confirmed the last change yet"]
-    return []
+    unfinished = {"DnsFailure": "the DNS records are not up to date", "ZoneMajority": CROWDED}
+    return [what for metric, what in unfinished.items() if leader.get(metric)]
 
 
 def obstacles(facts: Facts, since: float = 0.0, halts_since: float = 0.0, patience: float = 0.0) -> Iterator[ZkbootError]:
@@ -122,8 +125,15 @@ def obstacles(facts: Facts, since: float = 0.0, halts_since: float = 0.0, patien
             "(endpoints, NAT or http_proxy), or the image may not know a setting"
         )
         yield ZkbootError(f"{instance} has sent no log message since its launch", cure)
+    leader = of_ensemble(facts)
+    if leader.get("DnsFailure", 0) > NO_DNS and facts.desired:
+        cure = "give the subnets a way to Route 53 (an endpoint, NAT or http_proxy), and let the role change the records"
+        yield ZkbootError(f"the leader cannot update the DNS records: {leader.get('DnsError')}", cure)
+    if not facts.rebalances and CROWDED in awaited(facts):
+        cure = "apply the Terraform module of this version, with adopting = false; or scale up by one, and back"
+        yield ZkbootError("most voters stay in one zone, because the group's process AZRebalance is suspended", cure)
     refreshing = any(refresh.status in REFRESHING for refresh in facts.refreshes)
-    if refreshing or any(group_changes(facts.members, facts.desired)):
+    if refreshing or leader.get("ZoneMajority") or any(group_changes(facts.members, facts.desired)):
         yield from _failed_launches(facts, max([since, *(refresh.began for refresh in facts.refreshes)]), patience, logs)
     if refreshing or any(member.lifecycle != "InService" for member in facts.members):
         return
