@@ -1,7 +1,11 @@
 """An operator gives applications their own certificates, on real servers."""
 
+import os
+import re
 import subprocess
+import time
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from kazoo.exceptions import KazooException, NoAuthError
@@ -16,7 +20,9 @@ from tests.lab.region import BUCKET
 from tests.lab.settings import PATIENT, merged, zookeeper_home
 from tests.remote.laptop import CLUSTER, Account, Agents, account, zkboot
 from tests.scenarios.story import LONG
+from zkboot.tls import parameters
 
+PASSWORD = "of-the-stores"
 CONFIRM = ("--confirm", CLUSTER)
 
 
@@ -79,6 +85,7 @@ def test_a_revoked_certificate_is_refused_and_the_others_are_untouched(region: A
     region.client("s3").delete_object(Bucket=BUCKET, Key=f"control/{CLUSTER}/clients.json")
     done("reload")
     zk.wait_until(lambda: zk.living[0].said("clients.json was missing"), "the member writes the list again", LONG)
+    assert zk.living[0].said("client certificates revoked: .*shared") and zk.living[0].said("certificates accepted: .*solr")
     assert gets_in(zk, solr) and not gets_in(zk, kafka) and not gets_in(zk, shared)
     assert [line.split()[0] for line in done("client", "list").splitlines()] == ["name", "kafka", "solr"]
     assert len(checked(done("client", "list", "--json"), "clients", CLOSED)[0]["clients"]) == 2
@@ -87,7 +94,9 @@ def test_a_revoked_certificate_is_refused_and_the_others_are_untouched(region: A
 def in_java(zk: Group, options: dict[str, object], *lines: str) -> str:
     """The output of ZooKeeper's own client, with the flags that docs/clients.md names."""
     flags = ["client.secure=true", "clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty"]
-    flags += [f"ssl.{store}.location={options['certfile']}" for store in ("keyStore", "trustStore")]
+    for store in ("keyStore", "trustStore"):
+        flags += [f"ssl.{store}.location={options.get(store) or options['certfile']}"]
+        flags += [f"ssl.{store}.password={PASSWORD}"] * (store in options)
     java = ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{zookeeper_home()}/lib/*", *(f"-Dzookeeper.{flag}" for flag in flags)]
     asked, typed = [*java, "org.apache.zookeeper.ZooKeeperMain", "-server", zk.living[0].address], "\n".join([*lines, "quit\n"])
     ended = subprocess.run(asked, input=typed, capture_output=True, text=True, timeout=LONG, check=False)
@@ -113,3 +122,24 @@ def test_the_java_client_has_its_own_identity_until_it_is_revoked(region: Accoun
         assert "for-all" not in said and "KeeperErrorCode" in said
         said = in_java(zk, other, "get /open", "get /kafka")
         assert "for-all" in said and "Insufficient permission : /kafka" in said
+
+
+def as_in_the_manual(page: str, holding: str, folder: Path) -> None:
+    """Run the block of commands that has this text."""
+    blocks = re.findall(r"(?:^    .*\n)+", (Path(__file__).parents[2] / "docs" / page).read_text(), re.MULTILINE)
+    (block,) = (block for block in blocks if holding in block)
+    subprocess.run(["sh", "-ec", block], cwd=folder, env=os.environ | {"STORE_PASSWORD": PASSWORD}, check=True, timeout=LONG)
+
+
+@pytest.mark.long
+def test_the_manuals_stores_for_java_work_during_a_rotation(region: Account, tmp_path: Path) -> None:
+    zk = region.cluster(1, settings=merged(PATIENT, {"zookeeper": {"tls": "required"}}))
+    zk.wait_until(lambda: zk.in_service(1), "it serves", LONG)
+    old = parameters.of_text(secret(zk, "ca"), CLUSTER, "ca")
+    new = parameters.new(CLUSTER, time.time())
+    for known in (old.known + new.known, new.known + old.known):  # the server's CA is the first of two, then the second
+        both = parameters.Authorities(known)
+        (tmp_path / "client.pem").write_text(parameters.client_file(both, time.time(), old.of(parameters.CLIENTS)[0]))
+        as_in_the_manual("clients.md", "keytool", tmp_path)
+        stores: dict[str, object] = {"keyStore": tmp_path / "keystore.p12", "trustStore": tmp_path / "truststore.p12"}
+        assert "[zkboot, zookeeper]" in in_java(zk, stores, "ls /")

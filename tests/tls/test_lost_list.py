@@ -89,7 +89,7 @@ def test_a_member_logs_the_names_and_writes_a_lost_list_again(zk: Cluster) -> No
     assert zk.first.tls.prepare(None) == "; client certificates revoked: shared; client certificates accepted: kafka"
     zk.lose_list()
     assert [client.name for client in operator.listed(zk.store, zk.name)] == ["kafka"]
-    assert zk.first.tls.prepare(None) == f"; control/{zk.name}/clients.json was missing, and is written again"
+    assert zk.first.tls.prepare(None) == f"; WARNING: control/{zk.name}/clients.json was missing, and is written again"
     assert trusted(zk.first) == ONLY_KAFKA and zk.in_bucket() == (["kafka"], False)
     assert zk.first.tls.prepare(None) == ""
 

@@ -192,7 +192,7 @@ def test_an_operator_is_told_in_time_that_the_authorities_end(node: Machine, ssm
         node.time = NOW + (authority.AUTHORITY_DAYS - left) * DAY
         seen[left] = str(learn(lambda: node.tls.prepare(None))), tls_folder.days(str(node.conf), node.time)
     assert seen[100] == ("", 30.0)
-    assert seen[70] == ("; the CAs expire on 2037-01-12: run `zkboot authority renew`", 10.0)
+    assert seen[70] == ("; WARNING: the CAs expire on 2037-01-12: run `zkboot authority renew`", 10.0)
     assert "if this node's clock is right (chronyc tracking), run `zkboot authority renew`" in seen[0][0]
 
 

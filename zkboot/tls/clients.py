@@ -114,10 +114,12 @@ def follow(store: Store, cluster: str, memory: str) -> tuple[Accepted, str]:
     try:
         if accepted != stored and words:
             etag = write(store, cluster, accepted)
-            said += f"; {key_of(cluster)} {'had a revoked certificate' if stored else 'was missing'}, and is written again"
+            said += (
+                f"; WARNING: {key_of(cluster)} {'had a revoked certificate' if stored else 'was missing'}, and is written again"
+            )
         ledger.add(store, cluster, known, words)
     except (Stale, UnknownFact) as error:
-        etag, said = "", f"{said}; the list of client certificates is not stored safely yet: {error}"
+        etag, said = "", f"{said}; could not copy the list of client certificates: {error}"
     if words or etag:
         files.make_folder(os.path.dirname(memory))
         files.write(memory, json.dumps(_Seen(etag, sorted(words), accepted.marks)._asdict()))

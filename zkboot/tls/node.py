@@ -67,7 +67,7 @@ class NodeTls(Tls):
                 if held.ends <= self._clock.now():
                     raise UnknownFact(f"this node's certificate has expired, and there is no new one: {error}") from error
                 tls_folder.write(self._conf_dir, held._replace(level=level))
-                return f"; the present certificate stays in use, because of this error: {error}"
+                return f"; WARNING: the present certificate stays in use, because of this error: {error}"
 
     def to_connect(self) -> Mapping[str, Any]:
         with files.unknown_on_error():
@@ -123,7 +123,7 @@ class NodeTls(Tls):
         with step("write certificate"):
             tls_folder.write(self._conf_dir, held, contents)
         due = authorities.renew_by - now < parameters.LIFE / 2
-        return said + (f"; the CAs expire on {ended}: run `zkboot authority renew`" if due else "")
+        return said + (f"; WARNING: the CAs expire on {ended}: run `zkboot authority renew`" if due else "")
 
     def _names(self) -> tuple[str, ...]:
         """This server's names in DNS."""
