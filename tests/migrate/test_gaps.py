@@ -57,7 +57,7 @@ def test_a_new_epoch_must_continue_the_tree(tmp_path: Path, kind: int, path: str
     [
         ("currentEpoch", "1", ""),
         ("currentEpoch", "2", "warned: currentEpoch is 2"),
-        ("snapshot.100000007", "", "warned: no log begins after snapshot.100000007"),
+        ("snapshot.100000007", "", "warned: no log begins after snapshot.100000007: --data-log-dir"),
         ("snapshot.100000009", "", "refused: the newest data is missing"),
         ("log.100000008", "", "warned: has no transaction"),
         ("log.100000020", "", "refused: the log before it is missing"),

@@ -15,8 +15,11 @@ from tests.integration.servers import IDENTITY, Machine, machines
 from tests.stream.bucket import BACKUPS, STREAMS, Bucket, back_up, records, ship
 from tests.stream.life import ROOT, Life
 from zkboot import files
+from zkboot.backup import catalogue
 from zkboot.backup.manifest import Manifest
+from zkboot.cli import past
 from zkboot.errors import Halted, UsageError
+from zkboot.migrate import gaps, inputs
 from zkboot.restore import export, history, moment, top, unpack, unpacked
 from zkboot.restore.unpack import NodeBackups
 from zkboot.settings.keys import Backup
@@ -47,6 +50,11 @@ def kept(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kept]:
             zk.create("/null", None)
             life.live(zk, 700)
             first = back_up(bucket, machine.data)
+            for path in ("/tree/early", "/tree/a/b"):
+                zk.create(path, makepath=True)
+            zk.delete("/tree/early")
+            zk.create("/tree/c")
+            zk.delete("/tree", recursive=True)
             life.live(zk, 700)
             second = back_up(bucket, machine.data)
             life.live(zk, 700)
@@ -132,6 +140,14 @@ def test_the_changes_of_one_transaction_keep_their_order(kept: Kept) -> None:
     assert [event.what for event in told.events] == ["created", "deleted", "created", "changed"]
 
 
+@pytest.mark.parametrize("below", [False, True])
+def test_the_hint_after_a_recursive_delete_leads_to_the_whole_subtree(kept: Kept, below: bool) -> None:
+    hint = past.history(history.read(kept.bucket, kept.settings, IDENTITY.cluster_id, "/tree", below), below).splitlines()[-1]
+    found = moment.find(kept.bucket, kept.settings, moment.point_of(hint.split()[-1]), IDENTITY.cluster_id)
+    assert set(moment.znodes_at(kept.bucket, kept.settings, found, "/tree")) == {"/tree", "/tree/a", "/tree/a/b", "/tree/c"}
+    assert "deleted it and 3 znodes below it" in hint
+
+
 def test_a_damaged_stream_is_given_up_once_and_its_backup_stays_good(kept: Kept, tmp_path: Path) -> None:
     bucket = Bucket()
     bucket.objects, bucket.written = dict(kept.bucket.objects), dict(kept.bucket.written)
@@ -180,6 +196,19 @@ def test_a_moment_is_written_into_a_folder(kept: Kept, tmp_path: Path, monkeypat
         export.write(*asked)
     found = contents.Reader(str(tmp_path), str(tmp_path), 1 << 20).read()
     assert (found.zxid, found.damage) == (kept.last - 10, "") and len(list(tmp_path.glob("*/log.*"))) > 4
+    given = inputs.find(str(tmp_path), None, str(tmp_path / "unused"))
+    assert not list(gaps.at_the_end(given, found.zxid)), "`import` knows that nothing is missing"
+    max(tmp_path.glob("*/log.*")).unlink()
+    assert list(gaps.at_the_end(given, found.zxid))
+
+
+def test_a_folder_comes_with_what_its_server_needs(kept: Kept, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    said: list[str] = []
+    export.write(kept.bucket, kept.settings, IDENTITY.cluster_id, kept.first.name, None, f"{tmp_path}/plain", said.append)
+    assert len(said) == 1
+    monkeypatch.setattr(catalogue, "load", lambda *_: kept.first._replace(largest=3_000_000, extended_types=True))
+    export.write(kept.bucket, kept.settings, IDENTITY.cluster_id, kept.first.name, None, f"{tmp_path}/more", said.append)
+    assert "-Djute.maxbuffer=3145728" in said[2] and "-Dzookeeper.extendedTypesEnabled=true" in said[3]
 
 
 def test_a_restore_that_cannot_fit_halts_with_its_true_size(kept: Kept, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -158,3 +158,12 @@ def test_an_archive_that_is_larger_than_the_disk(tmp_path: Path, monkeypatch: py
     for path in (archive(tmp_path, ("log.1", bytes(200_000))), tmp_path / "log.1.gz"):
         with pytest.raises(NoRoom, match=r"needs more room than .*node.state_dir"):
             find(path)
+
+
+def test_a_compressed_file_that_cannot_be_loaded_here_fills_no_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(files, "room", lambda folder: inputs.SPARE + 20_000_000)
+    packed = tmp_path / "snapshot.5.gz"
+    packed.write_bytes(gzip.compress(write_snapshot(tmp_path / "plain", 5, data=bytes(10_000_000)).read_bytes(), 1))
+    with pytest.raises(NoRoom):
+        inputs.find(str(packed), None, str(tmp_path / "given"))
+    assert not list((tmp_path / "given").iterdir())

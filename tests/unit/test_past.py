@@ -43,3 +43,9 @@ def test_json_has_the_bytes() -> None:
     assert base64.b64decode(told["data"]) == b"\xff\0" and told["children"] == ["c"] and told["zxid"] == "0x500000031"
     none = json.loads(past.show_json(past.seen("/b", AT, {})))
     assert none["data"] is None and none["path"] == "/b"
+
+
+def test_many_children_are_cut_in_text_alone() -> None:
+    told = past.seen("/b", AT, {path: znode(b"") for path in ("/b", *(f"/b/{number}" for number in range(20_000)))})
+    assert len(past.show(told)) < 2000 and "and 19,900 more; --json lists all" in past.show(told)
+    assert len(json.loads(past.show_json(told))["children"]) == 20_000

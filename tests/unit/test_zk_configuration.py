@@ -228,3 +228,17 @@ def test_a_unit_that_neither_runs_nor_stands_still_is_unknown(state: str) -> Non
 def test_a_machine_without_the_unit_needs_other_settings() -> None:
     with pytest.raises(SettingsError, match=r"^node\.service: there is no zookeeper\.service on this machine"):
         service.parse_show("LoadState=not-found\nActiveState=inactive\n", 100.0)
+
+
+@pytest.mark.parametrize(
+    ("text", "found"),
+    [
+        ("a=one,\\\n    two\nb=3", {"a": "one,two", "b": "3"}),
+        ("a=one,\\\r\n\t#two\\\r\n three\r\nb=3\\", {"a": "one,#twothree", "b": "3"}),
+        ("# a comment \\\nb=3", {"b": "3"}),
+        ("a=C\\:\\\\\nb=\\u0033", {"a": "C:\\", "b": "3"}),
+        ("a=1\\\n\nb 3", {"a": "1", "b": "3"}),
+    ],
+)
+def test_lines_go_on_and_are_escaped_as_in_java(text: str, found: dict[str, str]) -> None:
+    assert configuration.properties(text) == found

@@ -150,7 +150,7 @@ WHOLE = own(b"data")
 UNLOADABLE = {
     "the znode /a/b without its parent": tree(*WHOLE, znode("/a/b")),
     "the znode /zookeeper/x/y without its parent": tree(*WHOLE[:4], znode("/zookeeper/x/y"), WHOLE[4]),
-    "the snapshot ends in the middle": tree(*WHOLE)[:-50],
+    r"the length \d+ is wrong": tree(*WHOLE)[:-50],
     "neither a znode nor the end of the tree": tree(*WHOLE)[:-5] + text(""),
 }
 
@@ -250,7 +250,7 @@ def test_transactions_seen_twice_are_no_damage(tmp_path: Path) -> None:
     assert (read(tmp_path).zxid, read(tmp_path).damage) == (E2 + 3, "")
 
 
-@pytest.mark.parametrize("content", [b"", UNLOADABLE["the snapshot ends in the middle"]], ids=["checksum", "tree"])
+@pytest.mark.parametrize("content", [b"", UNLOADABLE[r"the length \d+ is wrong"]], ids=["checksum", "tree"])
 def test_a_damaged_newest_snapshot_falls_back_to_an_older_one(tmp_path: Path, content: bytes) -> None:
     folder = made(tmp_path)
     path = write_snapshot(folder, E1 + 7, E1 + 8, content=content)

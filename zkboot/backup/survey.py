@@ -23,6 +23,8 @@ TAIL_ATTEMPTS = 40  # to read the end of a log while a server writes it
 PAUSE = 0.05  # seconds
 AHEAD_SECONDS = 30.0  # how long a server may take to write all acknowledged transactions into its log
 
+Known = dict[tuple[str, int, int], Damaged]  # damaged snapshots, by path, size and time: none is read twice
+
 
 class Source(NamedTuple):
     """The folders of the snapshots and of the logs. `largest` is the longest payload of a record, in bytes."""
@@ -73,11 +75,11 @@ def following(snapshot: int, logs: list[formats.Named]) -> list[formats.Named]:
 def _consistent(source: Source, wanted: int, opened: ExitStack) -> Survey:
     deadline = time.monotonic() + AHEAD_SECONDS
     attempt = 0
-    passed_over = dict[int, Damaged]()
+    passed_over, damaged = dict[int, Damaged](), Known()
     while True:
         with ExitStack() as tried:
             try:
-                found = _attempt(source, wanted, passed_over, tried)
+                found = _attempt(source, wanted, passed_over, damaged, tried)
                 if found.last >= wanted:
                     opened.push(tried.pop_all())
                     return found
@@ -101,13 +103,13 @@ def _consistent(source: Source, wanted: int, opened: ExitStack) -> Survey:
         time.sleep(PAUSE)
 
 
-def _attempt(source: Source, wanted: int, passed_over: Mapping[int, Damaged], opened: ExitStack) -> Survey:
+def _attempt(source: Source, wanted: int, passed_over: Mapping[int, Damaged], damaged: Known, opened: ExitStack) -> Survey:
     """Try once to find a consistent set.
 
     Looks for snapshots first: a server deletes a snapshot before the logs that follow it.
     """
     sequence = Sequence(source.largest)
-    snapshot = _newest_snapshot(source, sequence, passed_over, opened)
+    snapshot = _newest_snapshot(source, sequence, passed_over, damaged, opened)
     parts = [snapshot]
     logs = following(sequence.first, _named(source.logs, formats.LOG))
     for log in logs:
@@ -118,19 +120,22 @@ def _attempt(source: Source, wanted: int, passed_over: Mapping[int, Damaged], op
     return Survey(tuple(parts), sequence)
 
 
-def _newest_snapshot(source: Source, sequence: Sequence, passed_over: Mapping[int, Damaged], opened: ExitStack) -> Part:
+def _newest_snapshot(
+    source: Source, sequence: Sequence, passed_over: Mapping[int, Damaged], damaged: Known, opened: ExitStack
+) -> Part:
     damage, lost = None, list[int]()
     for zxid, path in reversed(_named(source.snapshots, formats.SNAPSHOT)):
         descriptor = _open(path, opened)
         fcntl.flock(descriptor, fcntl.LOCK_SH)  # `stream.purge` then leaves it, and the logs after it
-        size = os.fstat(descriptor).st_size
+        stat = os.fstat(descriptor)
+        size, same = stat.st_size, (path, stat.st_size, stat.st_mtime_ns)
         try:
-            if zxid in passed_over:
-                raise passed_over[zxid]
+            if known := passed_over.get(zxid) or damaged.get(same):
+                raise known
             with _reading(descriptor, 0) as file:
                 found = formats.verify_snapshot(file, path, size, source.largest)
         except Damaged as error:  # an older snapshot with more logs is as good
-            damage = damage or error
+            damage, damaged[same] = damage or error, error
             if formats.is_sealed(path):  # a snapshot without a seal is being written, or the power failed while it was written
                 lost.append(zxid)
             continue

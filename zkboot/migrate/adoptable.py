@@ -178,13 +178,14 @@ def of_the_others(settings: Settings, members: Configuration, tls: Mapping[str, 
     """
     port, timing = settings.zookeeper.client_port, settings.timing
     endpoints = [(s.address, port) for s in members.servers]
-    for (address, _), said in fourletter.send_word(b"srvr", endpoints, timing.ask_timeout).items():
+    briefly = fourletter.send_word(b"srvr", endpoints, timing.ask_timeout)
+    for (address, _), said in briefly.items():
         if () < (version := startable.version_in(said or "")) < OLDEST_BESIDE:
             yield f"{address} runs ZooKeeper {'.'.join(map(str, version))}: upgrade it to 3.8 or newer"
     answers = fourletter.send_word(b"mntr", endpoints, timing.ask_timeout)
     unfit = []
     for server in members.servers:
-        said = answers[server.address, port]
+        said = answers[server.address, port] or briefly[server.address, port]  # a busy server's `mntr` may be late
         if said is None or fourletter.NOT_SERVING in said:
             continue  # this node's own server is stopped for the adoption
         if (

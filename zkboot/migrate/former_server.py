@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from zkboot.errors import ZkbootError
+from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Configuration
 from zkboot.settings.keys import Node
 from zkboot.zookeeper import configuration, jvm, service
@@ -141,10 +141,12 @@ def units_that_start_it() -> list[str]:
 
 
 def _systemctl(*arguments: str) -> str:
+    command = ["systemctl", *arguments]
     try:
-        command = ["systemctl", *arguments]
         return subprocess.run(
             command, capture_output=True, text=True, timeout=service.SYSTEMCTL_SECONDS, check=False
         ).stdout.strip()
-    except (FileNotFoundError, subprocess.TimeoutExpired):
-        return ""
+    except FileNotFoundError:
+        return ""  # a machine without systemd
+    except subprocess.TimeoutExpired as error:
+        raise UnknownFact(f"`{shlex.join(command)}` gave no answer in {error.timeout:g} s", "run this again") from error

@@ -18,6 +18,7 @@ from zkboot.zookeeper.contents import CURRENT_EPOCH
 from zkboot.zookeeper.transactions import SET_DATA, Change, effect_of, header_of
 
 FIRST = (1, 1 << 32 | 1)  # the first zxid of a single server, and of an ensemble
+OTHER_FOLDER = "If the server has a dataLogDir, name it with --data-log-dir"
 
 
 def last_transaction(found: Given) -> str:
@@ -83,6 +84,8 @@ def at_the_end(found: Given, last: int) -> Iterator[str]:
     snapshot, logs = _named(found.snapshots, formats.SNAPSHOT)[-1], _named(found.logs, formats.LOG)
     if snapshot.zxid > last:
         raise Damaged(f"{snapshot.path} is incomplete, and the logs end before it: the newest data is missing")
+    if found.exported:
+        return
     if not logs:
         yield "a snapshot alone lacks all that was written after it"
         return
@@ -99,12 +102,15 @@ def at_the_end(found: Given, last: int) -> Iterator[str]:
             f"copy it again. If the original ends there too, drop that transaction in the copy: truncate -s {record.end} FILE",
         )
     if log.zxid <= snapshot.zxid:
-        yield f"no log begins after {os.path.basename(snapshot.path)}: if clients wrote after that snapshot, a log is missing"
+        yield (
+            f"no log begins after {os.path.basename(snapshot.path)}: if clients wrote after that snapshot, a log is missing."
+            f" {OTHER_FOLDER}"
+        )
     epoch = (files.read_text(f"{found.snapshots}/{CURRENT_EPOCH}") or "").strip()
     if epoch.isdecimal() and int(epoch) > last >> 32:
         yield (
             f"{CURRENT_EPOCH} is {epoch}, but the data ends in epoch {last >> 32}: if clients wrote after the last election, a"
-            " log is missing"
+            f" log is missing. {OTHER_FOLDER}"
         )
 
 

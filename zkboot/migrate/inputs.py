@@ -20,6 +20,7 @@ from zkboot.aws.session import asking, clients, get_object
 from zkboot.backup import progress
 from zkboot.backup.manifest import PIECE, is_path
 from zkboot.errors import Damaged, Denied, NoRoom, UsageError, ZkbootError
+from zkboot.restore import export
 from zkboot.restore.unpack import SPARE
 from zkboot.settings.forms import BUCKET
 from zkboot.settings.keys import Settings
@@ -41,6 +42,11 @@ class Given(NamedTuple):
     snapshots: str
     logs: str
     alone: bool = False
+
+    @property
+    def exported(self) -> bool:
+        """Whether these are all the files of a `zkboot restore --to`, and no others."""
+        return self.snapshots == self.logs and export.is_untouched(self.snapshots)
 
 
 def find(path: str, log_dir: str | None, folder: str) -> Given:
@@ -68,7 +74,7 @@ def find(path: str, log_dir: str | None, folder: str) -> Given:
         raise ZkbootError(f"{path} holds no snapshot and no transaction log of ZooKeeper:", f"name a server's dataDir, {example}")
     if not logs and log_dir is not None:
         raise ZkbootError(f"{log_dir} holds no transaction log, so nothing was done:", "name the server's dataLogDir")
-    if not logs and not found.alone:
+    if not logs and not found.alone and not found.exported:
         raise ZkbootError(
             f"{path} holds snapshots but no transaction log, so the newest data would be missing: nothing was done. If the server"
             f" has a dataLogDir, add --data-log-dir FOLDER. To import one snapshot alone, name its file"
@@ -138,8 +144,10 @@ def _unpack(path: str, folder: str) -> None:
             target = _Target(path, folder, file, moved)
             if begin.startswith(formats.LOG_BEGIN):
                 if len(begin) == FIRST_ZXID.size and (zxid := FIRST_ZXID.unpack(begin)[0]) > 0:  # else it has no transaction
+                    target.expect_all(stream)
                     target.write(f"{formats.LOG}.{zxid:x}", stream)
             elif begin.startswith((snapshot.BEGIN, snappy.BEGIN)):
+                target.expect_all(stream, times=3)  # a scratch server gets a copy, and writes a new snapshot
                 target.write(_name_of_snapshot(path), stream)
             else:
                 _unpack_tar(path, stream, target)
@@ -162,7 +170,7 @@ def _unpack_tar(path: str, stream: BinaryIO, target: "_Target") -> None:
             if count > MOST_FILES:
                 raise ZkbootError(f"{path} holds more than {MOST_FILES} files: unpack it yourself, and name the data folder")
             folder, name = os.path.split(member.name)
-            if not (is_path(f"version-2/{name}") or name == CURRENT_EPOCH) or member.isdir():
+            if not (is_path(f"version-2/{name}") or name in (CURRENT_EPOCH, export.EXPORTED)) or member.isdir():
                 continue
             if not member.isreg():
                 raise ZkbootError(
@@ -210,6 +218,12 @@ class _Target:
                 f"{self._path} needs more room than {self._folder} has ({mib(free)} free): nothing was done. Add"
                 " --set node.state_dir=... with a folder on a larger disk"
             )
+
+    def expect_all(self, content: BinaryIO, times: int = 1) -> None:
+        """Raises NoRoom before anything is written. Only reading tells how long compressed content is."""
+        while content.read(PIECE):
+            self.expect(times * content.tell())
+        content.seek(0)
 
     def write(self, name: str, content: BinaryIO) -> None:
         path = f"{self._folder}/{name}"

@@ -58,6 +58,8 @@ def loaded(settings: Settings, asked: Asked, tell: Tell) -> Iterator[Loaded]:
         except Damaged as error:  # the operator knows the archive, and not the folder into which it was unpacked
             problem = error.problem.replace(f"{place.folder}/given/", f"{asked.path}: ")
             advice = error.next_step or "try the files of another server of that ensemble"
+            if asked.log_dir is None and os.path.isdir(path) and not error.next_step:
+                advice += f". {gaps.OTHER_FOLDER}"
             raise Damaged(f"{problem}; {last}. Nothing was done", advice) from None
         tell(f"{asked.path} {'may be incomplete' if warnings else 'shows no sign of a missing file'}; {last}")
         needed = needs.of(_znodes(new), settings)

@@ -161,9 +161,11 @@ def closing(plan: Plan) -> tuple[Plan, list[Acls]]:
 
 
 def above(paths: Iterable[str]) -> Iterator[str]:
-    """All znodes above these, the root excepted."""
+    """All znodes above these, the root excepted, each once."""
+    seen = {""}
     for path in paths:
-        while path := path.rpartition("/")[0]:
+        while (path := path.rpartition("/")[0]) not in seen:
+            seen.add(path)
             yield path
 
 

@@ -3,8 +3,10 @@
 It only reads the bucket, and needs neither a node nor Java.
 """
 
+import operator
 import os
 import shutil
+from collections.abc import Iterable, Iterator
 
 from zkboot import files
 from zkboot.backup import catalogue
@@ -16,6 +18,12 @@ from zkboot.restore import moment
 from zkboot.restore.moment import Point
 from zkboot.restore.unpacked import Files, Folders
 from zkboot.settings.keys import Settings
+from zkboot.settings.sizing import MIB
+from zkboot.zookeeper import formats
+from zkboot.zookeeper.blocks import Block
+
+EXPORTED = "zkboot-export"  # a file with the names and sizes of the others, by which `import` knows that none is missing
+BUFFER = 0xFFFFF  # bytes: ZooKeeper's default for jute.maxbuffer
 
 
 def write(
@@ -26,13 +34,22 @@ def write(
     found = None if name else moment.find(store, settings, point or moment.END, cluster_id)
     manifest = found.manifest if found else catalogue.load(store, prefix, catalogue.read(store, prefix).named(name or "").name)
     new = f"{folder}/unfinished"  # a server must not start from half of the files
+    largest = manifest.largest
+
+    def measured(blocks: Iterable[Block]) -> Iterator[Block]:
+        nonlocal largest
+        for block in blocks:
+            largest = max(largest, max(map(operator.sub, block.edges[1:], block.edges), default=0))
+            yield block
+
     try:
         if files.listing(folder):
             raise UsageError(f"{folder} is not empty: nothing was done", "name a new folder")
         try:
             with Files(Folders(new, new)) as written:
                 written.unpack(manifest, store.read(f"{prefix}{manifest.name}{ARCHIVE}"), "unpacking")
-                written.add(found.stream.blocks(found.parts, "adding") if found else ())
+                written.add(measured(found.stream.blocks(found.parts, "adding") if found else ()))
+            files.write(f"{new}/version-2/{EXPORTED}", _inventory(f"{new}/version-2"))
             files.rename(f"{new}/version-2", f"{folder}/version-2")
         finally:
             shutil.rmtree(new, ignore_errors=True)
@@ -41,4 +58,20 @@ def write(
     last = found.last if found else manifest.last
     gap = f". Nothing later is there, because {found.gap}" if found and found.gap else ""
     tell(f"{folder} is a dataDir up to transaction 0x{last:x}, from backup {manifest.name}{gap}")
+    if largest > BUFFER:
+        tell(
+            f"its server and clients need -Djute.maxbuffer={(largest // MIB + 1) * MIB}, because of large znodes or transactions"
+        )
+    if manifest.extended_types:
+        tell("its server needs -Dzookeeper.extendedTypesEnabled=true, or it deletes all znodes with a time to live")
     return last
+
+
+def is_untouched(folder: str) -> bool:
+    """Whether a folder has exactly the snapshot and the logs that `write` has put into its version-2. Raises OSError."""
+    return files.read_text(f"{folder}/{EXPORTED}") == _inventory(folder)
+
+
+def _inventory(folder: str) -> str:
+    found = (file.path for kind in (formats.SNAPSHOT, formats.LOG) for file in formats.named(folder, kind))
+    return "".join(f"{os.path.basename(path)} {os.path.getsize(path)}\n" for path in found)

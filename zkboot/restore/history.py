@@ -1,13 +1,17 @@
 """What happened to a znode: when it was created, changed and deleted, by which session, and in which transaction."""
 
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from zkboot.backup.store import Store
 from zkboot.restore import moment
 from zkboot.restore.moment import END, Moment, Point
 from zkboot.settings.loading import Settings
-from zkboot.zookeeper.transactions import SETS, Change, header_of
+from zkboot.zookeeper.transactions import SETS, Change, effect_of, header_of
 from zkboot.zookeeper.znodes import Depth, Znode
+
+LONGEST_PAUSE = 30.0  # seconds between two steps of a recursive delete
+LONGEST_DELETE = 3600.0  # seconds that all its steps take
 
 
 class Event(NamedTuple):
@@ -31,6 +35,7 @@ class History(NamedTuple):
     events: tuple[Event, ...]
     whole: Moment
     since: Point = END
+    cleared: tuple[int, int] | None = None  # if the last event ended a recursive delete: its first zxid, and its other znodes
 
 
 def read(store: Store, settings: Settings, cluster_id: str, path: str, below: bool, since: Point = END) -> History:
@@ -45,7 +50,35 @@ def read(store: Store, settings: Settings, cluster_id: str, path: str, below: bo
             size = len(change.data) if change.creates or change.kind in SETS else None
             if since.has_come(header.zxid, header.time / 1000):
                 events.append(Event(header.zxid, header.time / 1000, _what(change), change.path, header.session, size))
-    return History(path, tuple(events), whole, since)
+    cleared = None
+    if events and (last := events[-1]).what == "deleted":
+        cleared = _cleared(last, events if below and since == END else _before(whole, last))
+    return History(path, tuple(events), whole, since, cleared)
+
+
+def _before(whole: Moment, last: Event) -> Iterator[Event]:
+    """The changes in the transactions that lead up to this event, and name a znode below its own."""
+    for block in whole.stream.blocks(whole.parts):
+        if block.transactions and block.instant(block.transactions - 1) >= last.instant - LONGEST_DELETE:
+            for record in block.between(0, last.zxid).having([f"{last.path}/".encode()]):
+                header = header_of(record)
+                for change in effect_of(record, "the stream").changes:
+                    yield Event(header.zxid, header.time / 1000, _what(change), change.path, header.session, None)
+        if block.last >= last.zxid:
+            return
+
+
+def _cleared(last: Event, events: Iterable[Event]) -> tuple[int, int] | None:
+    """ZooKeeper has no recursive delete: a client deletes the znodes below one after the other, and then the znode itself."""
+    first, count, instant = last.zxid, 0, 0.0
+    for event in events:
+        if event.session != last.session or not event.path.startswith(f"{last.path}/"):
+            continue
+        if event.what != "deleted" or event.instant - instant > LONGEST_PAUSE:
+            count = 0
+        if event.what == "deleted":
+            first, count, instant = first if count else event.zxid, count + 1, event.instant
+    return (first, count) if count and last.instant - instant <= LONGEST_PAUSE else None
 
 
 def _of_znode(path: str, znode: Znode) -> list[Event]:

@@ -5,6 +5,7 @@ and `MultiResponse` in ZooKeeper 3.9.
 """
 
 import struct
+from collections import deque
 from collections.abc import Sequence
 from itertools import groupby
 from typing import Any
@@ -55,9 +56,9 @@ class OverQuota(ZkbootError):
 def read(session: Session, top: str, without: Sequence[str] = ()) -> dict[str, Znode]:
     """The znode `top` and everything below it, as they are now; {} if it does not exist. `without` is left out."""
     found: dict[str, Znode] = {}
-    level = [top]
+    level = deque([top])
     while level:
-        some, level = level[:AT_ONCE], level[AT_ONCE:]
+        some = [level.popleft() for _ in range(min(AT_ONCE, len(level)))]
         session.renew()
         client = session.client
         asked = [(path, client.get_async(path), client.get_acls_async(path), client.get_children_async(path)) for path in some]

@@ -2,17 +2,22 @@
 
 Memory does not grow with the tree: znodes are counted by their parent, and if there are too many parents, the small ones are
 counted with the znode above them. So sums are right for large subtrees, and may be too low for small ones.
+
+A change or a deletion does not tell how large the data was. So the sizes of up to `KEPT` znodes are remembered. In a larger tree
+these are a sample: data from a threshold on is always in it. Smaller data is in it with the chance size / threshold, drawn by its
+path, and counts as large as the threshold. So each sum is right on average.
 """
 
 import re
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from heapq import nlargest
 from itertools import chain
 from typing import BinaryIO, NamedTuple
+from zlib import crc32
 
 from zkboot.backup.store import Store
 from zkboot.errors import UnknownFact
@@ -25,7 +30,9 @@ from zkboot.zookeeper.transactions import CREATE, DELETE, SET_DATA
 from zkboot.zookeeper.znodes import Walk
 
 MOST = 50_000  # paths, and sessions, that are counted apart
-LARGE = 16 << 10  # bytes: the size of such data is remembered, because a deletion or a change does not tell the former size
+KEPT = 100_000  # sizes of znodes that are remembered
+LARGE = 16 << 10  # bytes: such data is counted at the znode itself, and not at its parent
+SPREAD = 2_654_435_761  # multiplying by it spreads the checksums of similar paths over 32 bits
 IN_HEAP = 350  # bytes that a server needs for a znode, beside its path and data
 RECENT = 3600.0  # seconds before the last transaction, if the operator names no beginning
 CONNECTION = re.compile(r"/(\S+:[0-9]+)\[[0-9]+\]\(.*?\bsid=(0x[0-9a-f]+)")  # in the answer to `cons`
@@ -37,9 +44,8 @@ class Tally:
     """What is counted at one path."""
 
     seen: int = 0  # znodes that were there or were created
-    seen_bytes: int = 0  # of their paths and data, without large data
     deleted: int = 0
-    large: int = 0  # bytes of large data that is there
+    size: int = 0  # bytes of paths and data
     writes: int = 0
     written: int = 0  # bytes
     znodes_before: int = 0  # when the recent time began
@@ -48,11 +54,6 @@ class Tally:
     @property
     def znodes(self) -> int:
         return self.seen - self.deleted
-
-    @property
-    def size(self) -> int:
-        """Bytes of paths and data. A deleted znode counts as large as the average of its siblings."""
-        return self.large + self.znodes * self.seen_bytes // max(self.seen, 1)
 
     def add(self, other: "Tally") -> None:
         for name in self.__slots__:
@@ -84,36 +85,37 @@ class Counts:
     def __init__(self) -> None:
         self.paths = defaultdict[bytes, Tally](Tally)  # the root's path is empty
         self.sessions = defaultdict[int, Tally](Tally)
-        self._large: dict[bytes, int] = {}
+        self._sizes: dict[bytes, int] = {}  # the sample
+        self._threshold = 1  # bytes
 
     def load(self, file: BinaryIO, name: str) -> None:
         paths = self.paths
         for path, size, _, _ in Walk(file, name):
             tally = paths[path.rpartition(b"/")[0]]
             tally.seen += 1
-            tally.seen_bytes += len(path) + size if 0 < size < LARGE else len(path)
-            if size >= LARGE:
+            tally.size += len(path)
+            if size > 0:
                 self._resize(path, size)
             if len(paths) > MOST:
                 self._fold()
 
     def follow(self, block: Block) -> None:
-        paths, sessions, large = self.paths, self.sessions, self._large
+        paths, sessions = self.paths, self.sessions
         for session, kind, path, size, _, _ in block.steps():
             length = len(path) + size if size > 0 else len(path)
             if kind == CREATE:
                 tally = paths[path.rpartition(b"/")[0]]
                 tally.seen += 1
-                tally.seen_bytes += length if size < LARGE else len(path)
+                tally.size += len(path)
             elif kind == DELETE:
                 tally = paths[path.rpartition(b"/")[0]]
                 tally.deleted += 1
+                tally.size -= len(path)
             elif kind == SET_DATA:
-                tally = paths[path.rstrip(b"/")]
+                tally = paths[path := path.rstrip(b"/")]
             else:
                 continue
-            if size >= LARGE or (large and path in large):
-                self._resize(path, size)
+            self._resize(path, size)
             tally.writes += 1
             tally.written += length
             tally = sessions[session]
@@ -131,38 +133,58 @@ class Counts:
             tally.writes, tally.written, tally.znodes_before, tally.size_before = 0, 0, tally.znodes, tally.size
 
     def _resize(self, path: bytes, size: int) -> None:
-        """Count large data at the znode itself."""
-        tally = self.paths[path.rstrip(b"/")]
-        tally.large -= self._large.pop(path, 0)
-        if size >= LARGE:
-            tally.large += size
-            self._large[path] = size
+        """The znode's data has this size now."""
+        sizes, threshold = self._sizes, self._threshold
+        if path in sizes:
+            former = sizes.pop(path)
+            self._tally(path, former).size -= max(former, threshold)
+        if size > 0 and _drawn(path, threshold) < size:
+            sizes[path] = size
+            self._tally(path, size).size += max(size, threshold)
+            if len(sizes) > KEPT:
+                self._thin_out()
+
+    def _tally(self, path: bytes, size: int) -> Tally:
+        return self.paths[path if size >= LARGE else path.rpartition(b"/")[0]]
+
+    def _thin_out(self) -> None:
+        """Double the threshold until a quarter of the sample is gone. What this does to a sum is no growth."""
+        while len(self._sizes) > KEPT * 3 // 4:
+            former, self._threshold = self._threshold, 2 * self._threshold
+            for path, size in [one for one in self._sizes.items() if one[1] < self._threshold]:
+                stays = _drawn(path, self._threshold) < size
+                if not stays:
+                    del self._sizes[path]
+                tally, more = self._tally(path, size), self._threshold * stays - max(size, former)
+                tally.size += more
+                tally.size_before += more
 
     def _fold(self) -> None:
         paths = self.paths
         while len(paths) > MOST // 2:
-            light = sorted(paths, key=lambda path: (one := paths[path]).seen + one.writes + abs(one.large) // IN_HEAP)
+            light = sorted(paths, key=lambda path: (one := paths[path]).seen + one.writes + abs(one.size) // IN_HEAP)
             for path in sorted(light[: -MOST // 4], reverse=True):  # children first
                 if path:
                     paths[path.rpartition(b"/")[0]].add(paths.pop(path))
 
     def subtrees(self, measure: Callable[[Tally], tuple[int, int]], most: int) -> list[Line]:
         """The subtrees with the highest sums, by the heap that they take."""
-        sums = defaultdict[bytes, tuple[int, int]](lambda: (0, 0))
-        for path, tally in self.paths.items():
-            number, size = measure(tally)
-            for above in _upwards(path):
-                sums[above] = sums[above][0] + number, sums[above][1] + size
+        sums = {path: measure(tally) for path, tally in self.paths.items()}
+        for path in self.paths:
+            while (path := path.rpartition(b"/")[0]) not in sums:
+                sums[path] = 0, 0
+        for path in sorted(filter(None, sums), key=len, reverse=True):  # children first
+            above = path.rpartition(b"/")[0]
+            sums[above] = sums[above][0] + sums[path][0], sums[above][1] + sums[path][1]
         weights = {path: number * IN_HEAP + size for path, (number, size) in sums.items()}
         explained = {above for path in weights if path and weights[path] >= EXPLAINS * weights[above := path.rpartition(b"/")[0]]}
         listed = (path for path, weight in weights.items() if weight > 0 and path not in explained)
         return [Line(_name(path), *sums[path]) for path in nlargest(most, listed, key=weights.__getitem__)]
 
 
-def _upwards(path: bytes) -> Iterator[bytes]:
-    yield path
-    while path:
-        yield (path := path.rpartition(b"/")[0])
+def _drawn(path: bytes, limit: int) -> int:
+    """A number below `limit` that looks random, and is always the same for a path."""
+    return (crc32(path) * SPREAD & 0xFFFFFFFF) * limit >> 32
 
 
 def _name(path: bytes) -> str:

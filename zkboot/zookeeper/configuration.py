@@ -17,6 +17,9 @@ from zkboot.model import Configuration, Ports, Role, Server
 POINTER = "dynamicConfigFile"
 UNFINISHED = (".next", ".tmp", ".zkboot-new")  # only proposed, or still being written by ZooKeeper or zkboot
 PROPERTY = re.compile(r"^[ \t]*([^#!=:\s][^=:\s]*)[ \t]*[=:]?(.*)", re.MULTILINE)
+# A comment never goes on, and an escaped character is passed over. The next line's first character begins no comment.
+CONTINUED = re.compile(r"(?P<kept>^[ \t]*[#!].*|\\[^\r\n])|\\(?:\r?\n[ \t]*(?P<first>[#!]?)|\Z)", re.MULTILINE)
+ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|.)")
 IP_ADDRESS = re.compile(r"[0-9]+(\.[0-9]+){3}|.*:.*")
 
 
@@ -93,8 +96,14 @@ def text_with_version(configuration: Configuration) -> str:
 
 
 def properties(text: str) -> dict[str, str]:
-    """Parse Java properties, as far as zoo.cfg and the membership files use them."""
-    return {key: re.sub(r"\\([:=#! ])", r"\1", value.strip()) for key, value in PROPERTY.findall(text)}
+    """Parse Java properties, as far as zoo.cfg and the membership files use them. A line that ends with \\ goes on."""
+    joined = CONTINUED.sub(lambda found: found["kept"] or found["first"] or "", text)
+    return {key: ESCAPE.sub(_unescaped, value.strip()) for key, value in PROPERTY.findall(joined)}
+
+
+def _unescaped(found: re.Match[str]) -> str:
+    code = found[1]
+    return chr(int(code[1:], 16)) if len(code) > 1 else {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}.get(code, code)
 
 
 def pointer(conf_dir: str) -> str | None:

@@ -14,7 +14,7 @@ import io
 import os
 import struct
 import zlib
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterable, Iterator
 from contextlib import contextmanager
 from typing import BinaryIO, NamedTuple, cast
 
@@ -135,9 +135,11 @@ def _read_record(file: BinaryIO, path: str, offset: int, largest: int) -> Record
     if not 0 < length <= largest:
         found = f"{path}, offset {offset}: a record of {length} bytes (at most {largest} are possible)"
         raise TooLong(found, length) if _is_whole(file, length, checksum) else Damaged(found)
+    if length > PIECE and file.seekable() and _is_unfinished(file, length, checksum, f"{path}, offset {offset}"):
+        return None
     payload, end = file.read(length), file.read(1)
     if end != RECORD_END:  # the power failed during this write: no client was told that the transaction is stored
-        if _holds_a_shorter_one(payload, checksum):
+        if _holds_a_shorter_one([payload], checksum):
             raise Damaged(f"{path}, offset {offset}: the length of a record is wrong")
         if file.seekable():
             file.seek(-len(end), os.SEEK_CUR)
@@ -154,10 +156,32 @@ def _is_whole(file: BinaryIO, length: int, checksum: int) -> bool:
     """Whether a record of this length is whole. Reads it piece by piece: the length may be wrong, and memory may be short."""
     if not 0 < length <= LONGEST:
         return False
-    value, left = 1, length
-    while left and (piece := file.read(min(left, PIECE))):
-        value, left = zlib.adler32(piece, value), left - len(piece)
-    return not left and file.read(1) == RECORD_END and value == checksum
+    value = 1
+    for piece in _pieces(file, length):
+        value = zlib.adler32(piece, value)
+    return file.read(1) == RECORD_END and value == checksum
+
+
+def _is_unfinished(file: BinaryIO, length: int, checksum: int, where: str) -> bool:
+    """Check a long record before memory is taken for it. If it is whole, the file's position stays. Raises Damaged."""
+    begin = file.tell()
+    whole = _is_whole(file, length, checksum)
+    file.seek(begin)
+    if whole:
+        return False
+    if _holds_a_shorter_one(_pieces(file, length), checksum):
+        raise Damaged(f"{where}: the length of a record is wrong")
+    if (end := file.read(1)) == RECORD_END:
+        raise Damaged(f"{where}: a record fails its checksum")
+    file.seek(-len(end), os.SEEK_CUR)
+    return True
+
+
+def _pieces(file: BinaryIO, size: int) -> Iterator[bytes]:
+    """The next `size` bytes, or all that are left."""
+    while size and (piece := file.read(min(size, PIECE))):
+        size -= len(piece)
+        yield piece
 
 
 def _changes(payload: bytes) -> bool:
@@ -174,14 +198,17 @@ def _changes(payload: bytes) -> bool:
     return kind not in (ERROR, CREATE_SESSION)
 
 
-def _holds_a_shorter_one(payload: bytes, checksum: int) -> bool:
+def _holds_a_shorter_one(payload: Iterable[bytes], checksum: int) -> bool:
     """Whether the payload begins with a whole, shorter record. In this case the length in the record's header is wrong."""
-    value, start = 1, 0
-    while (at := payload.find(RECORD_END, start)) >= 0:
-        value = zlib.adler32(payload[start:at], value)
-        if value == checksum:
-            return True
-        value, start = zlib.adler32(RECORD_END, value), at + 1
+    value = 1
+    for piece in payload:
+        start = 0
+        while (at := piece.find(RECORD_END, start)) >= 0:
+            value = zlib.adler32(piece[start:at], value)
+            if value == checksum:
+                return True
+            value, start = zlib.adler32(RECORD_END, value), at + 1
+        value = zlib.adler32(piece[start:], value)
     return False
 
 

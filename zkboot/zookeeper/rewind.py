@@ -8,7 +8,6 @@ zxids are unique, and followers, backups and the stream read them like any other
 import os
 import struct
 from collections.abc import Collection, Iterable, Iterator
-from contextlib import suppress
 from itertools import chain
 
 from zkboot import files
@@ -42,6 +41,7 @@ class Held:
         self.owners: dict[bytes, int] = {}
         self.counters: dict[bytes, int] = {}  # the root's path is empty
         self._wanted = wanted
+        self._ended: set[int] = set()  # sessions whose end did not name their znodes
         snapshot = dict(formats.named(reader.snapshots, formats.SNAPSHOT))[begin]
         with open(snapshot, "rb") as plain, formats.unpacked(plain, snapshot) as file:
             self._load(znodes.Walk(file, snapshot))
@@ -51,6 +51,8 @@ class Held:
             with open(path, "rb") as file:
                 for block in blocks.of_log(file, path, reader.largest):
                     self._follow(block.between(begin))
+        if self._ended:
+            self.owners = {path: owner for path, owner in self.owners.items() if owner not in self._ended}
 
     def _load(self, walk: znodes.Walk) -> None:
         self.sessions = walk.sessions
@@ -81,7 +83,7 @@ class Held:
             elif kind == formats.CLOSE_SESSION:
                 self.sessions.discard(session)
                 if size < 0:
-                    self.owners = owners = {path: owner for path, owner in owners.items() if owner != session}
+                    self._ended.add(session)
 
     def skip(self, epoch: int) -> dict[bytes, int]:
         """Raise the counters for the generation of this epoch: each one in between may have begun from the same data.
@@ -106,7 +108,7 @@ def write(node: Node, largest: int, epoch: int, now: float, skip: bool, found: c
     first, logs = (epoch << 32) + 1, formats.named(f"{node.log_dir}/version-2", formats.LOG)
     if logs and logs[-1].zxid >= first:
         return ""
-    former = _given_up(node, largest, epoch) if skip else {}
+    former, unread = _given_up(node, largest, epoch) if skip else ({}, "")
     held = Held(contents.Reader(node.data_dir, node.log_dir, largest), former, found)
     counters = held.skip(epoch) if skip else {}
     for path, count in counters.items():
@@ -128,16 +130,23 @@ def write(node: Node, largest: int, epoch: int, now: float, skip: bool, found: c
     if full:
         example = readable(full[0].decode() or "/")
         said += f". WARNING: {len(full)} counters are at the end of their 32 bits and may repeat, first {example}"
+    if unread:
+        said += f". WARNING: sequence numbers that only the replaced data had may repeat, because it cannot be read: {unread}"
     return said
 
 
-def _given_up(node: Node, largest: int, epoch: int) -> dict[bytes, int]:
-    """The counters that follow from the newest set-aside data of this node: a restore may leave out days of it."""
-    archives = Archives(node.data_dir, node.log_dir, node.conf_dir)
+def _given_up(node: Node, largest: int, epoch: int) -> tuple[dict[bytes, int], str]:
+    """The counters that follow from the newest set-aside data of this node: a restore may leave out days of it.
+
+    Also returns why the newest data cannot be read, or "".
+    """
+    archives, unread = Archives(node.data_dir, node.log_dir, node.conf_dir), ""
     for archive in sorted(archives.whole(), key=lambda archive: archive.zxid, reverse=True):
-        with suppress(ZkbootError):  # no restore may fail for the data that it replaces
-            return Held(contents.Reader(*archives.folders(archive.name), largest)).skip(epoch)
-    return {}
+        try:
+            return Held(contents.Reader(*archives.folders(archive.name), largest)).skip(epoch), unread
+        except ZkbootError as error:  # no restore may fail for the data that it replaces
+            unread = unread or (error.problem if archive.zxid > 0 else "")
+    return {}, unread
 
 
 def _transactions(held: Held, counters: dict[bytes, int], epoch: int, limit: int) -> Iterator[tuple[int, Operation]]:

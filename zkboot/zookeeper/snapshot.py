@@ -15,19 +15,22 @@ buffer is its length; -1 means that there is no string or buffer. The parts, in 
 
 import struct
 import zlib
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import suppress
 from typing import BinaryIO, NamedTuple
 
 from zkboot.errors import Damaged
+from zkboot.text import readable
 
 PIECE = 1 << 20
 LONGEST = 1 << 29  # bytes: zkboot reads strings and buffers up to this length, even if this node's server accepts less
+SHOWN = 200  # bytes of a path in a message
 
 BEGIN = b"ZKSN\x00\x00\x00\x02"
 HEADER = struct.Struct(">4siq")
 INT, LONG = struct.Struct(">i"), struct.Struct(">q")
 SESSION = 12  # bytes
+LEAST_ACL = 12  # bytes of an ACL without its texts, and of a list without its ACLs
 OPEN = -1  # the id that needs no list of ACLs: everybody may do everything
 NODE = 8 + 60  # bytes behind a znode's data
 BEHIND = struct.Struct(">q60xi")  # behind a znode's data: the id of its ACLs, its stat, and the length of the next znode's path
@@ -52,14 +55,14 @@ def read(file: BinaryIO, name: str) -> Generator[list[bytes], None, Content]:
     pieces = Pieces(file, name)
     if pieces.take(HEADER.size)[: len(BEGIN)] != BEGIN:
         raise Damaged(f"{name}, offset 0: not the header of a snapshot")
-    pieces.skip(pieces.number() * SESSION)
+    pieces.skip(pieces.length(SESSION) * SESSION)
     listed = {OPEN}
-    for _ in range(pieces.number()):
+    for _ in range(pieces.length(LEAST_ACL)):
         listed.update(LONG.unpack(pieces.take(LONG.size)))
-        for _ in range(pieces.number()):
+        for _ in range(pieces.length(LEAST_ACL)):
             pieces.skip(INT.size)
-            pieces.skip(pieces.number())
-            pieces.skip(pieces.number())
+            pieces.skip(pieces.length())
+            pieces.skip(pieces.length())
     longest, without_acls = yield from _znodes(pieces, listed)
     pieces.expect_seal()
     digest, left = None, pieces.left(DIGEST.size + LAST_ZXID.size + 2 * SEAL.size)
@@ -83,41 +86,50 @@ def _znodes(pieces: "Pieces", listed: set[int]) -> Generator[list[bytes], None, 
     """
     if pieces.number() != 0:
         raise pieces.damage("the tree does not begin with its root")
-    longest = pieces.number()
-    pieces.skip(longest)
-    acls, length = BEHIND.unpack(pieces.take(BEHIND.size))
-    path, parent, no_path = b"", b"", len(END)
-    without_acls = [] if acls in listed else [path]
-    int_at, behind_at = INT.unpack_from, BEHIND.unpack_from
-    yield [path]
-    while length > no_path:
-        data, at, found = pieces.data, pieces.at, []
+    longest, path = -1, b""
+    without_acls: list[bytes] = []
+    int_at, behind_at, no_path, length = INT.unpack_from, BEHIND.unpack_from, len(END), 0
+    while length != no_path:
+        # One znode is read step by step, as it may reach into later pieces. The loop below takes those that are whole in a piece.
+        last, (path, size, behind) = path, pieces.znode(length)
+        acls, length = BEHIND.unpack(behind)
+        parent = _parent(pieces, path, last)
+        if acls not in listed:
+            without_acls.append(path)
+        longest, data, at, found = max(longest, size), pieces.data, pieces.at, [path]
         with suppress(struct.error):  # raised if the rest of a znode is in the next piece
             while length > no_path:
                 end = at + length
                 (size,) = int_at(data, end)
-                behind = end + INT.size + size if size > 0 else end + INT.size
-                acls, following = behind_at(data, behind)
+                if size < -1:
+                    break
+                after = end + INT.size + size if size > 0 else end + INT.size
+                acls, following = behind_at(data, after)
                 if size > longest:
                     longest = size
                 last, path = path, data[at:end]
-                above, _, _ = path.rpartition(b"/")
-                if above != parent:
-                    if not (last + b"/").startswith(above + b"/"):
-                        pieces.at = at
-                        raise pieces.damage(f"the znode {path.decode(errors='replace')} without its parent")
-                    parent = above
+                if path.rpartition(b"/")[0] != parent:
+                    pieces.at = at
+                    parent = _parent(pieces, path, last)
                 if acls not in listed:
                     without_acls.append(path)
                 found.append(path)
-                length, at = following, behind + BEHIND.size
+                length, at = following, after + BEHIND.size
         pieces.at = at
-        if length > no_path:
-            pieces.read_on()
         yield found
+        if 0 <= length < no_path:
+            break
     if length != no_path or pieces.take(no_path) != END:
         raise pieces.damage("neither a znode nor the end of the tree")
     return longest, without_acls
+
+
+def _parent(pieces: "Pieces", path: bytes, last: bytes) -> bytes:
+    """The parent of `path`, which follows `last`. Raises Damaged if that parent has not come before."""
+    above = path.rpartition(b"/")[0]
+    if not (last + b"/").startswith(above + b"/"):
+        raise pieces.damage(f"the znode {readable(path[:SHOWN].decode(errors='replace'))} without its parent")
+    return above
 
 
 class Pieces:
@@ -130,11 +142,12 @@ class Pieces:
         self._name = name
         self._before = 0  # number of bytes before `data`
         self._checksum = 1  # checksum of the bytes before `data`
+        self._long = (0, 0, 0)  # the last length above a piece: its offset, its value, and the offset at which its bytes end
 
     def read_on(self) -> None:
-        """Forget the used bytes, and read more. Raises Damaged if the stream has ended, or if a string would be too long."""
+        """Forget the used bytes, and read more. Raises Damaged if the stream has ended."""
         rest = self.data[self.at :]
-        more = self._file.read(max(PIECE, len(rest))) if len(rest) <= LONGEST else b""
+        more = self._file.read(max(PIECE, len(rest)))
         if not more:
             raise self.damage("the snapshot ends in the middle, or a length in it is wrong")
         self._checksum = self.checksum()
@@ -155,7 +168,7 @@ class Pieces:
         return self.data[self.at - size : self.at]
 
     def skip(self, size: int) -> None:
-        """Skip `size` bytes. As in a server, a negative size skips nothing."""
+        """Skip `size` bytes, without keeping them. A negative size skips nothing."""
         while size > 0:
             if self.at == len(self.data):
                 self.read_on()
@@ -165,6 +178,43 @@ class Pieces:
 
     def number(self) -> int:
         return int(INT.unpack(self.take(INT.size))[0])
+
+    def length(self, each: int = 1) -> int:
+        """The length of a buffer, or the number of items of at least `each` bytes. Raises Damaged if it is impossible."""
+        return self._possible(self.number(), each)
+
+    def _possible(self, length: int, each: int = 1) -> int:
+        """Check the number that was read last."""
+        end = self._before + self.at
+        if not -1 <= length <= LONGEST // each:
+            raise self.damage(f"the length {length} is wrong", INT.size)
+        if length * each > PIECE:
+            self._long = (end - INT.size, length, end + length * each)
+        return length
+
+    def text(self, length: int) -> bytes:
+        """The string whose length was read last. No path or name of an ACL has a zero byte, so a wrong length shows early."""
+        self._possible(length)
+        seen = 0
+        while length > PIECE and seen < length:
+            seen = min(len(self.data) - self.at, length)
+            if self.data.find(b"\0", self.at, self.at + seen) >= 0:
+                raise self.damage(f"the length {length} is wrong", INT.size)
+            if seen < length:
+                self.read_on()
+        return self.take(max(length, 0))
+
+    def znode(self, length: int, wanted: Callable[[bytes], bool] | None = None) -> tuple[bytes, int, bytes]:
+        """The znode whose path's length was read last: its path, the size of its data, and the bytes of `BEHIND`.
+
+        The data stands before these bytes if the path is `wanted`. Otherwise it is never in memory.
+        """
+        if length < 0:
+            raise self.damage(f"the length {length} is wrong", INT.size)
+        path, size = self.text(length), self.length()
+        kept = max(size, 0) if wanted and wanted(path) else 0
+        self.skip(size - kept)
+        return path, size, self.take(kept + BEHIND.size)
 
     def checksum(self) -> int:
         """The checksum of all used bytes."""
@@ -176,5 +226,8 @@ class Pieces:
             self.at -= SEAL.size
             raise self.damage("the snapshot's seal is missing or wrong")
 
-    def damage(self, what: str) -> Damaged:
-        return Damaged(f"{self._name}, offset {self._before + self.at}: {what}")
+    def damage(self, what: str, back: int = 0) -> Damaged:
+        """The error for the place `back` bytes before this one. It names a long length that has led here, as the likely cause."""
+        offset, (at, length, end) = self._before + self.at - back, self._long
+        cause = f" (check the length {length} at offset {at})" if length and at < offset <= end + 2 * NODE else ""
+        return Damaged(f"{self._name}, offset {offset}: {what}{cause}")

@@ -4,6 +4,7 @@ The quick check of each minute reads how long the certificates are valid, so thi
 raise OSError.
 """
 
+import errno
 import json
 import math
 import os
@@ -42,12 +43,15 @@ def place(conf_dir: str) -> str:
 
 def read(conf_dir: str) -> Held | None:
     """The facts about this node's files; None if it never had any."""
-    text = files.read_text(f"{place(conf_dir)}/held.json")
-    if text is None:
+    path = f"{place(conf_dir)}/held.json"
+    if (text := files.read_text(path)) is None:
         return None
-    found = json.loads(text)
-    level = found["level"]
-    return Held(None if level is None else Level(level), found["ends"], found["made_for"], found.get("renew_by", math.inf))
+    try:
+        found = json.loads(text)
+        level = found["level"]
+        return Held(None if level is None else Level(level), found["ends"], found["made_for"], found.get("renew_by", math.inf))
+    except (ValueError, KeyError, TypeError) as error:
+        raise OSError(errno.EINVAL, "zkboot did not write this content: replace this instance", path) from error
 
 
 def days(conf_dir: str, now: float) -> float | None:

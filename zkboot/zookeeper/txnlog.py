@@ -144,8 +144,8 @@ def _goes_on(descriptor: int, torn: int, last: int, recent: dict[int, int], larg
     first = min((offset for offset in recent.values() if offset >= torn - 2 * BUFFERED), default=torn)
     text = os.pread(descriptor, torn - first + 2 * (BUFFERED + largest), first)
     epoch = formats.RECORD_ZXID.pack(last)[:4]
-    at = torn - first + TO_ZXID
-    while (at := text.find(epoch, at + 1)) >= 0:
+    at, written = torn - first + TO_ZXID, len(text.rstrip(b"\0"))  # a single server's epoch is 0, as is each byte of the rest
+    while (at := text.find(epoch, at + 1, written)) >= 0:
         start = at - TO_ZXID
         zxid = _zxid(text, start, largest)
         if 0 <= zxid <= last + 1:

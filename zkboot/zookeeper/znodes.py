@@ -5,6 +5,7 @@ Only the subtree is kept in memory. The rules are those of `DataTree` (3.9).
 
 import re
 import struct
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from enum import Enum, auto
@@ -13,7 +14,7 @@ from typing import BinaryIO, NamedTuple
 
 from zkboot.errors import Damaged, UsageError
 from zkboot.zookeeper import formats
-from zkboot.zookeeper.snapshot import BEGIN, BEHIND, END, HEADER, INT, LONG, NODE, OPEN, SESSION, Pieces
+from zkboot.zookeeper.snapshot import BEGIN, BEHIND, END, HEADER, INT, LEAST_ACL, LONG, NODE, OPEN, SESSION, Pieces
 from zkboot.zookeeper.transactions import CONTAINER, DELETE, SET_ACL, SETS, Acl, Change, effect_of, header_of, is_old_close
 
 STAT = struct.Struct(">qqqqiiiqq")
@@ -94,6 +95,7 @@ class Subtree:
     def __init__(self, path: str, depth: Depth = Depth.ALL) -> None:
         self.path = path
         self.znodes: dict[str, Znode] = {}
+        self._owned = defaultdict[int, dict[str, None]](dict)  # by owner: its paths, in order
         self._depth = depth
         self._below = path.rstrip("/") + "/"
         self._in_payload = (INT.pack(len(path.encode())) if depth is Depth.ALONE else b"") + path.encode()
@@ -103,7 +105,7 @@ class Subtree:
         """Read a snapshot's uncompressed content. Its checksums are not verified here. Raises Damaged with the offset."""
         root = self.path.rstrip("/").encode()
         for path, znode in in_snapshot(file, name, lambda path: path.startswith(root) and self._holds(path.decode() or "/")):
-            self.znodes[path] = znode if self._is_whole(path) else _named(znode.stat.owner)
+            self._add(path, znode)
 
     def follow(self, record: formats.Record, log: str) -> list[Change]:
         """Carry out the next transaction. Returns its changes of these znodes. Raises Damaged.
@@ -114,7 +116,7 @@ class Subtree:
             return []
         header = header_of(record)
         if is_old_close(record.payload):  # its ephemeral znodes are not named
-            changes = [Change(DELETE, path) for path, znode in self.znodes.items() if znode.stat.owner == header.session]
+            changes = [Change(DELETE, path) for path in self._owned.pop(header.session, ())]
         elif self._in_payload in record.payload:
             changes = list(effect_of(record, log).changes)
         else:
@@ -136,8 +138,7 @@ class Subtree:
         path = change.path or "/"
         if change.creates:
             stat = Stat(zxid, zxid, time, time, 0, 0, 0, change.owner, zxid)
-            new = Znode(change.data, change.acls, stat, change.null)
-            self.znodes[path] = new if self._is_whole(path) else _named(change.owner)
+            self._add(path, Znode(change.data, change.acls, stat, change.null))
             self._created_below(path, zxid, change.version)
         elif change.deletes:
             self._delete(path, zxid)
@@ -149,6 +150,18 @@ class Subtree:
         elif change.kind == SET_ACL:
             self.znodes[path] = znode._replace(acl=change.acls, stat=znode.stat._replace(aversion=change.version))
 
+    def _add(self, path: str, znode: Znode) -> None:
+        self._disown(path)
+        self.znodes[path] = znode if self._is_whole(path) else _named(znode.stat.owner)
+        if znode.stat.owner:
+            self._owned[znode.stat.owner][path] = None
+
+    def _disown(self, path: str) -> None:
+        if (znode := self.znodes.get(path)) is not None and (paths := self._owned.get(znode.stat.owner)):
+            paths.pop(path, None)
+            if not paths:
+                del self._owned[znode.stat.owner]
+
     def _created_below(self, path: str, zxid: int, count: int) -> None:
         parent = parent_of(path)
         if (znode := self.znodes.get(parent)) is not None and path != "/":
@@ -157,6 +170,7 @@ class Subtree:
                 self.znodes[parent] = znode._replace(stat=znode.stat._replace(created=created, pzxid=zxid))
 
     def _delete(self, path: str, zxid: int) -> None:
+        self._disown(path)
         self.znodes.pop(path, None)
         parent = parent_of(path)
         if (znode := self.znodes.get(parent)) is not None:
@@ -164,42 +178,50 @@ class Subtree:
 
 
 class Walk:
-    """A snapshot's uncompressed content: its sessions, its lists of ACLs, and then its znodes. Raises Damaged."""
+    """A snapshot's uncompressed content: its sessions, its lists of ACLs, and then its znodes. Raises Damaged.
 
-    def __init__(self, file: BinaryIO, name: str) -> None:
+    Only the data of znodes with a `wanted` path may be used.
+    """
+
+    def __init__(self, file: BinaryIO, name: str, wanted: Callable[[bytes], bool] | None = None) -> None:
         self._pieces = pieces = Pieces(file, name)
+        self._wanted = wanted
         if pieces.take(HEADER.size)[: len(BEGIN)] != BEGIN:
             raise Damaged(f"{name}, offset 0: not the header of a snapshot")
-        self.sessions = {int(LONG.unpack_from(pieces.take(SESSION))[0]) for _ in range(pieces.number())}
+        self.sessions = {int(LONG.unpack_from(pieces.take(SESSION))[0]) for _ in range(pieces.length(SESSION))}
         self.acls: dict[int, tuple[Acl, ...]] = {OPEN: ANYBODY}
-        for _ in range(pieces.number()):
+        for _ in range(pieces.length(LEAST_ACL)):
             (number,) = LONG.unpack(pieces.take(LONG.size))
-            self.acls[number] = tuple(_acl(pieces) for _ in range(pieces.number()))
+            self.acls[number] = tuple(_acl(pieces) for _ in range(pieces.length(LEAST_ACL)))
 
     def __iter__(self) -> Iterator[tuple[bytes, int, bytes, int]]:
         """For each znode: its path, the size of its data, a buffer, and the offset in it at which the data ends."""
         pieces, int_at, behind_at, no_path = self._pieces, INT.unpack_from, BEHIND.unpack_from, len(END)
         length = pieces.number()
         while length != no_path:
+            path, size, data = pieces.znode(length, self._wanted)  # it may reach into later pieces
+            behind = len(data) - BEHIND.size
+            _, length = behind_at(data, behind)
+            yield path, size, data, behind
             data, at = pieces.data, pieces.at
             with suppress(struct.error):  # raised if the rest of a znode is in the next piece
-                while length != no_path:
-                    if length < 0:
-                        raise pieces.damage("neither a znode nor the end of the tree")
+                while length > no_path:
                     end = at + length
                     (size,) = int_at(data, end)
+                    if size < -1:
+                        break
                     behind = end + 4 + size if size > 0 else end + 4
                     _, length = behind_at(data, behind)
                     yield data[at:end], size, data, behind
                     at = behind + NODE + 4
             pieces.at = at
-            if length != no_path:
-                pieces.read_on()
+            if 0 <= length < no_path:
+                raise pieces.damage("neither a znode nor the end of the tree")
 
 
 def in_snapshot(file: BinaryIO, name: str, wanted: Callable[[bytes], bool]) -> Iterator[tuple[str, Znode]]:
     """The znodes with a `wanted` path in a snapshot's uncompressed content, each after its parent. See `Subtree.load`."""
-    walk = Walk(file, name)
+    walk = Walk(file, name, wanted)
     for path, size, data, end in walk:
         if wanted(path):
             # The list is missing if the ACLs were set while the snapshot was written: the transaction that set them follows.
@@ -209,4 +231,4 @@ def in_snapshot(file: BinaryIO, name: str, wanted: Callable[[bytes], bool]) -> I
 
 def _acl(pieces: Pieces) -> Acl:
     perms = INT.unpack(pieces.take(INT.size))[0]
-    return Acl(perms, pieces.take(pieces.number()).decode(), pieces.take(pieces.number()).decode())
+    return Acl(perms, *(pieces.text(pieces.number()).decode(errors="replace") for _ in ("scheme", "id")))

@@ -1,0 +1,180 @@
+"""Readers of snapshots and logs take little memory for a wrong length, and work in proportion to the files for any tree."""
+
+import io
+import struct
+import sys
+import tracemalloc
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from tests.unit.zk_data import LOG_HEADER, own, record, text, tree, write_snapshot, znode
+from zkboot.backup import survey
+from zkboot.errors import Damaged
+from zkboot.restore import difference, top
+from zkboot.zookeeper import blocks, formats, snapshot, txnlog, znodes
+
+HEADER = struct.pack(">4siq", b"ZKSN", 2, -1)
+WHOLE = HEADER + tree(*own(b"data"))
+PLACES = {
+    "sessions": 16,
+    "lists of ACLs": 32,
+    "ACLs": 44,
+    "scheme": WHOLE.index(b"world") - 4,
+    "root's data": WHOLE.index(b"anyone") + 10,
+    "path": WHOLE.index(b"/made") - 4,
+    "data": WHOLE.index(b"/made") + 5,
+}
+READERS: dict[str, Callable[[Any], object]] = {
+    "verify": lambda file: list(snapshot.read(file, "snapshot.5")),
+    "walk": lambda file: list(znodes.in_snapshot(file, "snapshot.5", b"/other".__eq__)),
+}
+
+
+class Endless:
+    """These bytes, and then zeros without an end."""
+
+    def __init__(self, begin: bytes) -> None:
+        self.begin, self.given = io.BytesIO(begin), 0
+
+    def read(self, size: int) -> bytes:
+        self.given += size
+        return self.begin.read(size).ljust(size, b"\0")
+
+
+def with_length(at: int, length: int) -> Endless:
+    return Endless(WHOLE[:at] + struct.pack(">i", length) + WHOLE[at + 4 :])
+
+
+@contextmanager
+def little_memory() -> Iterator[None]:
+    tracemalloc.start()
+    try:
+        yield
+        assert tracemalloc.get_traced_memory()[1] < 8 << 20
+    finally:
+        tracemalloc.stop()
+
+
+@pytest.mark.parametrize("reader", READERS)
+@pytest.mark.parametrize("length", [snapshot.LONGEST + 1, -2])
+@pytest.mark.parametrize("place", PLACES)
+def test_an_impossible_length_is_refused_at_once(place: str, length: int, reader: str) -> None:
+    file = with_length(PLACES[place], length)
+    with pytest.raises(Damaged, match=rf"snapshot.5, offset {PLACES[place]}: the length {length} is wrong"):
+        READERS[reader](file)
+    assert file.given == snapshot.PIECE
+
+
+@pytest.mark.parametrize("reader", READERS)
+@pytest.mark.parametrize("place", ["path", "data"])
+def test_a_flipped_bit_in_a_length_is_named_and_takes_no_memory(place: str, reader: str) -> None:
+    at, length = PLACES[place], 1 << 26 | 4
+    with little_memory(), pytest.raises(Damaged, match=rf"offset {at}: the length {length} is|length {length} at offset {at}"):
+        READERS[reader](with_length(at, length))
+
+
+def test_long_paths_and_long_data_are_read_whole(tmp_path: Path) -> None:
+    path, data = "/" + "x" * 3_000_000, bytes(range(256)) * 20_000
+    file = write_snapshot(tmp_path, 5, content=tree(*own(b""), znode(path, data), znode(f"{path}/child", None)))
+    assert formats.read_snapshot(str(file)).longest == len(data)
+    found = dict(znodes.in_snapshot(io.BytesIO(file.read_bytes()), "", lambda name: name.startswith(b"/x")))
+    assert [one.value for one in found.values()] == [data, None]
+
+
+def test_a_flipped_bit_in_the_length_of_a_record_takes_no_memory(tmp_path: Path) -> None:
+    second = bytearray(record(2))
+    second[8] = 4
+    with (log := tmp_path / "log.1").open("wb") as file:
+        file.write(LOG_HEADER + record(1) + second + record(3))
+        file.truncate(80 << 20)
+    offset = len(LOG_HEADER + record(1))
+    with little_memory(), log.open("rb") as file, pytest.raises(Damaged, match=rf"log.1, offset {offset}: the length"):
+        formats.expect_header(file, str(log))
+        list(formats.read_records(file, str(log), len(LOG_HEADER), formats.LONGEST))
+
+
+def test_a_long_record_is_whole_unfinished_or_damaged(tmp_path: Path) -> None:
+    log, long = tmp_path / "log.1", record(2, b"aB" * 20 + bytes([7]) * 2_000_000)
+    for content, count in ((long, 2), (long[:-9], 1), (long[:-9] + bytes(100), 1)):
+        log.write_bytes(LOG_HEADER + record(1) + content)
+        assert len(list(txnlog.read_log(str(log), formats.LONGEST))) == count
+    log.write_bytes(LOG_HEADER + record(1) + long[:-9] + b"x" + long[-8:])
+    with pytest.raises(Damaged, match="fails its checksum"):
+        list(txnlog.read_log(str(log), formats.LONGEST))
+
+
+def test_a_damaged_snapshot_is_read_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    write_snapshot(tmp_path, 5, content=tree(*own(b""), znode("/a/b")))
+    read, verify = list[object](), formats.verify_snapshot
+    monkeypatch.setattr(formats, "verify_snapshot", lambda *asked: read.append(asked) or verify(*asked))  # type: ignore[func-returns-value]
+    with pytest.raises(Damaged, match="without its parent"), survey.survey(survey.Source(str(tmp_path), str(tmp_path), 99), -1):
+        pass
+    assert len(read) == 1
+
+
+SHAPES: dict[str, Callable[[int], list[str]]] = {
+    "deep": lambda count: ["/a" * depth for depth in range(1, count)],
+    "wide": lambda count: [f"/n{number}" for number in range(count)],
+    "many parents": lambda count: [f"/n{number}{below}" for number in range(count // 2) for below in ("", "/child")],
+}
+
+
+def read_all(paths: list[str]) -> None:
+    """Each znode is ephemeral, and then its session ends without naming it, as in the logs of ZooKeeper 3.5."""
+    content = HEADER + tree(znode(""), *(znode(path, b"data", owner=100 + number) for number, path in enumerate(paths)))
+    counts, subtree = top.Counts(), znodes.Subtree("/")
+    counts.load(io.BytesIO(content), "")
+    counts.subtrees(lambda tally: (tally.znodes, tally.size), 10)
+    subtree.load(io.BytesIO(content), "")
+    difference.plan({}, subtree.znodes, delete_newer=True)
+    for number in range(len(paths)):
+        payload = struct.pack(">qiqqi", 100 + number, 1, number + 2, 0, formats.CLOSE_SESSION)
+        subtree.follow(formats.Record(number + 2, 0, 0, True, payload), "")
+    assert list(subtree.znodes) == ["/"]
+
+
+def lines_run(work: Callable[[], None]) -> int:
+    done = SimpleNamespace(lines=0)
+
+    def count(*_: object) -> Any:
+        done.lines += 1
+        return count
+
+    former = sys.gettrace()
+    sys.settrace(count)
+    try:
+        work()
+    finally:
+        sys.settrace(former)
+    return int(done.lines)
+
+
+@pytest.mark.parametrize("shape", SHAPES)
+def test_twice_the_znodes_take_twice_the_work(shape: str) -> None:
+    small, large = (lines_run(lambda count=count: read_all(SHAPES[shape](count))) for count in (200, 400))  # type: ignore[misc]
+    assert large < 2.1 * small
+
+
+def test_top_sees_znodes_that_grow_and_shrink_in_place(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Also in a tree of which it remembers only a sample."""
+    for kept, error in ((top.KEPT, 0), (1000, 0.15)):
+        monkeypatch.setattr(top, "KEPT", kept)
+        sizes = {"/cursors": (1, 1200), "/emptied": (900, 0), "/still": (500, 500)}
+        paths = {parent: [f"{parent}/{number:04}" for number in range(2000)] for parent in sizes}
+        below = (one for top_, (size, _) in sizes.items() for one in (znode(top_), *(znode(p, bytes(size)) for p in paths[top_])))
+        counts = top.Counts()
+        counts.load(io.BytesIO(HEADER + tree(znode(""), *below)), "")
+        counts.begin()
+        sets = [
+            text(path) + text("x" * sizes[parent][1]) + bytes(4) for parent in ("/cursors", "/emptied") for path in paths[parent]
+        ]
+        counts.follow(blocks.split(b"".join(record(zxid, body, 5) for zxid, body in enumerate(sets, 2)), 0)[0][0])
+        for parent, (before, after) in sizes.items():
+            tally = counts.paths[parent.encode()]
+            assert tally.size == pytest.approx(2000 * (after + len(paths[parent][0])), rel=error)
+            assert tally.size - tally.size_before == pytest.approx(2000 * (after - before), rel=error)
