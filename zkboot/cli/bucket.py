@@ -187,7 +187,8 @@ def show(options: Namespace) -> int:
     point = moment.point_of(options.before) if options.at is None else moment.up_to(options.at)
     settings, store, cluster_id = _past(options)
     found = moment.find(store, settings, point, cluster_id)
-    told = past.seen(options.path, found, moment.znodes_at(store, settings, found, options.path, Depth.NAMES))
+    depth = Depth.ALONE if options.raw else Depth.NAMES
+    told = past.seen(options.path, found, moment.znodes_at(store, settings, found, options.path, depth))
     if not options.raw:
         print_as(options, told, past.show, past.show_json)
     elif told.znode is None:

@@ -16,6 +16,7 @@ from zkboot.zookeeper.znodes import Znode
 
 KEPT = "\n\t"  # in data
 SHOWN = 4000  # characters of data
+CHILDREN = 100  # names that are shown
 
 
 class Seen(NamedTuple):
@@ -47,8 +48,12 @@ def history(told: History, below: bool, place: Place = AS_SAID) -> str:
         lines.append(f"From before backup {backup}, only the first and the last change of each znode are known.")
     lines.append(until)
     if last.what != "created":
-        again = f"zkboot show {for_shell(last.path)} --before 0x{last.zxid:x}"
-        lines.append(f"As it was before the last change: {place.text(again)}")
+        zxid, change = last.zxid, "the last change"
+        if told.cleared:
+            zxid, count = told.cleared
+            change = f"that session deleted it and {count:,} znode{'s' * (count > 1)} below it"
+        again = f"zkboot show {for_shell(last.path)} --before 0x{zxid:x}"
+        lines.append(f"As it was before {change}: {place.text(again)}")
     return "\n".join(lines)
 
 
@@ -90,12 +95,13 @@ def show(told: Seen) -> str:
     text = readable(data.decode(errors="backslashreplace"), KEPT)
     changed = f", changed {instant_in_ms(stat.mtime / 1000)} (0x{stat.mzxid:x})" if stat.mzxid != stat.czxid else ""
     acls = ", ".join(readable(f"{acl.scheme}:{acl.id}:{rights(acl.perms)}") for acl in told.znode.acl)
+    more = f", and {len(told.children) - CHILDREN:,} more; --json lists all" if len(told.children) > CHILDREN else ""
     return "\n".join(
         (
             f"{path} {at}",
             f"{told.znode.kind}, created {instant_in_ms(stat.ctime / 1000)} (0x{stat.czxid:x}){changed}, version {stat.version}",
             f"ACLs: {acls}",
-            f"children: {', '.join(map(readable, told.children)) or 'none'}",
+            f"children: {', '.join(map(readable, told.children[:CHILDREN])) or 'none'}{more}",
             "data: null" if told.znode.null else f"data: {len(data)} bytes",
             *((text[:SHOWN],) if data else ()),
             *((f"... These are the first {SHOWN} characters; --raw writes all.",) if len(text) > SHOWN else ()),

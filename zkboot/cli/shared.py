@@ -98,7 +98,7 @@ def loop(
             measured = clock.monotonic()
             _write_figures(settings, turn)
         terminating = turn.observation is not None and turn.observation.terminating is True
-        warns = "WARNING" in turn.sentence or "; could not " in turn.sentence
+        warns = any(sign in turn.sentence for sign in ("WARNING", "; could not ", "; client certificates "))
         quiet = quiet and turn.decision.action == "healthy" and not terminating and not warns
         if quiet:
             return
