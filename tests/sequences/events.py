@@ -181,7 +181,7 @@ def disk_full(scene: Scene) -> End:
     return machine.free_disk
 
 
-@event(weight=2)
+@event(weight=2, settings={"timing": {"audit_interval": 15}})
 def bucket_deleted(scene: Scene) -> End:
     """`terraform apply` makes a new one at once."""
     s3, _ = s3_backends[ACCOUNT][PARTITION], scene.record  # the last look at the records in it

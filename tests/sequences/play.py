@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from tests.lab import gateway
 from tests.lab.errors import NotPossibleHere, told_of
 from tests.lab.machines import Machine
 from tests.lab.region import ZONES, Region
@@ -22,11 +23,12 @@ from tests.sequences.client import SESSION, Connection
 from tests.sequences.draw import Sequence, Step
 from tests.sequences.events import EVENTS, SOON
 from tests.sequences.operator import Advice, NothingIsLeft, settle
+from tests.sequences.remembered import Remembered
 from tests.sequences.scene import Scene, Wrong
 
 SETTINGS = {
     "zookeeper": {"tick_time": 500, "max_session_timeout": SESSION},
-    "timing": {"start_limit": 30, "ask_timeout": 3, "turn_pause": 1.5, "report_interval": 4, "audit_interval": 20, "canary": 0},
+    "timing": {"start_limit": 30, "ask_timeout": 3, "turn_pause": 3, "report_interval": 6, "canary": 0},
 }
 BACKUPS = (600.0, 1200.0)  # seconds: the longest that the image's timer takes, after a boot and between two checks
 HOOKS = 900  # seconds, as in the stack
@@ -73,6 +75,7 @@ def staged(sequence: Sequence) -> Iterator[Scene]:
     settings = reduce(merged, (EVENTS[step.event].settings for step in sequence.steps), SETTINGS)
     with account() as region, pytest.MonkeyPatch.context() as patch:
         Agents(region, patch)
+        patch.setattr(gateway, "MOTO", Remembered(region))
         zk = region.cluster(0, settings=settings, backups=BACKUPS, heartbeat_timeout=HOOKS)
         with closing(Scene(zk, sequence.size, random.Random(sequence.seed))) as scene:
             check = region.autoscaling._check_health
@@ -203,7 +206,8 @@ def of_members(scene: Scene) -> Iterator[str]:
     expected, trees = scene.writer.sights[-1].tree, []
     for machine in scene.zk.living:
         if (tree := read(scene, machine)) is None:
-            yield f"{machine.instance_id} does not let the application read"
+            if scene.region.lifecycle(machine) == "InService":  # else it is just being replaced, to spread the voters
+                yield f"{machine.instance_id} does not let the application read"
             continue
         trees.append({name: znode for name, znode in tree.items() if name not in scene.writer.unanswered})
         if differing := (expected ^ tree.keys()) - scene.writer.unanswered:
@@ -223,7 +227,8 @@ def read(scene: Scene, machine: Machine) -> dict[str, Any] | None:
                 return True
         return False
 
-    return trees[0] if scene.within(2 * SOON, attempt) else None
+    scene.within(2 * SOON, lambda: attempt() or not machine.on)
+    return trees[0] if trees else None
 
 
 def of_certificates(scene: Scene) -> Iterator[str]:
@@ -258,6 +263,7 @@ def of_words(scene: Scene, history: model.History, typed: list[Advice]) -> Itera
     for advice in typed:
         if advice.halted and "--abort" not in advice.words and not scene.excuses and not scene.bucket_was_deleted:
             yield f"it does not go on by itself: {advice.message}"
+    yield from (f"the role lacks a right: {refusal}" for refusal in scene.region.gateway.refused[:1])
     for command in scene.commands:
         if "Traceback" in (command.output or ""):
             yield f"`zkboot {command.words[0]}` has crashed: {command.output}"
