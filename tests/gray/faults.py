@@ -13,6 +13,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from tests.lab.processes import stat
+from tests.stream.bucket import records
+from zkboot.zookeeper import formats
 
 # The beginnings of the names of ZooKeeper's threads
 REQUESTS_OF_A_LEADER, REQUESTS_OF_A_FOLLOWER = "ProcessThread", "FollowerRequest"
@@ -66,6 +68,14 @@ def _hold(thread: int, seconds: float | None, held: Future[None], over: threadin
         elif seconds is not None:
             over.wait(seconds / 2)  # it stops before and after each call
             LIBC.ptrace(SYSCALL, thread, 0, 0)
+
+
+def falsify(data: Path, truth: bytes) -> None:
+    """In a stopped server's log, the write of these bytes gets other ones, and a right checksum."""
+    true = next(one.payload for one in records(data) if truth in one.payload)
+    false = true.replace(truth, truth.upper())
+    for log in data.glob("version-2/log.*"):
+        log.write_bytes(log.read_bytes().replace(formats.pack_record(true), formats.pack_record(false)))
 
 
 @contextmanager

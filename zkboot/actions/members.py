@@ -26,7 +26,7 @@ def join(a: ActionContext) -> str | None:
     secret = password(a)
     # Read the disk again: data that the running server was still copying may have looked damaged.
     disk = damaged_if_foreign(a.world.disk.read(), a.record, a.me.instance_id)
-    usable = a.view.of_generation and not a.view.epoch_ahead
+    usable = a.view.of_generation and not a.view.epoch_ahead and not disk.mismatch
     foreign = disk.state is DiskState.DAMAGED or (disk.state is DiskState.DATA and not usable)
     if foreign:
         archive(a)

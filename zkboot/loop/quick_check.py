@@ -26,7 +26,7 @@ from zkboot.settings.loading import load
 from zkboot.stream.purge import purge
 from zkboot.tls.status import is_late
 from zkboot.world import Peer
-from zkboot.zookeeper import configuration, fourletter, pulse, tls_folder
+from zkboot.zookeeper import configuration, fourletter, own_load, pulse, tls_folder
 
 TIMER = ["recover", "--quiet"]
 OTHERS_AUDIT = 6  # the other members do a full turn this many times less often than the leader
@@ -47,6 +47,7 @@ class Facts(NamedTuple):
     audit_interval: float
     stored: bool = True  # the disk has a snapshot and a transaction log
     certificate_days: float | None = None  # until this node's certificate or the CAs must be renewed; None without TLS
+    mismatch: int = 0  # see `Disk`
 
 
 def ends_here(argv: list[str]) -> bool:
@@ -89,6 +90,8 @@ def doubt(facts: Facts) -> str:
         return "a rolling restart is due"
     if not facts.stored and answer.has_written:
         return "the disk has no snapshot or no transaction log"
+    if facts.mismatch:
+        return "the server has loaded a wrong tree"
     if is_late(facts.certificate_days):
         return "a certificate was not renewed in time"
     return _not_member(facts, answer.mode) or _not_in_step(answer, facts.configuration) or _unaudited(facts, answer.mode)
@@ -151,6 +154,7 @@ def _gather(settings: Settings) -> Facts:
         stored=any(name.startswith("snapshot.") for name in files.listing(f"{node.data_dir}/version-2"))
         and any(name.startswith("log.") for name in files.listing(f"{node.log_dir}/version-2")),
         certificate_days=tls_folder.days(node.conf_dir, clock.now()),
+        mismatch=own_load.mismatch(node.data_dir),
     )
 
 

@@ -40,6 +40,7 @@ def own_vitals(notes: Notes, server: Process, pulse: Pulse | None, start_limit: 
         tries=state.get("tries", 0),
         idle=notes.since("progressed") if loading else float("inf"),
         out_of_memory=notes.since("out_of_memory") < lately,
+        names=pulse.names if pulse else 0,
     )
 
 

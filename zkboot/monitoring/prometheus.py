@@ -21,6 +21,7 @@ from zkboot.monitoring.metrics import METRICS
 from zkboot.settings import metrics_properties
 from zkboot.settings.keys import Settings
 from zkboot.settings.loading import load
+from zkboot.zookeeper.fourletter import Lines
 
 UNITS = {"Seconds": "_seconds", "Milliseconds": "_milliseconds", "Percent": "_percent"}
 WRITTEN = "zkboot_figures_timestamp_seconds"
@@ -60,11 +61,14 @@ def _gauge(name: str, about: str, value: float) -> str:
 
 
 def _of_server(port: int) -> str:
-    """ZooKeeper's own page; "" if no server runs."""
+    """ZooKeeper's own page; "" if no server runs. Of very many top-level names it has only the first."""
     connection = http.client.HTTPConnection(metrics_properties.HOST, port, timeout=TIMEOUT)
     try:
         connection.request("GET", "/metrics")
-        return connection.getresponse().read().decode()
+        response, lines = connection.getresponse(), Lines()
+        while piece := response.read(1 << 16):
+            lines.add(piece)
+        return lines.text() if response.status == http.client.OK and not response.length else ""
     except (OSError, http.client.HTTPException):
         return ""
     finally:

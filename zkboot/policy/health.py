@@ -84,6 +84,8 @@ def differs(w: ClusterView) -> bool:
 
 def impaired(w: ClusterView) -> str:
     """What an operator must know about this server, for an alarm; "" for nothing."""
+    if w.seen.disk.mismatch:
+        return "has loaded a wrong tree (digest mismatch)"
     if differs(w) or (is_stuck(w) and lasting(w, STUCK, w.seen.limits.staleness)):
         return w.seen.vitals.symptom
     return "was stuck, and was restarted" if w.seen.vitals.cures else ""

@@ -40,6 +40,8 @@ def what_is_archived(w: ClusterView) -> str:
     identity = w.seen.disk.identity
     if w.seen.disk.state is DiskState.DAMAGED:
         return "its damaged disk"
+    if w.seen.disk.mismatch:
+        return "its wrong tree"
     return f"its data of generation {identity.generation}" if identity else "what its disk holds"
 
 
@@ -78,10 +80,13 @@ def older_members(w: ClusterView) -> tuple[Server, ...]:
 def begin(w: ClusterView, text: str) -> Decision:
     """Join, or join again. If this disk has accepted a later epoch, the leader must first prove its quorum."""
     state = w.seen.disk.state
-    kept = state is DiskState.EMPTY or (w.of_generation and state is not DiskState.DAMAGED and not w.epoch_ahead)
+    usable = w.of_generation and state is not DiskState.DAMAGED and not w.epoch_ahead and not w.seen.disk.mismatch
+    kept = state is DiskState.EMPTY or usable
     text += "" if kept else f"; {what_is_archived(w)} is archived first"
     if w.epoch_ahead:
         return say(Action.REJOIN, f"{text}; {why_it_cannot_follow(w)}")
+    if w.seen.disk.mismatch and w.of_generation:
+        return say(Action.REJOIN, text)
     found = say(Action.JOIN, text)
     return without_lost_proposal(w, found) if w.of_generation else found
 
@@ -91,7 +96,7 @@ def runs_as_joiner(w: ClusterView) -> bool:
 
     Its disk is not checked, because it looks damaged while data is copied.
     """
-    return w.seen.server.running and w.claimed_id is not None and w.of_generation
+    return w.seen.server.running and w.claimed_id is not None and w.of_generation and not w.seen.disk.mismatch
 
 
 def waits_alone(w: ClusterView) -> bool:

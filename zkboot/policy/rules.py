@@ -9,6 +9,7 @@ from zkboot.policy.shared import lasting
 from zkboot.policy.terms import LEFT, UNWELL
 
 STARTS = 5  # after this many failed starts in a row, the server is started less often
+MANY_NAMES = 10_000  # top-level names, with which an answer to `mntr` has 2 MB
 # What waits during a pause. Everything else only reports, ends what was begun, or stops what must not run.
 HELD = (
     *(Action.ADOPT, Action.START, Action.REJOIN, Action.RESTART, Action.RECONFIGURE, Action.JOIN, Action.ROLL),
@@ -40,6 +41,9 @@ def symptoms(w: ClusterView, d: Decision) -> Decision:
         d = d._replace(reason=f"{d.reason}; WARNING: {said}")
     if d.action is not Action.HALT and vitals.out_of_memory:
         d = d._replace(reason=f'{d.reason}; WARNING: the server ran out of memory: see "The heap is full" in the manual')
+    if d.action in (Action.HEALTHY, Action.WAIT) and vitals.names > MANY_NAMES:
+        slow = f"`mntr` is slow, because the server keeps metrics for more than {vitals.names // 1000 * 1000:,} top-level znodes"
+        d = d._replace(reason=f"{d.reason}; WARNING: {slow}. Let clients write below one parent, then type `zkboot restart`")
     return d
 
 

@@ -20,7 +20,7 @@ from zkboot import files
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Archive, Configuration, Data, Disk, DiskState, Identity
 from zkboot.settings import sizing
-from zkboot.zookeeper import configuration, contents, formats, pending, rewind, txnlog, zoo_cfg
+from zkboot.zookeeper import configuration, contents, formats, own_load, pending, rewind, txnlog, zoo_cfg
 from zkboot.zookeeper.archives import Archives
 from zkboot.zookeeper.contents import ACCEPTED_EPOCH, CURRENT_EPOCH
 from zkboot.zookeeper.generation import Build, Generation, read_json
@@ -63,8 +63,10 @@ class NodeDisk:
     def _read(self) -> Disk:
         generation, build = Generation.read(self._data_dir), Build.read(self._data_dir)
         held = self._contents.read()
+        mismatch = 0 if held.empty else own_load.mismatch(self._data_dir)
         if build is not None and not build.finished(generation):
-            return build.as_it_was(held)._replace(over=generation is not None and generation.over, torn=held.torn)
+            over = generation is not None and generation.over
+            return build.as_it_was(held)._replace(over=over, torn=held.torn, mismatch=mismatch)
         disk = Disk(
             state=DiskState.EMPTY if held.empty else DiskState.DAMAGED if held.damage else DiskState.DATA,
             why=self._archives.lack_of_room() if held.empty else held.damage,
@@ -72,6 +74,7 @@ class NodeDisk:
             data=None if held.empty else self._data(held),
             logged=held.logged,
             torn=held.torn,
+            mismatch=mismatch,
         )
         if generation is None:
             return disk._replace(myid=configuration.own_id(self._data_dir))
@@ -109,7 +112,7 @@ class NodeDisk:
                 self._clear()
                 return unfinished
             data = disk.data or Data(0, 0, contents.NOTHING, None)
-            damaged = disk.state is DiskState.DAMAGED
+            damaged = disk.state is DiskState.DAMAGED or bool(disk.mismatch)
             # A damaged disk may hold no whole transaction at all.
             epoch, zxid = max(data.current_epoch, 0), max(data.zxid, 0)
             made = self._archives.begin(disk.identity, epoch, zxid, time.time(), damaged)
@@ -182,6 +185,10 @@ class NodeDisk:
         with files.unknown_on_error():
             return rewind.write(self._settings.node, self._contents.largest, epoch, time.time(), skip, self._contents.read())
 
+    def accept_tree(self) -> None:
+        with files.unknown_on_error():
+            own_load.accept(self._data_dir)
+
     def fence(self) -> None:
         with files.unknown_on_error():
             generation = Generation.read(self._data_dir)
@@ -225,6 +232,7 @@ class NodeDisk:
         """Make the disk empty and of no generation. Removes files that are not data, the generation file first."""
         Generation.remove(self._data_dir)
         Build.end(self._data_dir)
+        own_load.forget(self._data_dir)
         files.remove(self._marker)
         self._archives.set_aside_leftovers(time.time())
         if configuration.pointer(self._conf_dir) is not None:
@@ -248,6 +256,7 @@ class NodeDisk:
             self._expect_folders()
             self._archives.finish()
             self._undo_build()
+            own_load.begin(self._data_dir)
             if aside:
                 pending.set_aside(self._conf_dir)
             else:

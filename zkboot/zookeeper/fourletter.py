@@ -19,40 +19,76 @@ NOT_SERVING = "not currently serving requests"
 REJECTED = "zk_connection_rejected"  # in `mntr`: connections refused since the server's start because there were too many
 MISMATCHES = "zk_digest_mismatches_count"  # in `mntr`: transactions after which the tree's digest was not the leader's
 APART = "127.0.0.2"  # a loopback address that no client on this machine uses
+PATIENCE = 5.0  # seconds for the next piece of an answer that has begun, and for a server to collect its figures
+LONGEST_ANSWER = 60.0  # seconds
+# A server keeps metrics for each top-level name that was ever read or written, until it restarts.
+PER_NAME, LINES_PER_NAME = b"_per_namespace", 5
+KEPT = 1 << 20  # bytes of an answer, after which such lines are left out
+LEFT_OUT = "zkboot_lines_left_out"  # added to an answer to `mntr`
+
+
+class Lines:
+    """Collects an answer piece by piece. Its memory does not grow with the number of top-level names."""
+
+    def __init__(self) -> None:
+        self._kept, self._open = bytearray(), b""
+        self.left_out = 0
+
+    def add(self, piece: bytes) -> None:
+        *lines, self._open = (self._open + piece).split(b"\n")
+        wanted = lines if len(self._kept) < KEPT else [line for line in lines if PER_NAME not in line]
+        self.left_out += len(lines) - len(wanted)
+        self._kept += b"".join(line + b"\n" for line in wanted)
+
+    def text(self) -> str:
+        return (self._kept + self._open).decode(errors="replace")
 
 
 def ask(endpoints: Iterable[Endpoint], timeout: float) -> dict[Endpoint, Peer | None]:
-    """The answer of each server to `srvr`, and of a leader also to `mntr`. None for a server that does not answer in time.
+    """The answer of each server to `srvr`, and of a leader also to `mntr`. None for a server that does not answer `srvr` in time.
 
-    `timeout` is in seconds, for each of the two words.
+    `timeout` is in seconds. A leader whose `mntr` is late is still a leader.
     """
     answers = send_word(b"srvr", endpoints, timeout)
     peers = {endpoint: None if answer is None else parse_srvr(answer) for endpoint, answer in answers.items()}
     leaders = [endpoint for endpoint, peer in peers.items() if peer is not None and peer.mode is Mode.LEADER]
-    for endpoint, figures in send_word(b"mntr", leaders, timeout).items():
-        peer = peers[endpoint]
-        peers[endpoint] = None if figures is None or peer is None else add_mntr(peer, figures)
+    for endpoint, figures in monitor(leaders, timeout).items():
+        if peer := peers[endpoint]:
+            peers[endpoint] = peer._replace(late=True) if figures is None else add_mntr(peer, figures)
     return peers
 
 
+def monitor(serving: Iterable[Endpoint], timeout: float) -> dict[Endpoint, str | None]:
+    """The answers to `mntr` of servers that are known to serve, and so are worth a longer wait."""
+    return send_word(b"mntr", serving, timeout + PATIENCE)
+
+
 def send_word(word: bytes, endpoints: Iterable[Endpoint], timeout: float) -> dict[Endpoint, str | None]:
-    """Send one word to all servers at once. Returns the answers; None for an answer that did not end within `timeout` seconds."""
+    """Send one word to all servers at once. Returns the answers; None for one that did not begin within `timeout` seconds.
+
+    An answer that has begun is read to its end, unless it stalls: a server logs an error for each piece that it cannot send.
+    """
     answers: dict[Endpoint, str | None] = dict.fromkeys(endpoints)
-    deadline = time.monotonic() + timeout
+    began = time.monotonic()
+    deadlines: dict[int, float] = {}
     poll = select.poll()
-    open_ones: dict[int, tuple[socket.socket, Endpoint, bytearray]] = {}
+    open_ones: dict[int, tuple[socket.socket, Endpoint, Lines]] = {}
     try:
         for endpoint in answers:
             connection = _connect(endpoint)
             if connection is not None:
-                open_ones[connection.fileno()] = connection, endpoint, bytearray()
+                open_ones[connection.fileno()] = connection, endpoint, Lines()
+                deadlines[connection.fileno()] = began + timeout
                 poll.register(connection, select.POLLOUT)
-        while open_ones and (left := deadline - time.monotonic()) > 0:
+        while open_ones and (left := max(deadlines[one] for one in open_ones) - time.monotonic()) > 0:
             for descriptor, events in poll.poll(left * 1000):
                 connection, endpoint, received = open_ones[descriptor]
                 ended = _go_on(connection, word, received, poll, events)
+                if events & select.POLLIN:
+                    deadlines[descriptor] = min(time.monotonic() + PATIENCE, began + LONGEST_ANSWER)
                 if ended is not None:
-                    answers[endpoint] = received.decode(errors="replace") if ended and received else None
+                    more = f"{LEFT_OUT}\t{received.left_out}\n" if received.left_out else ""
+                    answers[endpoint] = (received.text() + more or None) if ended else None
                     poll.unregister(descriptor)
                     open_ones.pop(descriptor)[0].close()
     finally:
@@ -135,7 +171,7 @@ def come_apart(connection: socket.socket, endpoint: Endpoint) -> None:
         return
 
 
-def _go_on(connection: socket.socket, word: bytes, received: bytearray, poll: select.poll, events: int) -> bool | None:
+def _go_on(connection: socket.socket, word: bytes, received: Lines, poll: select.poll, events: int) -> bool | None:
     """Send the word when the connection is open, and receive the answer.
 
     Returns True at the answer's end, False if the connection failed, None while more is expected.
@@ -150,5 +186,5 @@ def _go_on(connection: socket.socket, word: bytes, received: bytearray, poll: se
         return None
     except OSError:
         return False
-    received += piece
+    received.add(piece)
     return None if piece else True

@@ -10,11 +10,13 @@ from zkboot import files
 from zkboot.errors import SettingsError
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
-from zkboot.zookeeper import configuration, tls_folder
+from zkboot.zookeeper import configuration, own_load, tls_folder
 
 MAIN = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
 
 LOG_FOLDER = "/var/log/zookeeper"  # the unit's LogsDirectory
+LOGBACK = "logback.xml"  # in `node.run_dir`
+CONSOLE = '<configuration><root level="INFO"><appender-ref ref="zkboot-tree"/></root></configuration>'  # if ZooKeeper has none
 
 # With these flags a server with TLS starts faster. They make the JVM do less that nobody needs here.
 TLS_FLAGS = (
@@ -30,8 +32,8 @@ TLS_FLAGS = (
 )
 
 
-def arguments(settings: Settings, memory: int) -> list[str]:
-    """The JVM's arguments for a machine with `memory` bytes of memory."""
+def arguments(settings: Settings, memory: int, logback: str = "") -> list[str]:
+    """The JVM's arguments for a machine with `memory` bytes of memory. `logback` replaces ZooKeeper's own logback.xml."""
     node, zookeeper = settings.node, settings.zookeeper
     heap = zookeeper.heap or sizing.heap(memory)
     return [
@@ -42,7 +44,9 @@ def arguments(settings: Settings, memory: int) -> list[str]:
         *(_diagnostics(sizing.bytes_of(heap)) if node.service == "systemd" else []),
         *(TLS_FLAGS if (held := tls_folder.read(node.conf_dir)) and held.level else ()),
         *zookeeper.jvm_flags,
-        f"-Dlogback.configurationFile={node.zookeeper_home}/conf/logback.xml",
+        f"-Dlogback.configurationFile={logback or own_logback(settings)}",
+        f"-Dzkboot.myid={configuration.own_id(node.data_dir) or 0}",  # this and the next: see `own_load`
+        f"-Dzkboot.trail={node.data_dir}/{own_load.TRAIL}",
         f"-Dzkboot.elections={LOG_FOLDER if node.service == 'systemd' else node.run_dir}/elections",  # zkboot-watch.path reads it
         f"-Djute.maxbuffer={zookeeper.jute_maxbuffer}",
         f"-Dzookeeper.jute.maxbuffer.extrasize={sizing.extra_size(zookeeper.jute_maxbuffer, sizing.bytes_of(heap))}",
@@ -51,6 +55,10 @@ def arguments(settings: Settings, memory: int) -> list[str]:
         MAIN,
         configuration.zoo_cfg(node.conf_dir),
     ]
+
+
+def own_logback(settings: Settings) -> str:
+    return f"{settings.node.zookeeper_home}/conf/logback.xml"
 
 
 def _diagnostics(heap: int) -> list[str]:
@@ -100,10 +108,11 @@ def expect_heap(settings: Settings) -> None:
 
 
 def write_arguments(settings: Settings) -> str:
-    """Write the argument file, with one quoted argument on each line. Returns its path."""
-    path = f"{settings.node.run_dir}/java.arguments"
+    """Write the argument file, with one quoted argument on each line, and logback's file beside it. Returns the first path."""
+    path, logback = f"{settings.node.run_dir}/java.arguments", f"{settings.node.run_dir}/{LOGBACK}"
     with files.unknown_on_error():
         files.make_folder(settings.node.run_dir)
-        escaped = (a.replace("\\", "\\\\").replace('"', '\\"') for a in arguments(settings, sizing.memory_of_machine()))
+        files.write(logback, own_load.with_trail(files.read_text(own_logback(settings)) or CONSOLE))
+        escaped = (a.replace("\\", "\\\\").replace('"', '\\"') for a in arguments(settings, sizing.memory_of_machine(), logback))
         files.write(path, "".join(f'"{a}"\n' for a in escaped))
     return path

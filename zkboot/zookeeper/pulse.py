@@ -14,6 +14,7 @@ from itertools import islice, takewhile
 from zkboot.errors import UnknownFact
 from zkboot.model import Level, Mode, Pulse
 from zkboot.settings.keys import Settings
+from zkboot.world import Peer
 from zkboot.zookeeper import configuration, fourletter, tls_folder
 
 PATH = b"/zkboot/none"
@@ -29,25 +30,26 @@ def take(settings: Settings, address: str) -> Pulse | None:
     """The pulse of a member; None if it does not say that it serves, or refuses the connection. Raises OSError."""
     endpoint = address, settings.zookeeper.client_port
 
-    def said(word: bytes) -> str:
-        return fourletter.send_word(word, [endpoint], settings.timing.ask_timeout)[endpoint] or ""
+    def state() -> Peer:
+        return fourletter.parse_srvr(fourletter.send_word(b"srvr", [endpoint], settings.timing.ask_timeout)[endpoint] or "")
 
-    if fourletter.parse_srvr(said(b"srvr")).mode is Mode.NONE:
+    if state().mode is Mode.NONE:
         return None
     try:
         seconds = _write(settings, endpoint)
     except OSError:  # too many connections, a wrong certificate or an election: that server is not stuck
         return None
-    peer, values = fourletter.parse_srvr(said(b"srvr")), fourletter.parse_mntr(said(b"mntr"))
-    if peer.mode is Mode.NONE:
+    if (peer := state()).mode is Mode.NONE:
         return None
+    values = fourletter.parse_mntr(fourletter.monitor([endpoint], settings.timing.ask_timeout)[endpoint] or "")
 
     def counter(*names: str) -> int | None:
         return next((int(found) for name in names if (found := fourletter.number(values, name)) is not None), None)
 
     answered, flushed = (counter(f"zk_cnt_{name}", f"zk_{name}_count") for name in COUNTERS)  # the second is Prometheus's name
     deaf = peer.mode is not Mode.OBSERVER and _is_deaf(settings, address)
-    return Pulse(seconds, peer.mode, peer.zxid, answered, flushed, counter(fourletter.MISMATCHES) or 0, deaf)
+    names = (counter(fourletter.LEFT_OUT) or 0) // fourletter.LINES_PER_NAME
+    return Pulse(seconds, peer.mode, peer.zxid, answered, flushed, counter(fourletter.MISMATCHES), deaf, names)
 
 
 def _write(settings: Settings, endpoint: fourletter.Endpoint) -> float | None:

@@ -1,5 +1,6 @@
 """This node's server and the ensemble: ServerApi on real servers."""
 
+import time
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import TypeVar
@@ -9,9 +10,10 @@ from zkboot.errors import SettingsError, UnknownFact
 from zkboot.model import Change, Comparison, Configuration, Identity, Mode, Process, Pulse
 from zkboot.settings.keys import Settings
 from zkboot.world import PLAIN, Peer, Tls, View
-from zkboot.zookeeper import configuration, fourletter, membership, pulse, service
+from zkboot.zookeeper import configuration, fourletter, membership, own_load, pulse, service
 
 T = TypeVar("T")
+GLANCES = 50  # at the trail of a load, between two looks at the process
 
 
 class NodeServer:
@@ -46,6 +48,21 @@ class NodeServer:
 
     def start(self) -> None:
         self._service.start()
+        with files.unknown_on_error():
+            members = configuration.committed(self._settings.node.conf_dir)
+            if members and [voter.id for voter in members.voters] == [configuration.own_id(self._settings.node.data_dir)]:
+                self._stop_after_wrong_load()
+
+    def _stop_after_wrong_load(self) -> None:
+        """An only voter leads a moment after its load, and waiting servers copy it. The next turn would come too late."""
+        data_dir, end = self._settings.node.data_dir, time.monotonic() + self._settings.timing.start_limit
+        while time.monotonic() < end and self._service.age() is not None:
+            for _ in range(GLANCES):
+                if own_load.is_over(data_dir):
+                    if own_load.mismatch(data_dir):
+                        self._service.stop()
+                    return
+                time.sleep(service.LOOK_AGAIN)
 
     def stop(self) -> None:
         self._service.stop()
@@ -101,7 +118,7 @@ class NodeServer:
     def _monitored(self, address: str) -> Mapping[str, str]:
         """The server's answer to `mntr`; {} if it does not answer."""
         endpoint = (address, self._port)
-        return fourletter.parse_mntr(fourletter.send_word(b"mntr", [endpoint], self._settings.timing.ask_timeout)[endpoint] or "")
+        return fourletter.parse_mntr(fourletter.monitor([endpoint], self._settings.timing.ask_timeout)[endpoint] or "")
 
     def _own_mode(self) -> Mode:
         node = self._settings.node
@@ -116,8 +133,8 @@ class NodeServer:
                 f" but the setting is {self._port}:",
                 f"set it to {own.client_port}",
             )
-        peer = fourletter.ask([endpoint], self._settings.timing.ask_timeout)[endpoint]
-        return peer.mode if peer is not None else Mode.NONE
+        answer = fourletter.send_word(b"srvr", [endpoint], self._settings.timing.ask_timeout)[endpoint]
+        return fourletter.parse_srvr(answer or "").mode
 
 
 def mismatches(monitored: Mapping[str, str]) -> int:

@@ -125,7 +125,7 @@ class Supervised:
             if user != os.geteuid():
                 elections = f"{node.run_dir}/elections"
                 files.write(elections, "")
-                for path in (arguments, elections):
+                for path in (arguments, elections, f"{node.run_dir}/{jvm.LOGBACK}"):
                     os.chown(path, user, -1, follow_symlinks=False)
                 os.chmod(node.run_dir, 0o711)  # the folder keeps its owner: root sends signals to the process in the pid file
             launch = ["sh", "-euc", LAUNCH, "launch", self._pid_file, log, *as_user(user), java, f"@{arguments}"]
