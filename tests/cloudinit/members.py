@@ -21,7 +21,7 @@ OVERTAKEN = (
 )
 EVERY = r"recovery every (minute|\d+ s)"
 BACKUP = r"(; next backup within 24 h)?"  # if systemd has the timer of backups
-LET_IN = r"server {0} serves and the ensemble is created: Auto Scaling may put this instance into service"
+LET_IN = r"server {0} serves as a member: Auto Scaling may put this instance into service"
 
 
 def end_of(machine: Machine, zk: Group) -> None:
@@ -44,15 +44,15 @@ def three_from_nothing(zk: Group) -> None:
         any_of(*OVERTAKEN),
         says(r"this node is the seed of generation 1 \(creating\): building its disk, then starting its server"),
         any_of(
-            rf"waiting for an election: 1 of 1 voters can still vote \(server 1 {me}\); 1 are enough to elect a leader",
-            r"nobody leads yet: this node reports what its disk holds \(data\)",
+            rf"waiting for an election: the only voter, server 1 {me}, does not lead yet",
+            r"nobody leads yet: this node reports that its disk holds data",
             *OVERTAKEN,
             r"waiting: server 1 runs but does not serve yet",
         ),
         says(r"server 1 leads generation 1: a test write proves the quorum"),
         any_of(
             *OVERTAKEN,
-            r"waiting: 1 of 3 voters serve, 2 make generation 1 created",
+            r"waiting: 1 of 3 voters serve; generation 1 needs 2",
             r"[23] of 3 voters serve: generation 1 is created",
         ),
         says(LET_IN.format(1)),
@@ -81,7 +81,7 @@ def joined_beside(seed: str, me: int) -> tuple[Line, ...]:
         any_of(
             *OVERTAKEN,
             rf"waiting: server {me} runs but does not serve yet",
-            r"waiting: 1 of 3 voters serve, 2 make generation 1 created",
+            r"waiting: 1 of 3 voters serve; generation 1 needs 2",
             r"[23] of 3 voters serve: generation 1 is created",
         ),
         says(LET_IN.format(me)),

@@ -91,7 +91,7 @@ BOOTS = {
             says(r"server 1 leads generation 1: a test write proves the quorum"),
             says(r"1 of 1 voters serve: generation 1 is created"),
             says(
-                r"server 1 serves and the ensemble is created: Auto Scaling may put this instance into service; "
+                r"server 1 serves as a member: Auto Scaling may put this instance into service; "
                 r"no lifecycle hook other waits for it: "
                 r"if the instance stays in Pending:Wait, correct aws\.launch_hook"
             ),

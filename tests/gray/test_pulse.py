@@ -1,6 +1,7 @@
 """What the pulse shows of real servers that are well, and of servers that only say so."""
 
 import os
+import re
 import time
 from pathlib import Path
 
@@ -8,7 +9,8 @@ import pytest
 
 from tests.gray import faults
 from tests.integration.servers import IDENTITY, Machine, machines
-from tests.lab import processes
+from tests.lab import ensemble, processes
+from tests.lab.region import Region
 from zkboot.model import Configuration, Level, Mode, Pulse, Role
 from zkboot.tls import authority
 from zkboot.zookeeper import pulse, tls_folder
@@ -78,3 +80,21 @@ def test_a_server_that_ran_out_of_memory_is_known_by_that(tmp_path: Path) -> Non
         one.disk.build_empty(IDENTITY, 1, Configuration(0, (one.line(),)), 0)
         one.start()
         one.wait("its end", lambda: one.server.process().out_of_memory)
+
+
+@pytest.mark.long
+def test_a_leader_with_very_many_top_level_names_serves_and_is_warned_of(region: Region) -> None:
+    zk = region.group(1, settings={"zookeeper": {"heap": "512m"}, "timing": {"ask_timeout": 0.5}})
+    zk.wait_serving(1)
+    (one,) = zk.living
+    server = one.server_pid
+    with ensemble.client(one.address, 30) as client:
+        for first in range(0, 80_000, 500):
+            jobs = client.transaction()
+            for number in range(first, first + 500):
+                jobs.create(f"/job-{number}"), jobs.delete(f"/job-{number}")
+            jobs.commit()
+    for _ in range(3):
+        said = zk.wait_until(lambda: (plan := one.zkboot("plan").stdout).startswith("healthy") and plan, "it is healthy")
+        assert re.search(r"WARNING: `mntr` is slow, because .* more than 7\d,000 top-level znodes", said), said
+    assert one.server_pid == server

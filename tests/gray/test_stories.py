@@ -1,6 +1,7 @@
 """zkboot restarts or replaces the server that is half dead, and no other."""
 
 import subprocess
+from contextlib import ExitStack
 
 import pytest
 
@@ -10,7 +11,7 @@ from tests.gray.watched import SETTINGS, Watched, small_volume
 from tests.lab.machines import Machine
 from tests.lab.region import Region
 from tests.lab.settings import merged
-from tests.scenarios.story import LONG, created_once, every_write_kept, hear, launched
+from tests.scenarios.story import LONG, NOTES, created_once, every_write_kept, hear, launched
 from tests.scenarios.test_observers import wait_whole
 from tests.scenarios.test_tls import client_file
 from zkboot.settings import metrics_properties
@@ -82,6 +83,23 @@ def test_a_stuck_leader_is_named_and_can_be_terminated(region: Region, watched: 
         hear(leader, "leaves the configuration", region, LONG)
         zk.wait_serving(3, LONG)
     created_once(zk)
+
+
+@pytest.mark.long
+def test_a_member_with_a_read_only_root_disk_asks_for_its_replacement(region: Region) -> None:
+    zk = region.group(3, settings=merged(SETTINGS, {"ensemble": {"replace_after": 20}}))
+    zk.wait_serving(3)
+    sick = zk.followers()[0]
+    sick.power_cut()
+    with ExitStack() as mounted:
+        for folder in (sick.root / "vol", (sick.root / NOTES).parent):
+            if subprocess.run(["mount", "--bind", "-o", "ro", folder, folder], check=False).returncode:
+                pytest.skip("SKIPPED, NOT PROVED: a read-only disk needs root")
+            mounted.callback(subprocess.run, ["umount", "--lazy", folder], check=False)
+        sick.power_on()
+        hear(sick, "asking Auto Scaling to replace this instance", region, LONG)
+    zk.wait_until(lambda: sick not in zk.living, "it is terminated", LONG)
+    zk.wait_serving(3, LONG)
 
 
 @pytest.mark.long

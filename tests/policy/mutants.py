@@ -21,6 +21,7 @@ from tests.policy.invariants import breaks, by_action
 from tests.policy.proof import INVARIANTS, TOTAL
 from tests.policy.scenery import Among, Situation, observe
 from tests.policy.space import (
+    BESIDE_THE_SPACE,
     PIECES,
     alone_first_creation,
     alone_what_others_built,
@@ -471,7 +472,8 @@ HAND_MADE: tuple[Mutant, ...] = (
 # No later row handles the situations of these rows. Without these rows there is no decision, and this missing decision is what
 # kills the mutant.
 BY_TOTALITY = ("row 14 removed", "row 22 removed", "row 22 negated")
-MUTANTS: tuple[Mutant, ...] = (*(without(r.number) for r in ROWS), *(negated(r.number) for r in ROWS), *HAND_MADE)
+REMOVED = (without(r.number) for r in ROWS if r.number not in BESIDE_THE_SPACE)
+MUTANTS: tuple[Mutant, ...] = (*REMOVED, *(negated(r.number) for r in ROWS), *HAND_MADE)
 
 
 # --- trials

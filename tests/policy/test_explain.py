@@ -1,14 +1,16 @@
 """What `plan` adds to the table, in a sample of all situations: its explanation, and the rules for every row."""
 
+import re
 from itertools import islice
 
 import pytest
 
-from tests.policy.scenery import observe
+from tests.policy.scenery import Alone, observe
 from tests.policy.space import PIECES, crossed, piece
-from zkboot.model import Action, Observation, Places
+from zkboot.model import Action, ConditionAge, DiskState, Mode, Observation, Places, Quorum, Symptom, Vitals
 from zkboot.policy import explain, plan
 from zkboot.policy.table import ROWS
+from zkboot.policy.terms import STUCK, WAITS
 
 
 @pytest.fixture(scope="module")
@@ -34,6 +36,55 @@ def test_a_paused_node_only_reports_stops_or_ends_what_was_begun(sample: list[Ob
 def test_a_server_that_keeps_ending_is_not_started_at_once(sample: list[Observation]) -> None:
     stopped = (seen._replace(starts=5, since_start=1.0) for seen in sample if not seen.server.running)
     assert not {plan(seen).action for seen in stopped} & {Action.START, Action.JOIN}
+
+
+def test_each_wait_that_lasts_names_a_command(sample: list[Observation]) -> None:
+    for seen in sample:
+        first = plan(seen)
+        if first.action is Action.WAIT:
+            later = plan(seen._replace(condition_ages={**seen.condition_ages, WAITS: ConditionAge(61.0, 0.0)}))
+            assert WAITS in first.conditions and re.search(r"`(zkboot|aws) [a-z]", later.reason), later
+
+
+@pytest.mark.parametrize(
+    "situation",
+    [
+        Alone(server="young", other=("stopped", "data"), third=("terminated", "data")),
+        Alone(server="young", other=("stopped", "data stale"), third=("terminated", "data"), disk="empty", own="empty"),
+        Alone(record="reseeding, seed other, not started", disk="data of an older generation", other=("stopped", "joining")),
+    ],
+    ids=["an election", "a report", "a seed"],
+)
+def test_a_wait_for_a_stopped_instance_says_start_it(situation: Alone) -> None:
+    assert "i-2 is stopped: start it (`aws ec2 start-instances --instance-ids i-2`)" in plan(observe(situation)).reason
+
+
+def test_a_wrong_tree_is_never_healthy_never_copied_from_an_only_voter_and_never_given_up_without_a_quorum(
+    sample: list[Observation],
+) -> None:
+    reached = set()
+    for seen in (one for one in sample if one.disk.state is DiskState.DATA and one.disk.data):
+        right, wrong = plan(seen), plan(seen._replace(disk=seen.disk._replace(mismatch=5)))
+        reached.add((wrong.name, wrong.action))
+        quorum = seen.quorum if isinstance(seen.quorum, Quorum) else None
+        known = quorum.configuration if quorum else seen.disk.data.committed
+        alone = known is not None and [(v.id, v.address) for v in known.voters] == [(1, seen.me.address)]
+        assert wrong.action not in (Action.HEALTHY, Action.ROLL), seen
+        assert not alone or wrong.action not in (Action.START, Action.RESTART, Action.PROVE, Action.REJOIN), seen
+        assert quorum or wrong.action is right.action or wrong.name == "wrong_tree", seen
+        if wrong.action is Action.LEAVE and right.action is not Action.LEAVE:
+            others = {v.id for v in known.voters} - set(wrong.change.leaving)
+            assert known.server(1) not in known.voters or 2 * len(others & quorum.serving) > len(others), seen
+    assert {("wrong_tree", Action.HALT), ("wrong_tree", Action.STOP)} <= reached
+    assert {("member_serving", Action.LEAVE), ("member_stopped", Action.REJOIN)} <= reached
+
+
+def test_a_stuck_leader_is_restarted_or_halts(sample: list[Observation]) -> None:
+    reached = set()
+    for seen in (one for one in sample if one.server.mode is Mode.LEADER and not (one.disk.data and one.disk.data.pending)):
+        ages = {**seen.condition_ages, STUCK: ConditionAge(100.0, 0.0)}
+        reached.add(plan(seen._replace(vitals=Vitals(Symptom.STALLED), condition_ages=ages)).name)
+    assert {"stuck", "stuck_alone"} <= reached <= {"stuck", "stuck_alone", "conflict", "terminating"}
 
 
 def test_the_numbers_of_the_rows_keep_their_meaning() -> None:

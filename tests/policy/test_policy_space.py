@@ -10,7 +10,7 @@ import pytest
 from tests.policy.facts import Facts
 from tests.policy.proof import INVARIANTS, TOTAL, Result, check, prove, told
 from tests.policy.scenery import Alone, Among, observe, oddness, story
-from tests.policy.space import PIECES, RULES_AMONG, crossed
+from tests.policy.space import BESIDE_THE_SPACE, PIECES, RULES_AMONG, crossed
 from zkboot.model import Action, Mode, Unknown
 from zkboot.policy import decide
 from zkboot.policy.cluster_view import ClusterView
@@ -39,7 +39,7 @@ def test_invariant(result: Result, name: str) -> None:
 
 
 def test_each_row_is_reachable(result: Result) -> None:
-    missing = {row.number for row in ROWS} - result.rows.keys()
+    missing = {row.number for row in ROWS} - result.rows.keys() - BESIDE_THE_SPACE
     assert not missing, f"no situation reaches row {missing}"
 
 

@@ -378,6 +378,8 @@ class Simulation(Scheduler):
         its loss was decided then. If a node has promised writes on its disk or in an archive, its sentence must tell the operator
         how to go back to them.
         """
+        if any(self._halts_with_the_last_copy(node) for node in self.living()):
+            return True
         living, record = 0, self.ledger.record
         last = max(record.created, default=0) if record else 0
         for node in self.nodes.values():
@@ -392,6 +394,11 @@ class Simulation(Scheduler):
             if node.files.writes() & self.ledger.promised and not any(way in node.said for way in ways):
                 return False
         return bool(living)
+
+    def _halts_with_the_last_copy(self, node: Node) -> bool:
+        """Only the memory of its stuck server has all data, and the halt says what to type."""
+        process, halts = node.process(), node.last is not None and node.last.decision.name == "stuck_alone"
+        return halts and process is not None and process.gray == "stuck" and not node.files.loadable and "`zkboot " in node.said
 
     def close(self) -> None:
         for node in self.nodes.values():

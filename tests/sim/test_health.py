@@ -60,6 +60,15 @@ def test_the_only_voter_is_restarted_if_its_disk_can_be_mended(directed: Directo
     stuck.gray, node.files.damaged, node.files.torn = "stuck", True, torn
     directed.run(100)
     assert (not stuck.alive and directed.serves(node)) if torn else stuck.alive
+    if not torn:
+        assert node.said.startswith("halted: ") and "`zkboot restore --replace-live`" in node.said and "lose" in node.said
+
+
+def test_a_stuck_leader_whose_disk_cannot_be_read_is_not_taken_for_the_only_voter(directed: Director, nodes: list[Node]) -> None:
+    stuck = server(nodes[2])
+    stuck.gray, nodes[2].files.mounted = "stuck", False
+    directed.run(100)
+    assert not stuck.alive and directed.serves(*nodes[:2])
 
 
 def test_a_member_does_not_leave_the_ensemble_to_a_stuck_one(directed: Director, nodes: list[Node]) -> None:

@@ -63,6 +63,17 @@ def test_a_pause_whose_answer_was_lost_is_known_as_ones_own(directed: Director, 
     assert pause.read(node.world.store, "c") is None
 
 
+def test_a_pause_that_cannot_be_read_still_holds_a_change_back(directed: Director) -> None:
+    nodes = directed.grow(3)
+    world = nodes[0].world
+    world.store.put(pause.key_of("c"), b"damaged", None)
+    directed.terminate(*nodes[1:])
+    directed.run(100)
+    assert directed.record().generation == 1 and "unknown whether the cluster is paused" in nodes[0].said
+    pause.end(world, "c")
+    directed.wait(lambda: directed.record().generation == 2, "the reseed")
+
+
 def test_a_command_that_could_not_finish_stops_nobody(directed: Director) -> None:
     node, *_ = nodes = directed.grow(3)
     pause.begin(node.world, "c", 3600)

@@ -48,6 +48,7 @@ class Folders(NamedTuple):
             data_dir=data,
             data_log_dir=log if self.split else data,
             state_dir=f"{self.root}/state",
+            run_dir=f"{self.root}/run",
             volume=f"{self.root}/volume",
             log_volume=f"{self.root}/logs" if self.split else "",
         )
@@ -209,15 +210,22 @@ def fill_up(folder: Path, monkeypatch: pytest.MonkeyPatch, but: int = 0) -> None
     monkeypatch.setattr(files, "create", full)
 
 
-@pytest.mark.parametrize(("but", "kept"), [(1, {"boot": "new"}), (0, {})], ids=["room for one", "none"])
-def test_on_a_full_disk_the_small_state_takes_the_room_of_the_old_or_ends(
-    folders: Folders, but: int, kept: dict[str, object], monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_on_a_full_disk_the_small_state_is_kept_in_memory(folders: Folders, monkeypatch: pytest.MonkeyPatch) -> None:
     """The times in the old state may be outdated, so the old state must not be read again."""
     folders.disk.save({"boot": "old"})
-    fill_up(folders.root / "state", monkeypatch, but)
+    fill_up(folders.root / "state", monkeypatch)
     folders.disk.save({"boot": "new"})
-    assert folders.disk.load() == kept
+    assert folders.disk.load() == {"boot": "new"}
+    monkeypatch.undo()
+    folders.disk.save({"boot": "newer"})
+    assert folders.disk.load() == {"boot": "newer"}
+
+
+@pytest.mark.parametrize("text", ["", "\0\0", '{"boot": "b', "[]"])
+def test_a_damaged_small_state_stops_nothing(folders: Folders, text: str) -> None:
+    folders.disk.save({"boot": "old"})
+    (folders.root / "state/state.json").write_text(text)
+    assert folders.disk.load() == {}
 
 
 def test_a_full_root_disk_keeps_no_server_down_whose_settings_are_as_before(

@@ -5,6 +5,7 @@ inheriting it. A command that waits for the lock holds `<state_dir>/next` meanwh
 each other without a gap, so they check `next` and let an operator's command go first.
 """
 
+import errno
 import fcntl
 import os
 from collections.abc import Callable, Iterator
@@ -43,7 +44,7 @@ def node_lock(state_dir: str, patience: float, say: Callable[[str], None], clock
 def wanted(state_dir: str) -> bool:
     """Whether another zkboot waits for the lock."""
     try:
-        place = os.open(os.path.join(state_dir, "next"), os.O_RDWR | os.O_CLOEXEC)
+        place = os.open(_or_folder(os.path.join(state_dir, "next")), os.O_RDONLY | os.O_CLOEXEC)
     except OSError:
         return False
     try:
@@ -57,7 +58,7 @@ def _wait(lock: int, path: str, patience: float, say: Callable[[str], None], clo
     place = _open(path)
     try:
         while not _taken(lock):
-            sentence = f"another zkboot (pid {os.pread(lock, 20, 0).decode().strip() or 'unknown'}) is running on this node"
+            sentence = f"another zkboot (pid {_holder(lock) or 'unknown'}) is running on this node"
             if clock.monotonic() >= deadline:
                 raise Busy(f"{sentence}; nothing was done")
             _taken(place)  # if another command holds `next`, that is enough
@@ -72,8 +73,22 @@ def _open(path: str) -> int:
         os.makedirs(os.path.dirname(path), mode=0o700, exist_ok=True)
         return os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     except OSError as error:
+        if error.errno == errno.EROFS:  # turns must go on, to ask for a replacement. A lock needs no writing
+            with suppress(OSError):
+                return os.open(_or_folder(path), os.O_RDONLY | os.O_CLOEXEC)
         advice = "run zkboot as root, and put node.state_dir on a writable disk"
         raise ZkbootError(f"{path}: the node's lock cannot be opened: {error.strerror}", advice) from error
+
+
+def _or_folder(path: str) -> str:
+    """On a read-only disk, the folder stands in for a file that cannot be created."""
+    return path if os.path.exists(path) else os.path.dirname(path)
+
+
+def _holder(lock: int) -> str:
+    with suppress(OSError):
+        return os.pread(lock, 20, 0).decode().strip()
+    return ""
 
 
 def _taken(lock: int) -> bool:

@@ -1,7 +1,7 @@
 """`zkboot pause`: for a limited time, no node of the cluster changes the ensemble by itself.
 
 The pause is an object in the bucket beside the record. A turn reads it only when it wants to change something, so a healthy node
-asks nothing more. If S3 does not answer, the pause that this node has read before counts.
+asks nothing more. If it cannot be read, a member still starts and restarts its own server, unless it has read a pause before.
 """
 
 import json
@@ -83,11 +83,13 @@ def _write(store: Store, cluster: str, until: float, by: str, stored: Stored | N
             raise Stale(f"nothing was done, because somebody else has just typed `zkboot pause` or `resume` ({error})") from error
 
 
-def current(world: World, cluster: str, notes: Notes) -> Pause | None:
-    """The pause of the cluster, as far as this node knows; None if there is none."""
+def current(world: World, cluster: str, notes: Notes, certain: bool = False) -> Pause | None:
+    """The pause of the cluster, as far as this node knows; None if there is none. If it must be `certain`: raises UnknownFact."""
     found = learn(lambda: read(world.store, cluster))
     now = world.clock.monotonic()
     if isinstance(found, Unknown):
+        if certain:
+            raise UnknownFact(f"waiting: it is unknown whether the cluster is paused ({found.why})")
         end, until, by = notes.state.get("paused", (0.0, 0.0, ""))
         return Pause(until, end - now, by) if end > now else None
     notes.state["paused"] = [now + found.left, found.until, found.by] if found else [0.0, 0.0, ""]

@@ -26,7 +26,7 @@ from zkboot.settings.loading import load
 from zkboot.stream.purge import purge
 from zkboot.tls.status import is_late
 from zkboot.world import Peer
-from zkboot.zookeeper import configuration, fourletter, own_load, pulse, tls_folder
+from zkboot.zookeeper import configuration, fourletter, own_load, pulse, state_file, tls_folder
 
 TIMER = ["recover", "--quiet"]
 OTHERS_AUDIT = 6  # the other members do a full turn this many times less often than the leader
@@ -139,7 +139,7 @@ def _gather(settings: Settings) -> Facts:
     """The facts, cheapest first. Raises any exception if a fact cannot be learned."""
 
     node = settings.node
-    state = cast(Noted, _read_json(f"{node.state_dir}/state.json"))
+    state = cast(Noted, state_file.read(node))
     server = (state["address"], settings.zookeeper.client_port)
     clock = NodeClock()
     return Facts(
@@ -160,7 +160,7 @@ def _gather(settings: Settings) -> Facts:
 
 def _writes_come_back(settings: Settings, facts: Facts) -> bool:
     """Take this server's pulse, and note it for the next check. The leader also tries the other members."""
-    address, path = facts.state["address"], f"{settings.node.state_dir}/state.json"
+    address = facts.state["address"]
     own = pulse.take(settings, address)
     if own is None or facts.configuration is None:
         return True  # it refuses this client, and a full turn would learn no more
@@ -168,8 +168,8 @@ def _writes_come_back(settings: Settings, facts: Facts) -> bool:
     others = (pulse.take(settings, member.address) for member in members if member.address != address)
     well = not own.symptom(last_pulse(facts.state)) and all(other is None or other.seconds is not None for other in others)
     with suppress(Busy, OSError), node_lock(settings.node.state_dir, 0.0, print, NodeClock()):
-        noted = _read_json(path) | {"pulse": own._asdict()} | ({} if well else {"healthy": False})
-        files.write(path, json.dumps(noted, sort_keys=True, indent=1) + "\n")
+        noted = state_file.read(settings.node) | {"pulse": own._asdict()} | ({} if well else {"healthy": False})
+        state_file.write(settings.node, noted)
     return well
 
 

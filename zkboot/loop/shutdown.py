@@ -5,6 +5,7 @@
 
 from zkboot.actions.writing import put_report
 from zkboot.errors import Denied, Stale, UnknownFact
+from zkboot.loop.observe import learn
 from zkboot.model import Disk, DiskState, Holds, Observation, Process, Unknown
 from zkboot.policy import losses
 from zkboot.policy.cluster_view import ClusterView
@@ -14,26 +15,25 @@ from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.world import World
 
-LOOKS = 4  # a second apart: EC2's answers may be a little behind
+LAG = 20.0  # seconds for which EC2 may still say `running`, but no longer than timing.consistency
 PATIENCE = 40.0  # seconds in which a failure is tried again; zkboot-shutdown.service has 60
 
 
 def shut_down(world: World, settings: Settings) -> str:
     """Returns the log message. No turn follows, so a failure is tried again here. Raises UnknownFact, Stale."""
-    deadline = world.clock.monotonic() + PATIENCE
+    deadline, caught_up = (world.clock.monotonic() + seconds for seconds in (PATIENCE, min(LAG, settings.timing.consistency)))
     while True:
         try:
-            return report_and_send(world, settings)
+            return report_and_send(world, settings, caught_up)
         except (UnknownFact, Stale) as error:
             if isinstance(error, Denied) or world.clock.monotonic() >= deadline:
                 raise
         world.clock.sleep(1.0)
 
 
-def report_and_send(world: World, settings: Settings) -> str:
-    for _ in range(LOOKS):
-        if losses.is_going(view := look(world, settings)):
-            break
+def report_and_send(world: World, settings: Settings, caught_up: float = 0.0) -> str:
+    """Until `caught_up`, in seconds since boot, it waits for AWS to say that this instance goes."""
+    while not losses.is_going(view := look(world, settings)) and world.clock.monotonic() < caught_up:
         world.clock.sleep(1.0)
     if losses.is_going(view):
         with step("stop"):
@@ -61,7 +61,7 @@ def look(world: World, settings: Settings) -> ClusterView:
     record, _, date = records.read_dated(world.store, settings.cluster) or (None, "", 0.0)
     own = records.read_report(world.store, settings.cluster, me.instance_id)
     reports, group = {me.instance_id: own} if own else {}, world.group.describe(frozenset({me.instance_id}))
-    disk, limits = Disk(DiskState.UNKNOWN), settings.limits()
+    disk, limits, going = Disk(DiskState.UNKNOWN), settings.limits(), learn(world.metadata.terminating)
     return ClusterView(
-        Observation(me, limits, settings.cluster, unasked, record, reports, group, (), None, disk, Process(), unasked, date=date)
+        Observation(me, limits, settings.cluster, going, record, reports, group, (), None, disk, Process(), unasked, date=date)
     )

@@ -22,7 +22,7 @@ from zkboot.model import SERVING, Mode
 from zkboot.monitoring import metrics
 from zkboot.settings import sizing
 from zkboot.stream import sent
-from zkboot.zookeeper import configuration, fourletter
+from zkboot.zookeeper import configuration, fourletter, state_file
 from zkboot.zookeeper import tls_folder as certificates
 from zkboot.zookeeper.fourletter import number
 from zkboot.zookeeper.pulse import LONGEST
@@ -62,7 +62,7 @@ def write(settings: "Settings", verdict: Verdict) -> None:
     """
     if not settings.aws.log_group and not settings.zookeeper.metrics_port:
         return
-    notes = _read(f"{settings.node.state_dir}/state.json")
+    notes = state_file.read(settings.node)
     me = notes.get("me")
     if not me:
         return  # no turn has stored this node's instance id and address yet
@@ -97,7 +97,7 @@ def to_journal(line: str, identifier: str, priority: int) -> None:
 
 def measure(settings: "Settings", verdict: Verdict, address: str) -> Iterator[tuple[str, float | None]]:
     """The value of each metric, for the node at `address`. An unknown value is None or left out."""
-    (mode, server), notes = _ask_own(settings, address), _read(f"{settings.node.state_dir}/state.json")
+    (mode, server), notes = _ask_own(settings, address), state_file.read(settings.node)
     serves = mode in SERVING
     # A leader may continue for a while although it can commit nothing. So if the turn got no session, a server that says that it
     # serves does not prove a quorum.
@@ -234,11 +234,3 @@ def _certificate_days(settings: "Settings") -> float | None:
         return certificates.days(settings.node.conf_dir, clock.NodeClock().now())
     except (OSError, ValueError):
         return None
-
-
-def _read(path: str) -> Mapping[str, Any]:
-    try:
-        found = json.loads(files.read_text(path) or "{}")
-    except (OSError, ValueError):
-        return {}
-    return found if isinstance(found, dict) else {}

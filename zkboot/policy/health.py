@@ -5,7 +5,7 @@ from collections import Counter
 from zkboot.model import Action, Decision, DiskState, Mode, Quorum, Server, State, Symptom, Vitals
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.conflicts import commanded, conflict
-from zkboot.policy.shared import lasting, loads, say
+from zkboot.policy.shared import halt, lasting, loads, say
 from zkboot.policy.terms import DIFFERS, STUCK, UNWELL, majority
 
 TRIES = 3  # starts before a member asks for its replacement
@@ -18,8 +18,9 @@ def ailments(w: ClusterView) -> list[str]:
 
 
 def known_voters(w: ClusterView) -> tuple[Server, ...]:
-    """The quorum's voters; if the leader does not tell them, those on this disk."""
-    known = w.quorum.configuration if w.quorum else w.seen.disk.data.committed if w.seen.disk.data else None
+    """The quorum's voters; if the leader does not tell them, those on this disk, or in its report if it cannot be read."""
+    data = w.seen.disk.data or (w.own_report.data if w.own_report else None)
+    known = w.quorum.configuration if w.quorum else data.committed if data else None
     return known.voters if known else ()
 
 
@@ -50,10 +51,14 @@ def needs_watching(w: ClusterView) -> bool:
 # --- a restart
 
 
+def is_stalled_leader(w: ClusterView) -> bool:
+    return w.seen.vitals.symptom is Symptom.STALLED and w.seen.server.mode is Mode.LEADER
+
+
 def is_stuck(w: ClusterView) -> bool:
     """Whether this server itself has the fault. A follower that is only as stuck as all others waits for the leader."""
     vitals, data = w.seen.vitals, w.seen.disk.data
-    if vitals.symptom is Symptom.STALLED and w.seen.server.mode is Mode.LEADER:
+    if is_stalled_leader(w):
         return data is None or data.pending is None  # else its change of members may be the reason: `leads_in_vain`
     if vitals.symptom in (Symptom.STALLED, Symptom.MUTE):
         return any(vitals.others.values())
@@ -75,6 +80,17 @@ def patience(w: ClusterView) -> float:
 def stop_stuck(w: ClusterView) -> Decision:
     seconds = w.seen.condition_ages[STUCK].seconds
     return say(Action.STOP_STUCK, f"server {w.own_id} is stuck for {seconds:.0f} s, and is restarted: it {w.seen.vitals.symptom}")
+
+
+def halt_stuck(w: ClusterView) -> Decision:
+    disk, me = w.seen.disk, w.seen.me.instance_id
+    return halt(
+        f"server {w.own_id} is stuck, and no other voter is known. It is not restarted, because its disk is {disk.state} "
+        f"({disk.why}), and only its memory has all data. Both commands lose the writes that the bucket lacks "
+        "(`zkboot backups` shows how far it reaches). An operator must choose:",
+        "`zkboot restore --replace-live` continues from the bucket on this instance",
+        f"`aws ec2 terminate-instances --instance-ids {me}` lets a new instance do that",
+    )
 
 
 def differs(w: ClusterView) -> bool:

@@ -9,18 +9,20 @@ from zkboot.policy.terms import NO_QUORUM, majority, rank
 
 
 def wait_for_election(w: ClusterView) -> Decision:
-    return say(
-        Action.WAIT,
-        f"waiting for an election: {len(w.remaining)} of {len(w.voters)} voters can still vote "
-        f"({w.names(w.remaining)}); {majority(len(w.voters))} are enough to elect a leader{left_stopped(w)}{hanging(w)}",
-    )
+    if len(w.voters) == 1:
+        voters = f"the only voter, {w.names(w.remaining)}, does not lead yet"
+    else:
+        left = f"{len(w.remaining)} of {len(w.voters)} voters can still vote ({w.names(w.remaining)})"
+        voters = f"{left}; {majority(len(w.voters))} are enough to elect a leader"
+    return say(Action.WAIT, f"waiting for an election: {voters}{left_stopped(w)}{hanging(w)}")
 
 
 def hanging(w: ClusterView) -> str:
     """What to do about voters that have not reported for long. Auto Scaling replaces only one at a time, and waits for it."""
     long = max(2 * w.seen.limits.start, 3 * w.seen.limits.report)
     holders = (i for v in w.remaining if (i := w.instance_of(v)) and i != w.seen.me.instance_id)
-    silent = [i for i in holders if i not in w.reports or w.seen.date - w.reports[i].read > long]
+    stopped = {i.id for i in w.group.instances.values() if i.state in ("stopping", "stopped")} if w.group else set()
+    silent = [i for i in holders if i not in stopped and (i not in w.reports or w.seen.date - w.reports[i].read > long)]
     if not silent or not lasting(w, NO_QUORUM, long):
         return ""
     return (

@@ -153,7 +153,7 @@ def serving_member(w: ClusterView) -> Decision:
                 or canary.still_compared(w)
                 or say(
                     Action.LET_IN,
-                    f"server {own.id} serves and the ensemble is created: Auto Scaling may put this instance into service",
+                    f"server {own.id} serves as a member: Auto Scaling may put this instance into service",
                 )
             )
         if w.leads:
@@ -171,9 +171,7 @@ def count_created(w: ClusterView, record: Record) -> Decision:
         return say(Action.SET_CREATED, f"{serving} of {w.target} voters serve: generation {record.generation} is created")
     if w.leads and (step := next_change(w)).action is Action.RECONFIGURE:
         return step
-    return say(
-        Action.WAIT, f"waiting: {serving} of {w.target} voters serve, {needed} make generation {record.generation} created"
-    )
+    return say(Action.WAIT, f"waiting: {serving} of {w.target} voters serve; generation {record.generation} needs {needed}")
 
 
 def launching(w: ClusterView) -> bool:

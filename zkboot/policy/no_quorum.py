@@ -111,7 +111,8 @@ def correct_report(w: ClusterView) -> Decision:
     if not joining_is_over(w):
         return say(Action.STOP, f"stopped this node's server: {why_it_may_not_run(w)}")
     why = "nobody leads yet" if w.is_seed else "no ensemble to join was found"
-    return say(Action.REPORT, f"{why}: this node reports what its disk holds ({w.seen.disk.state})")
+    held = "holds data" if w.seen.disk.state is DiskState.DATA else f"is {w.seen.disk.state}"
+    return say(Action.REPORT, f"{why}: this node reports that its disk {held}")
 
 
 def why_it_may_not_run(w: ClusterView) -> str:

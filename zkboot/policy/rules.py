@@ -6,7 +6,7 @@ from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.health import differs
 from zkboot.policy.member import launching
 from zkboot.policy.shared import lasting
-from zkboot.policy.terms import LEFT, UNWELL
+from zkboot.policy.terms import LEFT, UNWELL, WAITS
 
 STARTS = 5  # after this many failed starts in a row, the server is started less often
 MANY_NAMES = 10_000  # top-level names, with which an answer to `mntr` has 2 MB
@@ -15,6 +15,8 @@ HELD = (
     *(Action.ADOPT, Action.START, Action.REJOIN, Action.RESTART, Action.RECONFIGURE, Action.JOIN, Action.ROLL),
     *(Action.CREATE, Action.SEED, Action.RESEED, Action.RESTORE, Action.MEND, Action.ARCHIVE, Action.REPLACE, Action.STOP_STUCK),
 )
+# What goes on if it is unknown whether the cluster is paused: a member keeps its own server running without AWS.
+WITHOUT_AWS = (Action.START, Action.RESTART, Action.STOP_STUCK, Action.MEND)
 
 
 def pause(w: ClusterView, d: Decision) -> Decision:
@@ -73,6 +75,11 @@ def keep_hook(w: ClusterView, d: Decision) -> Decision:
         return d
     restoring = w.record is not None and w.record.state is State.RESTORING
     return d._replace(hook=seen.places.launch_hook) if restoring or seen.pause or seen.disk.state is DiskState.DATA else d
+
+
+def time_the_wait(w: ClusterView, d: Decision) -> Decision:
+    others = tuple(name for name in d.conditions if name != WAITS)
+    return d._replace(conditions=(*others, WAITS) if d.action is Action.WAIT and not w.seen.pause else others)
 
 
 def mark_replaced(w: ClusterView, d: Decision) -> Decision:

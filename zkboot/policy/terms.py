@@ -12,6 +12,7 @@ STUCK = "own server stuck"  # it says that it serves, and does not work
 DIFFERS = "own tree differs"
 UNWELL = "only own server down"
 LEFT = "own server has left"
+WAITS = "this node waits"
 AS_GOOD = "canary as good as the others"
 
 ADOPTED = "adopt"  # the record's source for an ensemble that was built without zkboot

@@ -4,10 +4,11 @@ A member joins again as soon as the others can do without it. Until then it serv
 same finding. An only voter has no other copy, so an operator decides.
 """
 
-from zkboot.model import Action, Decision, DiskState, State, Unknown
+from zkboot.model import Action, Decision, DiskState, State
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.no_quorum import record_lets
 from zkboot.policy.shared import halt, say
+from zkboot.policy.terms import rank
 
 
 def finding(w: ClusterView) -> str:
@@ -32,16 +33,16 @@ def stop_and_halt(w: ClusterView) -> Decision:
     if w.seen.server.running:
         return say(Action.STOP, f"{finding(w)}: stopped, so that no member copies it")
     me, zxid = w.seen.me.instance_id, w.seen.disk.mismatch
-    known = w.record is not None and w.group is not None and not isinstance(w.seen.reports, Unknown)
-    others = [held for held in w.holdings if held.instance_id != me] if known else []
+    reports = [report for i, report in w.reports.items() if i != me and w.counts(report.identity) and not w.terminated(i)]
+    others = sorted(((rank(report.data), report.instance_id) for report in reports if report.data), reverse=True)
     return halt(
         f"{finding(w)}. It is the only voter, and stays stopped. An operator must choose:",
-        *(f"`zkboot reseed --replace-live` on {i} continues from its data ({rank[1]:#x})" for rank, i, _ in others[:1]),
+        *(f"`zkboot reseed --replace-live` on {i} continues from its data ({last:#x})" for (_, last), i in others[:1]),
         f"`zkboot restore --replace-live --before {zxid:#x}` goes back to the tree before that, and loses all later writes",
         f"`zkboot reseed --replace-live` on {me} accepts this tree, in which writes are missing or changed",
     )
 
 
 def wait_for_others(w: ClusterView) -> Decision:
-    then = "`zkboot status` shows who is missing" if w.target >= 3 else "scale the group to three, and see `zkboot status`"
+    then = "that takes three instances; `zkboot status` shows who is missing"
     return say(Action.WAIT, f"waiting: {finding(w)}. It joins again as soon as the others can do without it: {then}")

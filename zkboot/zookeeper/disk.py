@@ -10,20 +10,18 @@ here.
   generation, a reader sees the earlier state, and a start restores it.
 """
 
-import json
 import os
 import time
-from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from zkboot import files
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Archive, Configuration, Data, Disk, DiskState, Identity
 from zkboot.settings import sizing
-from zkboot.zookeeper import configuration, contents, formats, own_load, pending, rewind, txnlog, zoo_cfg
+from zkboot.zookeeper import configuration, contents, formats, own_load, pending, rewind, state_file, txnlog, zoo_cfg
 from zkboot.zookeeper.archives import Archives
 from zkboot.zookeeper.contents import ACCEPTED_EPOCH, CURRENT_EPOCH
-from zkboot.zookeeper.generation import Build, Generation, read_json
+from zkboot.zookeeper.generation import Build, Generation
 
 if TYPE_CHECKING:
     from zkboot.settings.loading import Settings
@@ -307,19 +305,8 @@ class NodeDisk:
                 files.sync_folder(self._state_dir)
 
     def load(self) -> dict[str, object]:
-        with files.unknown_on_error():
-            state: dict[str, Any] | None = read_json(f"{self._state_dir}/state.json")
-        return state or {}
+        return state_file.read(self._settings.node)
 
     def save(self, state: dict[str, object]) -> None:
-        path, text = f"{self._state_dir}/state.json", json.dumps(state, sort_keys=True, indent=1) + "\n"
         with files.unknown_on_error():
-            files.make_folder(self._state_dir)
-            try:
-                files.write(path, text)
-            except OSError:
-                # A full root disk must not keep the server stopped. The conditions in the old state may have ended since: the old
-                # file is deleted, which also frees room.
-                files.remove(path)
-                with suppress(OSError):
-                    files.write(path, text)
+            state_file.write(self._settings.node, state)

@@ -93,7 +93,7 @@ def _found(data_dir: str) -> int:
 def _trail(data_dir: str) -> str:
     """The end of the trail; "" if there is none."""
     try:
-        with open(f"{data_dir}/{TRAIL}", "rb") as file:
+        with open(os.open(f"{data_dir}/{TRAIL}", os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC), "rb") as file:
             file.seek(max(file.seek(0, os.SEEK_END) - 64, 0))
             return file.read().decode(errors="replace")
     except FileNotFoundError:

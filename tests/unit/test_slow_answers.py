@@ -1,0 +1,60 @@
+"""A late or huge answer to `mntr` says nothing against a server. The story on a real server is in tests/gray/test_pulse.py."""
+
+import socketserver
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+import pytest
+
+from zkboot.model import Mode, Pulse, Symptom
+from zkboot.zookeeper import fourletter
+
+FIGURES = b"zk_quorum_size\t3\nzk_synced_followers\t2\n"
+
+
+@contextmanager
+def leader(mntr: Callable[[threading.Event], Iterator[bytes]]) -> Iterator[fourletter.Endpoint]:
+    over = threading.Event()
+
+    class Handler(socketserver.BaseRequestHandler):
+        def handle(self) -> None:
+            for piece in mntr(over) if self.request.recv(4) == b"mntr" else [b"Mode: leader\nZxid: 0x100000001\n"]:
+                self.request.sendall(piece)
+
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        try:
+            yield "127.0.0.1", server.server_address[1]
+        finally:
+            over.set()
+            server.shutdown()
+
+
+def test_a_leader_whose_figures_are_late_still_leads(monkeypatch: pytest.MonkeyPatch) -> None:
+    def silent(over: threading.Event) -> Iterator[bytes]:
+        over.wait()
+        yield from ()
+
+    monkeypatch.setattr(fourletter, "monitor", lambda serving, _: fourletter.send_word(b"mntr", serving, 0.05))
+    with leader(silent) as endpoint:
+        peer = fourletter.ask([endpoint], 30)[endpoint]
+    assert peer is not None and peer.mode is Mode.LEADER and peer.late
+
+
+def test_an_answer_that_has_begun_is_read_to_its_end_in_little_memory() -> None:
+    def huge(over: threading.Event) -> Iterator[bytes]:
+        yield b"zk_version\t3.9\n"
+        over.wait(1.2)
+        yield b"".join(b"zk_cnt_job%d_write_per_namespace\t1\n" % number for number in range(100_000)) + FIGURES
+
+    with leader(huge) as endpoint:
+        answer = fourletter.send_word(b"mntr", [endpoint], 1)[endpoint] or ""
+    values = fourletter.parse_mntr(answer)
+    assert len(answer) < 2 * fourletter.KEPT and values["zk_quorum_size"] == "3"
+    assert len(values) - 4 + int(values[fourletter.LEFT_OUT]) == 100_000
+
+
+def test_unknown_counters_are_no_symptom() -> None:
+    known, unknown = Pulse(0.1, Mode.FOLLOWER, 5, 1, 1, mismatches=7), Pulse(0.1, Mode.FOLLOWER, 4, mismatches=None)
+    assert known.symptom(unknown) is Symptom.NONE

@@ -1,0 +1,48 @@
+"""What an operator can type if a wait does not end by itself."""
+
+from zkboot.model import Action, Decision
+from zkboot.policy import majority_lost
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.shared import lasting
+from zkboot.policy.terms import WAITS
+
+
+def name_a_command(w: ClusterView, d: Decision) -> Decision:
+    """Most waits end within seconds, and need no advice. A stopped instance never goes on by itself."""
+    if d.action is not Action.WAIT or w.seen.pause:
+        return d
+    instances = w.group.instances if w.group else {}
+    awaited = [i for i in awaited_instances(w, d) if i != w.seen.me.instance_id]
+    if stopped := [i for i in awaited if i in instances and instances[i].state in ("stopping", "stopped")]:
+        advice = "".join(f"; {i} is stopped: start it (`aws ec2 start-instances --instance-ids {i}`)" for i in stopped)
+        return d._replace(reason=f"{d.reason}{advice}. If it cannot start, terminate it")
+    if not lasting(w, WAITS, w.seen.limits.start) or "`zkboot " in d.reason or "`aws " in d.reason:
+        return d
+    return d._replace(reason=f"{d.reason}; {what_to_type(w, d, awaited)}")
+
+
+def awaited_instances(w: ClusterView, d: Decision) -> list[str]:
+    """The instances that must act before this wait can end."""
+    if d.name == "await_seed" and w.record is not None:
+        return [w.record.seed]
+    if d.name == "await_election":
+        return [i for voter in w.remaining if (i := w.instance_of(voter))]
+    if d.name == "await_reports":
+        return majority_lost.without_valid_report(w)
+    return [w.holdings[0].instance_id] if d.name == "reseed" else []
+
+
+def what_to_type(w: ClusterView, d: Decision, awaited: list[str]) -> str:
+    if d.name == "await_election":
+        return "check that the voters reach each other: `zkboot status --live` shows who answers"
+    if awaited:
+        return (
+            f"`zkboot logs --instance {awaited[0]}` says why. If that instance is beyond help, terminate it, which loses the "
+            f"writes that only it has: `aws ec2 terminate-instances --instance-ids {awaited[0]}`"
+        )
+    if d.name == "await_instances":
+        group = w.seen.me.scope.group
+        return f"`aws autoscaling describe-scaling-activities --auto-scaling-group-name {group}` shows the launches"
+    if w.seen.server.running and not w.serves and w.quorum is not None:
+        return f"`zkboot logs --unit zookeeper --instance {w.seen.me.instance_id}` shows what its server does"
+    return '`zkboot status` shows all members; see "Log messages that last" in the manual'
