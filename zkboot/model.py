@@ -283,6 +283,7 @@ class Disk(NamedTuple):
     archives: tuple[Archive, ...] = ()
     logged: bool = True  # there is a transaction log; a server creates the first one with its first transaction
     torn: bool = False  # the damage is a torn log, which can be mended
+    mismatch: int = 0  # a load of this data gave a wrong tree, from this transaction on (digest mismatch)
 
 
 class Level(IntEnum):
@@ -338,8 +339,9 @@ class Pulse(NamedTuple):
     zxid: int
     answered: int | None = None  # writes of its clients
     flushed: int | None = None  # flushes of its transaction log
-    mismatches: int = 0  # transactions after which the digest of its tree was not the leader's
+    mismatches: int | None = 0  # transactions after which the digest of its tree was not the leader's
     deaf: bool = False  # its election port is closed
+    names: int = 0  # about how many top-level names it keeps metrics for, if they are many
 
     def symptom(self, earlier: "Pulse | None") -> Symptom:
         """Overload and a stuck thread both lose the test write. Only the counters tell them apart."""
@@ -351,7 +353,8 @@ class Pulse(NamedTuple):
         if votes and self.zxid > earlier.zxid and self.flushed is not None and self.flushed == earlier.flushed:
             return Symptom.UNFLUSHED
         if self.seconds is not None:
-            return Symptom.DIFFERS if self.mismatches > earlier.mismatches else Symptom.NONE
+            grown = self.mismatches is not None and earlier.mismatches is not None and self.mismatches > earlier.mismatches
+            return Symptom.DIFFERS if grown else Symptom.NONE
         if self.answered is not None and self.answered == earlier.answered:
             return Symptom.STALLED if self.zxid == earlier.zxid else Symptom.MUTE
         return Symptom.OVERLOADED if earlier.seconds is None else Symptom.LATE
@@ -366,6 +369,7 @@ class Vitals(NamedTuple):
     tries: int = 0  # attempts to start it since it last served
     idle: float = float("inf")  # seconds since it last loaded or copied data
     out_of_memory: bool = False  # it has ended for that lately
+    names: int = 0  # see `Pulse`
 
 
 class Quorum(NamedTuple):

@@ -119,6 +119,7 @@ class Peer(NamedTuple):
     synced_followers: int = 0  # from a leader: the voters that follow it with all data
     quorum_size: int = 0  # from a leader: the number of voters in its configuration
     synced_observers: int | None = None  # from a leader
+    late: bool = False  # a leader did not answer `mntr` in time, so its figures are unknown
 
     @property
     def epoch(self) -> int:
@@ -229,6 +230,9 @@ class DiskApi(Protocol):
         They are added whole or not at all, and only once. Returns a log message, or "".
         """
 
+    def accept_tree(self) -> None:
+        """Note that an operator has accepted the tree of this data, in spite of `Disk.mismatch`."""
+
     def fence(self) -> None:
         """Note in the generation file that the record is marked as started, so that the seed may start without reading it
         again."""
@@ -252,10 +256,10 @@ class DiskApi(Protocol):
         """Remove the note of `promise`."""
 
     def load(self) -> dict[str, object]:
-        """The loop's notes (`zkboot.loop.memory`); {} if there are none."""
+        """The loop's notes (`zkboot.loop.memory`); {} if there are none, or if they are damaged."""
 
     def save(self, state: dict[str, object]) -> None:
-        """Store the loop's notes. If the disk is full, nothing is stored."""
+        """Store the loop's notes. If the disk is full or read-only, they last until the next boot."""
 
 
 class Clock(Protocol):

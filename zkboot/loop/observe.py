@@ -86,7 +86,8 @@ def observe(world: World, settings: Settings, notes: Notes) -> Seen:
     gone = of_terminated(me, record, group)  # to wait for an answer of these would take a second in each turn
     peers = {**dict.fromkeys(gone), **world.server.ask(candidates(me, disk, record, group) - gone)}
     begins = isinstance(record, Record) and record.state is not State.CREATED and server.age < settings.timing.start_limit
-    in_use = server.mode in SERVING and disk.identity is not None and not begins
+    managed = disk.identity is not None or (disk.state is DiskState.UNKNOWN and "created" in notes.state)
+    in_use = server.mode in SERVING and managed and not begins
     vitals = own_vitals(notes, server, pulse_of(world, me.address) if in_use else None, settings.timing.start_limit)
     stalled = me.address if vitals.symptom is Symptom.STALLED else ""
     quorum, foreign = find_quorum(world, me, disk, record, peers, stalled)
@@ -321,6 +322,9 @@ def find_quorum(
     found: Quorum | None | Unknown = None
     foreign = None
     for address, leader in leaders.items():
+        if leader.late:
+            found = found or Unknown(f"the leader at {address} answers `mntr` too late: raise timing.ask_timeout if this lasts")
+            continue
         if not leader.quorum_size:
             found = found or Unknown(f"the leader at {address} refuses `mntr`: write {WHITELIST} into its zoo.cfg, restart it")
             continue

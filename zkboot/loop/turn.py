@@ -19,7 +19,7 @@ from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.health import needs_watching
 from zkboot.policy.losses import all_losses
 from zkboot.policy.reports import with_report
-from zkboot.policy.rules import starts_server
+from zkboot.policy.rules import WITHOUT_AWS, starts_server
 from zkboot.policy.terms import TOO_FEW
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
@@ -88,7 +88,7 @@ def observe_and_decide(world: World, settings: Settings, notes: Notes) -> tuple[
     """This writes nothing."""
     found = observe(world, settings, notes)
     decision = policy.plan(found.observation)
-    if decision.pausable and (paused := pause.current(world, settings.cluster, notes)):
+    if decision.pausable and (paused := pause.current(world, settings.cluster, notes, decision.action not in WITHOUT_AWS)):
         found = found._replace(observation=found.observation._replace(pause=str(paused)))
         decision = policy.plan(found.observation)
     return found, decision

@@ -314,6 +314,8 @@ def name_seed(world: World, settings: Settings, intended: Record) -> None:
         act = act._replace(decision=act.decision._replace(whole=loses_nothing(act.view, backup)))
         new = restoring(act, backup, record.intent.source)
     elif command == "reseed":
+        if seen.disk.mismatch:
+            world.disk.accept_tree()
         name = own_archive(act.view)
         archive = next((kept for kept in seen.disk.archives if kept.name == name), None)
         data = archive or seen.disk.data

@@ -23,6 +23,8 @@ KEPT = 5  # losses of earlier generations in the record
 def is_going(w: ClusterView) -> bool:
     """Whether AWS stops or terminates this instance. A member that only reboots promises nothing: it must start without AWS."""
     own = w.group.instances.get(w.seen.me.instance_id) if w.group else None
+    if w.seen.terminating is True:  # the instance metadata, which is not behind as EC2 may be
+        return True
     return own is not None and (own.state in ("shutting-down", "stopping") or own.lifecycle == "Terminating:Proceed")
 
 

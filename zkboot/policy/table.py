@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 from zkboot.model import Decision, DiskState, State
 from zkboot.policy import (
+    advice,
     conflicts,
     creating,
     damage,
@@ -28,6 +29,7 @@ from zkboot.policy import (
     rolling,
     rules,
     terminating,
+    wrong_tree,
 )
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.shared import lasting
@@ -159,6 +161,26 @@ ROWS = named(
         "The ensemble must keep its quorum while instances go. The last ones make a backup first.",
         terminating.go,
     ),
+    wrong_tree=Row(
+        28,
+        when(
+            ("its server has loaded a tree that does not match the digests in its log", lambda w: bool(w.seen.disk.mismatch)),
+            ("it is the only voter, as a seed is", lambda w: wrong_tree.is_only_copy(w)),
+        ),
+        "Stop the server, halt, and list the commands that an operator can choose from.",
+        "Transactions are missing or changed, and all other members would copy this tree.",
+        wrong_tree.stop_and_halt,
+    ),
+    stuck_alone=Row(
+        29,
+        when(
+            ("its server leads, and commits nothing", lambda w: health.is_stuck(w) and health.is_stalled_leader(w)),
+            ("that has lasted for a third of `timing.start_limit`, or more", lambda w: lasting(w, STUCK, health.patience(w))),
+        ),
+        "Leave the server running, halt, and name the commands that end it.",
+        "Its disk is damaged, and no other voter has the data: a restart would lose what only its memory holds.",
+        health.halt_stuck,
+    ),
     rewrite_record=Row(
         3,
         when(QUORUM, NO_RECORD),
@@ -174,7 +196,7 @@ ROWS = named(
             ("its server is stopped, or zkboot does not manage it yet", lambda w: member.idle(w)),
             ("the state of its disk is known", lambda w: w.seen.disk.state is not DiskState.UNKNOWN),
         ),
-        "Start the server. If its disk is damaged or empty, archive the disk and join again.",
+        "Start the server. If its disk is damaged or empty, or its tree is wrong, archive the disk and join again.",
         "A member with its own data can go on. One without may not vote.",
         member.start,
     ),
@@ -381,6 +403,8 @@ RULES = {
     rules.restart_waits: "A healthy member with a rolling restart ahead says what it waits for.",
     rules.replace_later: "The time until a replacement begins again after a pause, and after each request.",
     rules.outlive_names: "With DNS records, a member that has left lets its termination continue only after 90 seconds.",
+    rules.time_the_wait: "A node notes since when it waits.",
+    advice.name_a_command: "A wait names a command after `timing.start_limit`; at once if it is for a stopped instance.",
     rules.keep_hook: "Extend the lifecycle hook if this instance cannot go yet, or is new and has data, restores or is paused.",
     rules.mark_replaced: "If the disk's generation was replaced, first note that on the disk: S3 may be away at the next start.",
 }

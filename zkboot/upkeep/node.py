@@ -69,7 +69,7 @@ def expect_same_tree(world: World, settings: Settings, node: Node) -> None:
     serving = {(s.address, s.client_port): s.id for s in node.quorum.configuration.servers if s.id in node.quorum.serving}
 
     def mismatches() -> dict[int, float]:
-        answers = fourletter.send_word(b"mntr", serving, settings.timing.ask_timeout).items()
+        answers = fourletter.monitor(serving, settings.timing.ask_timeout).items()
         return {
             serving[at]: fourletter.number(fourletter.parse_mntr(text), fourletter.MISMATCHES) or 0
             for at, text in answers
