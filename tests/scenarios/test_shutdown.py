@@ -52,8 +52,7 @@ CASES = [
 ]
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("ending", [majority_terminated, *CASES])  # the demo terminates all
+@pytest.mark.parametrize("ending", CASES)  # in CI, the demo and tests/sequences shut down all and a majority
 def test_nothing_is_lost(zk: Group, ending: Callable[[Group], None]) -> None:
     generation = record(zk)["generation"]
     back_up(zk, zk.leader())

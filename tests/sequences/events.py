@@ -21,7 +21,7 @@ from tests.lab.region import REGION
 from tests.remote.laptop import CLUSTER, zkboot
 from tests.sequences import foreign
 from tests.sequences.client import PAUSE
-from tests.sequences.scene import CONFIRM, Scene
+from tests.sequences.scene import CONFIRM, Command, Scene
 
 End = Callable[[], None] | None
 Strike = Callable[[Scene], End]
@@ -232,11 +232,18 @@ def restore(scene: Scene) -> End:
 
 
 def replace(scene: Scene, machine: Machine, words: Sequence[str], tree: frozenset[str]) -> None:
-    """Type a restore, and return when it has begun or was refused."""
-    typed = scene.type(machine, *words, "--replace-live", *CONFIRM, tree=tree)
-    scene.within(
-        SOON, lambda: scene.record.get("intent") or scene.record["generation"] > typed.generation or typed not in scene.running()
-    )
+    """Type a restore, and return when it has begun. If it is refused, try again: the stream may not have the moment yet."""
+    for _ in range(3):
+        typed = scene.type(machine, *words, "--replace-live", *CONFIRM, tree=tree)
+        scene.within(SOON, partial(has_begun_or_ended, scene, typed))
+        if not typed.process.poll():
+            return
+        scene.within(2, lambda: False)
+
+
+def has_begun_or_ended(scene: Scene, typed: Command) -> bool:
+    intent = scene.record.get("intent") or {}
+    return intent.get("instance_id") == typed.machine.instance_id or typed not in scene.running()
 
 
 @event(weight=2)

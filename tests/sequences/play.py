@@ -119,6 +119,8 @@ def judged(scene: Scene, sequence: Sequence) -> str:
     if found:
         raise Wrong("\n  ".join(found))
     commands = "".join(f"; typed `{' '.join(advice.words)}`" for advice in typed)
+    failed = {one.words[0]: one.output.splitlines()[-1] for one in scene.commands if one.process.returncode and one.output}
+    commands += "".join(f"; `{name}` failed: {line[-200:]}" for name, line in failed.items())
     return f"generation {scene.record['generation']}, {len(history.writes)} writes, {history.lost} given up{commands}"
 
 
