@@ -104,6 +104,8 @@ class Gateway:
 
     def _carry_out(self, environ: dict[str, Any], call: iam.Call, caller: iam.Caller) -> Answer:
         iam.authorize(call, caller)
+        if caller.account != iam.ACCOUNT:
+            environ["HTTP_X_MOTO_ACCOUNT_ID"] = caller.account
         with self._conditional if is_conditional(environ) else nullcontext():
             answer = run(MOTO, environ)
         if call.action == "s3:GetObject" and answer.status.startswith("404") and not iam.may_list(call, caller):

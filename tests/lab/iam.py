@@ -3,6 +3,7 @@
 moto's own enforcement knows no resources (except S3's, every resource is `*`) and no conditions, so it would refuse a
 least-privilege policy completely. This module evaluates the identity policies kept in moto's IAM by the rules of the IAM User
 Guide, "Policy evaluation logic": an explicit Deny wins; otherwise an Allow counts; otherwise the call is denied.
+A bucket's policy counts too. A caller of another account needs an Allow in both ("Cross-account policy evaluation logic").
 It knows the services that a node uses. It refuses, with a clear error, an action that it cannot name and a condition that it does
 not know. It checks access keys and session tokens, but no signatures.
 """
@@ -18,13 +19,17 @@ from moto.autoscaling.models import autoscaling_backends
 from moto.ec2.models import ec2_backends
 from moto.iam.access_control import CreateAccessKeyFailure, create_access_key
 from moto.iam.models import Policy
+from moto.s3.models import s3_backends
 
 ACCOUNT = "123456789012"
 PARTITION = "aws"
 ADMIN_KEY = "AKIALABADMINISTRATOR"  # the region's own administrator, who may do everything
 ADMIN_SECRET = "lab"
+OTHER_ACCOUNT = "210987654321"  # it has only buckets
+OTHER_ADMIN_KEY = "AKIALABOTHERACCOUNT0"
 
 EACH = "ForAllValues:"  # before a condition's operator: it must hold for each value of the key
+OPPOSITES = {"StringNotEquals": "StringEquals", "StringNotLike": "StringLike"}
 IAM_PREFIX = {"monitoring": "cloudwatch"}  # signing name -> the prefix of its actions, if they differ
 
 
@@ -51,9 +56,13 @@ def call_of(environ: Mapping[str, Any], body: bytes) -> Call:
         protocol = "query"
     elif service == "s3":
         action, resources, context = _s3(environ, query)
+        context |= {key: environ[header] for header, key in S3_HEADERS.items() if header in environ}
         if environ["REQUEST_METHOD"] == "POST" and "delete" in query:  # S3 checks the right to delete each object
             keys = re.findall(r"<Key>([^<]*)</Key>", body.decode())
-            action, resources = "DeleteObject", tuple(f"{resources[0]}/{key}" for key in keys)
+            action = "DeleteObjectVersion" if b"<VersionId>" in body else "DeleteObject"
+            resources = tuple(f"{resources[0]}/{key}" for key in keys)
+        if action == "PutObject" and any(name.startswith("HTTP_X_AMZ_OBJECT_LOCK_") for name in environ):
+            action = "PutObjectRetention"
         protocol = "s3"
     elif target := environ.get("HTTP_X_AMZ_TARGET"):
         action, protocol = target.rpartition(".")[2], "json"
@@ -92,6 +101,7 @@ def _s3(environ: Mapping[str, Any], query: Mapping[str, str]) -> tuple[str, tupl
     return "Unknown", (arn,), {}
 
 
+S3_HEADERS = {"HTTP_X_AMZ_SERVER_SIDE_ENCRYPTION": "s3:x-amz-server-side-encryption"}
 LIST_PARAMETERS = {
     "list-type",
     "prefix",
@@ -165,6 +175,15 @@ class Caller(NamedTuple):
     arn: str
     policies: tuple[Any, ...]
 
+    @property
+    def account(self) -> str:
+        return self.arn.split(":")[4]
+
+    @property
+    def principal(self) -> str:
+        """aws:PrincipalArn: of a session, its role."""
+        return re.sub(r":sts:(.*):assumed-role/([^/]+)/.*", r":iam:\1:role/\2", self.arn)
+
 
 ADMIN = Caller(
     "admin", f"arn:{PARTITION}:iam::{ACCOUNT}:user/admin", ('{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}',)
@@ -175,6 +194,8 @@ def caller_of(call: Call) -> Caller:
     """Return the caller. Raises Refused if the lab never issued these credentials."""
     if call.key == ADMIN_KEY:
         return ADMIN
+    if call.key == OTHER_ADMIN_KEY:
+        return ADMIN._replace(arn=ADMIN.arn.replace(ACCOUNT, OTHER_ACCOUNT))
     try:
         key = create_access_key(ACCOUNT, PARTITION, call.key, {"X-Amz-Security-Token": call.token} if call.token else {})
     except CreateAccessKeyFailure:
@@ -184,7 +205,7 @@ def caller_of(call: Call) -> Caller:
 
 def authorize(call: Call, caller: Caller) -> None:
     """Check the call. Raises Refused if the caller's policies do not allow it."""
-    if not allowed(call, caller.policies):
+    if not permitted(call, caller):
         message = f"User: {caller.arn} is not authorized to perform: {call.action} on resource: {' '.join(call.resources)}"
         raise Refused("AccessDenied", message)
 
@@ -195,7 +216,34 @@ def may_list(call: Call, caller: Caller) -> bool:
     Such a request has no `s3:prefix`.
     """
     bucket = call.resources[0].partition("/")[0]
-    return allowed(call._replace(action="s3:ListBucket", resources=(bucket,), context={}), caller.policies)
+    return permitted(call._replace(action="s3:ListBucket", resources=(bucket,), context={}), caller)
+
+
+def permitted(call: Call, caller: Caller) -> bool:
+    """Return whether the caller's policies allow the call, and the bucket's policy if it goes to a bucket."""
+    if call.protocol != "s3":
+        return allowed(call, caller.policies)
+    owner, of_bucket = _bucket(call.resources[0].partition(":::")[2].partition("/")[0], caller)
+    known = {"s3:ResourceAccount": owner, "aws:PrincipalArn": caller.principal, "aws:PrincipalAccount": caller.account}
+    call = call._replace(context={**call.context, **known, "aws:SecureTransport": "true"})  # plain HTTP stands for TLS here
+    policy = json.dumps({"Statement": of_bucket})
+    if owner == caller.account:
+        return allowed(call, (*caller.policies, policy)) and allowed(call, caller.policies)
+    return allowed(call, caller.policies) and allowed(call, [policy])
+
+
+def _bucket(name: str, caller: Caller) -> tuple[str, list[dict[str, Any]]]:
+    """Return the bucket's owner, and the statements of its policy that name the caller."""
+    for account in (ACCOUNT, OTHER_ACCOUNT):
+        if (bucket := s3_backends[account][PARTITION].buckets.get(name)) is not None:
+            statements = _as_list(json.loads(bucket.policy)["Statement"]) if bucket.policy else []
+            return account, [one for one in statements if _names(one.pop("Principal"), caller)]
+    return caller.account, []
+
+
+def _names(principal: Any, caller: Caller) -> bool:
+    named = {"*"} if principal == "*" else set(_as_list(principal.get("AWS", [])))
+    return bool(named & {"*", caller.principal, caller.account, f"arn:{PARTITION}:iam::{caller.account}:root"})
 
 
 def allowed(call: Call, policies: Iterable[Any]) -> bool:
@@ -230,7 +278,9 @@ def _applies(statement: Mapping[str, Any], call: Call, resource: str) -> bool:
 def _holds(operator: str, tests: Mapping[str, Any], context: Mapping[str, str]) -> bool:
     several = operator.startswith(EACH)
     base = operator.removeprefix(EACH).removesuffix("IfExists")
-    if base not in ("StringEquals", "StringLike"):
+    if base in OPPOSITES:
+        return not any(_holds(OPPOSITES[base], {key: patterns}, context) for key, patterns in tests.items())
+    if base not in ("StringEquals", "StringLike", "ArnEquals", "Bool"):
         raise ValueError(f"the lab's IAM does not know the condition {operator}: add it to tests/lab/iam.py")
     for key, patterns in tests.items():
         if key not in context:

@@ -409,15 +409,15 @@ class Region:
     def metadata_calls(self, machine: Machine) -> dict[str, int]:
         return dict(self._imds[machine.instance_id].calls)
 
-    def client(self, service: str, aws_region: str = REGION) -> Any:
-        """Return a boto3 client with the credentials of the region's own administrator."""
+    def client(self, service: str, aws_region: str = REGION, key: str = ADMIN_KEY) -> Any:
+        """Return a boto3 client with the credentials of the region's own administrator, or with OTHER_ADMIN_KEY."""
         import boto3
 
         return boto3.client(
             service,
             region_name=aws_region,
             endpoint_url=self.endpoint,
-            aws_access_key_id=ADMIN_KEY,
+            aws_access_key_id=key,
             aws_secret_access_key=ADMIN_SECRET,
         )
 
