@@ -1,6 +1,8 @@
 """When a node sends its transactions."""
 
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from threading import Event
 from types import SimpleNamespace
 from typing import Any
 
@@ -8,7 +10,7 @@ import pytest
 
 from zkboot.model import Identity
 from zkboot.settings.keys import Aws, Node, Settings
-from zkboot.stream import ship
+from zkboot.stream import sent, ship
 from zkboot.zookeeper.generation import Generation
 
 
@@ -34,6 +36,30 @@ def test_after_a_long_turn_the_next_one_is_not_later(tmp_path: Path, monkeypatch
     bucket: Any = None
     ship.run(Settings("demo", Aws("b"), node=Node(run_dir=str(tmp_path))), [bucket], lambda text: None, stop)
     assert turns[:4] == [ship.AWAIT, *(ship.INTERVAL * number for number in (1, 2, 3))]
+
+
+def test_a_second_bucket_that_hangs_does_not_delay_the_first(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    turns, third_turn, answers, stop = list[int](), Event(), Event(), Event()
+
+    def to_first(served: ship.Served) -> bool:
+        turns.append(served.zxid)
+        if len(turns) == 3:
+            third_turn.set()
+        return True
+
+    monkeypatch.setattr(ship, "pause", lambda now, served: 0.01)
+    monkeypatch.setattr(ship, "look", lambda settings: ship.Served(Identity("c", 1), 1, 7, 0, 3))
+    monkeypatch.setattr(ship, "Shipper", lambda bucket, *_: SimpleNamespace(ship=bucket))
+    buckets: Any = [to_first, lambda served: answers.wait()]
+    run_dir = f"{tmp_path}/run"
+    with ThreadPoolExecutor() as threads:
+        running = threads.submit(ship.run, Settings("demo", Aws("b"), node=Node(run_dir=run_dir)), buckets, print, stop)
+        in_time, meanwhile = third_turn.wait(30), sent.last(run_dir)
+        answers.set()
+        stop.set()
+        running.result()
+    assert in_time and meanwhile == 0, "a log is kept until every bucket has it"
+    assert sent.last(run_dir) == 7
 
 
 @pytest.mark.parametrize("voters", [1, 2, 3, 5])

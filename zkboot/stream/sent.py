@@ -1,6 +1,7 @@
 """Stores when this node last sent all its transactions, so that the metrics of each minute and `zkboot status` need no AWS."""
 
 import json
+import threading
 
 from zkboot import files
 from zkboot.host.clock import NodeClock
@@ -13,10 +14,29 @@ def folder(run_dir: str) -> str:
     return f"{run_dir}-stream"
 
 
-def write(run_dir: str, zxid: int = 0) -> None:
-    """Everything that this node's server had committed is in the bucket now, up to `zxid`. Raises OSError."""
+def write(run_dir: str, zxid: int = 0, at: float | None = None) -> None:
+    """All that this node's server had committed, up to `zxid`, is in the bucket since `at`, or now. Raises OSError."""
+    document = {"schema": SCHEMA, "sent": NodeClock().monotonic() if at is None else at, "zxid": zxid}
     files.make_folder(folder(run_dir))
-    files.write(f"{folder(run_dir)}/sent.json", json.dumps({"schema": SCHEMA, "sent": NodeClock().monotonic(), "zxid": zxid}))
+    files.write(f"{folder(run_dir)}/sent.json", json.dumps(document))
+
+
+class Progress:
+    """Keeps the file for several buckets, each with its own thread. The bucket that is furthest behind counts."""
+
+    def __init__(self, run_dir: str, buckets: int) -> None:
+        self._run_dir = run_dir
+        self._buckets = buckets
+        self._sent: dict[int, tuple[float, int]] = {}
+        self._lock = threading.Lock()
+
+    def note(self, bucket: int, zxid: int) -> None:
+        """Raises OSError."""
+        with self._lock:
+            self._sent[bucket] = NodeClock().monotonic(), zxid
+            if len(self._sent) == self._buckets:
+                times, zxids = zip(*self._sent.values(), strict=True)
+                write(self._run_dir, min(zxids), min(times))
 
 
 def age(run_dir: str) -> float | None:

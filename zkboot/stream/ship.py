@@ -7,7 +7,9 @@ which place each has. The server's log is the buffer while the bucket cannot be 
 
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 from threading import Event
 from typing import NamedTuple, Protocol
 
@@ -244,8 +246,24 @@ def end_of(found: Iterable[segments.Segment], begin: int) -> int:
 
 
 def run(settings: Settings, buckets: Sequence[Bucket], tell: Tell, stop: Event) -> None:
-    """Ship until `stop` is set. Then send what was written since."""
-    shippers = [Shipper(bucket, settings, tell, None if bucket is buckets[0] else buckets[0]) for bucket in buckets]
+    """Ship until `stop` is set. Then send what was written since. Each bucket has a thread: a slow one delays no other."""
+    progress = sent.Progress(settings.node.run_dir, len(buckets))
+
+    def to(number: int) -> None:
+        shipper = Shipper(buckets[number], settings, tell, buckets[0] if number else None)
+        try:
+            _run(settings, shipper, partial(progress.note, number), tell, stop)
+        except BaseException:
+            stop.set()
+            raise
+
+    with ThreadPoolExecutor(len(buckets)) as threads:
+        others = threads.map(to, range(1, len(buckets)))
+        to(0)
+        list(others)
+
+
+def _run(settings: Settings, shipper: Shipper, note: Callable[[int], None], tell: Tell, stop: Event) -> None:
     served: Served | None = None
     unknown = False
     while True:
@@ -255,11 +273,9 @@ def run(settings: Settings, buckets: Sequence[Bucket], tell: Tell, stop: Event) 
         except UnknownFact as error:
             tell(f"nothing is sent: {error}")
             served, unknown = None, True
-        for shipper in shippers:
-            shipper.patience = 0.0 if stopping else min(QUIET, settings.timing.recover_interval)
-        shipped = [shipper.ship(served) for shipper in shippers] if served else []
-        if served and all(shipped):
+        shipper.patience = 0.0 if stopping else min(QUIET, settings.timing.recover_interval)
+        if served and shipper.ship(served):
             with suppress(OSError):
-                sent.write(settings.node.run_dir, served.zxid)
+                note(served.zxid)
         if stopping:
             return
