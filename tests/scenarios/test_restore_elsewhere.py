@@ -23,6 +23,7 @@ from tests.stream.test_lost import stored
 from zkboot.backup.manifest import VERIFIED
 from zkboot.restore import first_record
 from zkboot.stream.segments import prefix_of
+from zkboot.zookeeper.rewind import EPOCH_MARGIN
 
 COPIES, THERE = "zkboot-lab-copies", "us-west-2"
 COPIED = {"copy_bucket": COPIES, "copy_region": THERE}
@@ -44,8 +45,8 @@ def with_copies(region: Region) -> Group:
 def may_copy(to: str) -> dict[str, Any]:
     """Return the policy that Terraform attaches if the settings name a second bucket."""
     there = f"arn:aws:s3:::{COPIES}"
-    objects = ["s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload"]
-    listing = ["s3:ListBucket", "s3:ListBucketMultipartUploads"]
+    objects = ["s3:GetObject", "s3:GetObjectVersion", "s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload"]
+    listing = ["s3:ListBucket", "s3:ListBucketVersions", "s3:ListBucketMultipartUploads"]
     allowed = [(objects, [f"{there}/{to}*", f"{there}/{prefix_of(to)}*"]), (listing, there)]
     return {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": a, "Resource": r} for a, r in allowed]}
 
@@ -116,7 +117,8 @@ def test_a_region_is_lost_and_its_cluster_goes_on_in_another(region: Region) -> 
     assert again.returncode == 1 and "To replace it anyway, add --replace-live" in again.stdout, again.stdout
     there.wait_serving(3, LONG)
     created_once(there, before["generation"] + 1)
-    assert record(there)["cluster_id"] == before["cluster_id"] and record(there)["scope"]["region"] == THERE
+    assert record(there)["cluster_id"] != before["cluster_id"] and record(there)["scope"]["region"] == THERE
+    assert record(there)["zk_epoch"] > first_record.LEAP * EPOCH_MARGIN
     assert held <= written(there)
     goes_on_being_backed_up(there, name)
     assert region.gateway.refused == []

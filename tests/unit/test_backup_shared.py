@@ -70,10 +70,10 @@ def test_a_lost_region_is_told_whose_backups_there_are_and_what_to_type(settings
     with pytest.raises(Refused) as refused:
         choose(settings, BOTH, None)
     for name, cluster_id in ((EU, "eu"), (US, "us")):
-        typed = f"`zkboot restore {name} --adopt-cluster-id` for the newest of {cluster_id}"
+        typed = f"`--of {cluster_id}` (its newest backup is {name})"
         assert typed in str(refused.value), refused.value
     assert OLD not in str(refused.value)
-    chosen = choose(settings, BOTH, None, EU, None, True)
+    chosen = choose(settings, BOTH, None, None, None, True, END, "eu")
     assert chosen.manifest.name == EU and ", of cluster eu)" in chosen.effect, "who confirms reads whose it is"
 
 

@@ -30,6 +30,7 @@ MOST_DELETED = 1000  # objects in one call
 OF_A_PART = ("ETag", "ChecksumCRC32")  # fields in S3's answer to each part, needed again to complete the upload
 # The upload of a part takes longer than other calls, so these limits are higher.
 LIMITS = {"connect_timeout": 10.0, "read_timeout": 60.0, "retries": {"mode": "standard", "total_max_attempts": 5}}
+QUICK: dict[str, object] = {"retries": {"mode": "standard", "total_max_attempts": 1}}
 
 
 class Bucket:
@@ -72,13 +73,13 @@ class Bucket:
 class S3Backups(Bucket):
     """The backups in that bucket."""
 
-    def __init__(self, settings: Settings) -> None:
-        super().__init__(settings, **LIMITS)
+    def __init__(self, settings: Settings, quick: bool = False) -> None:
+        super().__init__(settings, **(QUICK if quick else LIMITS))
 
     @classmethod
-    def of_copies(cls, settings: Settings) -> "S3Backups | None":
-        """The second bucket, for copies; None if the settings name none."""
-        return cls(of_second_bucket(settings)) if settings.backup.copy_bucket else None
+    def of_copies(cls, settings: Settings, quick: bool = False) -> "S3Backups | None":
+        """The second bucket, for copies; None if the settings name none. A `quick` call gives up after some seconds."""
+        return cls(of_second_bucket(settings), quick) if settings.backup.copy_bucket else None
 
     def list(self, prefix: str, after: str = "") -> Listing:
         pages = list(self._pages(prefix, after))

@@ -1,6 +1,6 @@
 """The list of backups under a prefix, made from one listing of the bucket."""
 
-from collections.abc import Container, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from zkboot.backup import manifest as manifests
@@ -117,16 +117,3 @@ def load(store: Store, prefix: str, name: str) -> Manifest:
     if body is None:
         raise Damaged(f"{key} was listed but no longer exists")
     return manifests.of_json(body, key)
-
-
-def of_cluster(
-    store: Store, prefix: str, entries: Iterable[Entry], cluster_id: str, adopted: Container[str] = ()
-) -> Iterator[tuple[Entry, Manifest]]:
-    """The undamaged ones of these backups that are this cluster's or `adopted`, each with its manifest. Raises UnknownFact."""
-    for entry in (entry for entry in entries if entry.damaged is None):
-        try:
-            manifest = load(store, prefix, entry.name)
-        except Damaged:
-            continue
-        if manifest.cluster_id == cluster_id or entry.name in adopted:
-            yield entry, manifest

@@ -2,13 +2,15 @@
 
 As text it is the backup's prefix and name, such as `backups/orders/20261122T104700Z`. If the stream continues it, its last
 transaction follows: `backups/orders/20261122T104700Z@0x100000a31`. If that is the stream of another cluster than the backup's,
-as after an import, `+` and that cluster's id follow.
+as after an import, `+` and that cluster's id follow. A backup in a place that is only read has that place for its prefix
+(`zkboot.backup.place`).
 """
 
 import re
 from typing import NamedTuple
 
 from zkboot.backup.manifest import NAME_LENGTH
+from zkboot.backup.place import Place, parse_place
 
 LAST = re.compile(r"@0x([0-9a-f]+)(?:\+([^/]+))?\Z")
 
@@ -26,8 +28,13 @@ class Source(NamedTuple):
 
     @property
     def backup(self) -> str:
-        """What the keys of the backup's objects begin with."""
+        """Without the stream."""
         return self.prefix + self.name
+
+    @property
+    def place(self) -> Place | None:
+        """None if the backup is in the cluster's own bucket."""
+        return parse_place(self.prefix) if self.prefix.startswith("s3://") else None
 
 
 def source_of(text: str) -> Source:

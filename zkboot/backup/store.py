@@ -1,7 +1,9 @@
 """The protocol of a store for backups. S3 is one such store."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import NamedTuple, Protocol
+from typing import NamedTuple, NoReturn, Protocol
+
+from zkboot.errors import ZkbootError
 
 
 class Listing(NamedTuple):
@@ -26,14 +28,21 @@ class Upload(Protocol):
         """Abort the upload, and leave nothing in the store. Raises UnknownFact if that is not certain."""
 
 
-class Store(Protocol):
-    """The bucket of backups. Every method may raise `UnknownFact`."""
+class Reader(Protocol):
+    """What is needed to read backups. Every method may raise `UnknownFact`."""
 
     def list(self, prefix: str, after: str = "") -> Listing:
         """All objects under a prefix whose keys come after a key, even if the store's answer has several pages."""
 
     def get(self, key: str) -> bytes | None:
         """Read a small object; None if it does not exist."""
+
+    def read(self, key: str) -> Iterator[bytes]:
+        """Read a large object, in pieces. Raises Damaged if it does not exist."""
+
+
+class Store(Reader, Protocol):
+    """The bucket of backups. Every method may raise `UnknownFact`."""
 
     def put(self, key: str, body: bytes) -> None:
         """Write a small object."""
@@ -44,11 +53,20 @@ class Store(Protocol):
     def delete_all(self, keys: Sequence[str]) -> None:
         """Delete many objects, with few calls."""
 
-    def read(self, key: str) -> Iterator[bytes]:
-        """Read a large object, in pieces. Raises Damaged if it does not exist."""
-
     def upload(self, key: str, size: int) -> Upload:
         """Begin an upload of at most about `size` bytes."""
 
     def abort_unfinished(self, key: str) -> int:
         """Abort all unfinished uploads of an object. Returns their number."""
+
+
+class ReadOnly:
+    """A store that refuses every change, whatever the credentials allow."""
+
+    def __init__(self, reader: Reader) -> None:
+        self.list, self.get, self.read = reader.list, reader.get, reader.read
+
+    def _refuse(self, *_: object, **__: object) -> NoReturn:
+        raise ZkbootError("zkboot changes nothing in a place that --from or --as-of names")
+
+    put = delete = delete_all = upload = abort_unfinished = _refuse

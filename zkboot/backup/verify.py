@@ -9,7 +9,7 @@ from zkboot.backup import archive, catalogue, progress
 from zkboot.backup import manifest as manifests
 from zkboot.backup.compressed import FAST
 from zkboot.backup.manifest import ARCHIVE, DAMAGED, VERIFIED, Manifest
-from zkboot.backup.store import Store
+from zkboot.backup.store import ReadOnly, Store
 from zkboot.errors import Damaged, ZkbootError
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
@@ -70,7 +70,12 @@ def mark_damaged(store: Store, settings: Settings, name: str, by: str, damage: D
 
 
 def mark(store: Store, settings: Settings, name: str, kind: str, **facts: object) -> None:
-    """Write a mark: an object beside the manifest. The time of the mark is the object's time in the store."""
+    """Write a mark: an object beside the manifest. The time of the mark is the object's time in the store.
+
+    A place that is only read gets no marks.
+    """
+    if isinstance(store, ReadOnly):
+        return
     document = {"schema": manifests.SCHEMA, "name": name, **facts}
     body = (json.dumps(document, indent=1, sort_keys=True) + "\n").encode()
     store.put(f"{settings.backup.prefix}{name}{kind}", body)

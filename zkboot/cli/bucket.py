@@ -9,6 +9,7 @@ from zkboot.backup.store import Store
 from zkboot.cli.command import FROM_ANYWHERE, Document, Group, OnMember, command, one_of, option
 from zkboot.cli.first_backup import with_first_backup
 from zkboot.cli.hints import place_of
+from zkboot.cli.places import meant, opened
 from zkboot.cli.repair import NEW_GENERATION, new_generation
 from zkboot.cli.shared import (
     advice_on_damage,
@@ -27,6 +28,10 @@ from zkboot.settings.keys import Settings
 
 BESIDE_A_SERVER = 10  # nice: a tenth of a busy processor, as an operator waits for it; the timer's unit gets less
 COPIES = option("--copies", "use the copies in the second bucket (backup.copy_bucket)")
+FROM = option("--from s3://BUCKET/PREFIX", "read the backups there, and change nothing there", dest="place")
+AS_OF = option("--as-of TIME", "read the bucket as it was right before that time, with what was deleted or overwritten since")
+OF = option("--of CLUSTER_ID", "the cluster that you mean, if several have backups under the prefix")
+PLACE = (one_of(COPIES, FROM), AS_OF)
 SCHEDULED = option("--scheduled", "only if it is due and it is this node's turn (used by the timer)")
 NAME = option("name NAME", "a backup, as `zkboot backups` lists it", nargs="?")
 LATEST = option("--latest", "the newest; this is the default")
@@ -53,13 +58,16 @@ def backup(options: Namespace) -> int:
     from zkboot.backup import progress
     from zkboot.upkeep import tasks
 
+    here = world(settings)
+    if options.scheduled:
+        tasks.warn_if_moved(here, settings, speaker(options))
     make = tasks.scheduled if options.scheduled else tasks.make_now
     with backup_lock(options, settings), progress.kept(progress.resting()) if beside else nullcontext():
-        make(world(settings), S3Backups(settings), settings, speaker(options), S3Backups.of_copies(settings))
+        make(here, S3Backups(settings), settings, speaker(options), S3Backups.of_copies(settings))
     return DONE
 
 
-@command(Group.BACKUPS, "zkboot backups --json", COPIES, *FROM_ANYWHERE)
+@command(Group.BACKUPS, "zkboot backups --json", *PLACE, *FROM_ANYWHERE)
 def backups(options: Namespace) -> int:
     """List the backups.
 
@@ -70,8 +78,7 @@ def backups(options: Namespace) -> int:
     from zkboot.restore import reach
     from zkboot.upkeep import table
 
-    settings = _of_bucket(options)
-    store = bucket_of(settings)
+    settings, store, _ = opened(options)
     listed = table.read(store, settings.backup.prefix)
     listed = listed._replace(stream=learn(lambda: reach.of_backups(store, settings, listed.complete)))
     print_as(options, listed, lambda told: place_of(options).text(table.as_text(told)), table.as_json)
@@ -84,8 +91,8 @@ def backups(options: Namespace) -> int:
     one_of(NAME, LATEST),
     option("--drill", "also start a separate server from the backup, and compare its tree with the ensemble's"),
     SCHEDULED,
-    COPIES,
-    on_member=OnMember(Document.OPERATE, "--latest --drill --copies"),
+    *PLACE,
+    on_member=OnMember(Document.OPERATE, "--latest --drill --copies --from --as-of"),
 )
 def verify(options: Namespace) -> int:
     """Read a whole backup and check that it can be restored.
@@ -98,13 +105,16 @@ def verify(options: Namespace) -> int:
     from zkboot.restore import drill
     from zkboot.upkeep import tasks
 
-    settings = _of_bucket(options)
+    settings, store, place = opened(options)
+    if place and options.drill:
+        raise UsageError("a drill uses the cluster's own backups:", "remove --drill, or --from and --as-of")
     if options.scheduled and not options.drill:
         raise UsageError("--scheduled works only with --drill:", "add --drill")
     show_progress(options)
-    store, by = bucket_of(settings), os.uname().nodename
+    by = os.uname().nodename
     lock = backup_lock(options, settings) if options.drill else nullcontext()
-    with lock, advice_on_damage("it is marked as damaged; zkboot backup makes a new one"):
+    advice = "try an older backup, or an earlier --as-of" if place else "it is marked as damaged; zkboot backup makes a new one"
+    with lock, advice_on_damage(advice):
         if options.scheduled:
             tasks.drill_scheduled(world(settings), store, settings, speaker(options))
         else:
@@ -144,7 +154,8 @@ def prune(options: Namespace) -> int:
     ZNODE,
     option("--below", "also all znodes below it"),
     SINCE,
-    COPIES,
+    *PLACE,
+    OF,
     *FROM_ANYWHERE,
 )
 def history(options: Namespace) -> int:
@@ -170,7 +181,8 @@ def history(options: Namespace) -> int:
     ZNODE,
     one_of(option("--at TIME|ZXID", "right after that time or transaction"), BEFORE),
     option("--raw", "write only the data, byte for byte"),
-    COPIES,
+    *PLACE,
+    OF,
     *FROM_ANYWHERE,
 )
 def show(options: Namespace) -> int:
@@ -198,7 +210,7 @@ def show(options: Namespace) -> int:
     return DONE if told.znode else FAILED
 
 
-@command(Group.LOOK, "zkboot top --since '30m ago'", SINCE, COPIES, *FROM_ANYWHERE)
+@command(Group.LOOK, "zkboot top --since '30m ago'", SINCE, *PLACE, OF, *FROM_ANYWHERE)
 def top(options: Namespace) -> int:
     """Show the largest and fastest-growing subtrees, and who writes most.
 
@@ -223,16 +235,18 @@ def _past(options: Namespace) -> tuple[Settings, Store, str]:
     if getattr(options, "path", None) is not None:
         options.path = path_of(options.path)
     show_progress(options)
-    settings = _of_bucket(options)
-    store = bucket_of(settings)
-    return settings, store, whose(world(settings), store, settings)
+    settings, store, _ = opened(options)
+    return settings, store, meant(options, settings, store) or whose(world(settings), store, settings)
 
 
 @command(
     Group.BACKUPS,
     "zkboot restore --before 2026-11-22T10:47:00Z",
     one_of(NAME, LATEST, BEFORE),
-    option("--adopt-cluster-id", "allow the backup of another cluster"),
+    option("--adopt-cluster-id", "allow the backup of another cluster; --from allows that too"),
+    FROM,
+    AS_OF,
+    OF,
     option("--path PATH", "bring only this znode back, and everything below it, while the ensemble serves"),
     option("--delete-newer", "with --path: delete the znodes that came later"),
     option("--reuse-numbers", "with --path: do not let parents count on; quicker, but sequence numbers are given out again"),
@@ -241,7 +255,8 @@ def _past(options: Namespace) -> tuple[Settings, Store, str]:
     *NEW_GENERATION,
     on_member=OnMember(
         Document.RESCUE,
-        "--latest --before --adopt-cluster-id --path --delete-newer --reuse-numbers --dry-run --confirm --replace-live --abort",
+        "--latest --before --adopt-cluster-id --from --as-of --of --path --delete-newer --reuse-numbers --dry-run --confirm"
+        " --replace-live --abort",
         when=lambda options: options.to is None,
     ),
 )
@@ -253,9 +268,9 @@ def restore(options: Namespace) -> int:
     new generation from the backup, and the other nodes join it. The former data of all members stays in their archives for at
     least a week. With NAME, the cluster goes back to this backup, without the stream.
 
-    To restore the backup of another cluster, set backup.prefix to its prefix and add --adopt-cluster-id; this ensemble keeps its
-    own cluster id. If the cluster has no record (another region, a new bucket) and no node has its data, the cluster is created
-    from the backup. If nothing else shows that the backup belongs to this cluster, add --adopt-cluster-id then too.
+    With --from it restores a copy, or the backup of another cluster; this ensemble keeps its own cluster id. If the cluster has
+    no record (another region, a new bucket) and no node has its data, the cluster is created from the backup. If no cluster of
+    this name has existed here, it gets a new id, and needs --from or --adopt-cluster-id.
 
     With --path, nothing stops: it shows how one znode and everything below it differ from what they were, asks, and writes the
     differences into the ensemble. If a client changes one of these znodes meanwhile, nothing is written.
@@ -277,9 +292,11 @@ def restore(options: Namespace) -> int:
     if options.abort:
         return new_generation(options, "restore", "")
     end = Point(zxid=point_of(getattr(options, "end", None)).zxid)
-    asked = whole.Asked(options.name, point_of(options.before), options.adopt_cluster_id, end)
+    before, adopt = point_of(options.before), options.adopt_cluster_id or options.place is not None
     with nothing_done(), advice_on_damage("nothing was done; zkboot backups lists the other backups"):
-        chosen = whole.choose(world(settings), bucket_of(settings), settings, asked, speaker(options))
+        there, store, place = opened(options)
+        asked = whole.Asked(options.name, before, adopt, end, meant(options, there, store), place)
+        chosen = whole.choose(world(settings), store, there, asked, speaker(options))
         effect = question.of_restore(options, world(settings), bucket_of(settings), settings, chosen)
     if options.dry_run:
         speaker(options)(f"without --dry-run, this command {effect}")
@@ -305,6 +322,8 @@ def _restore_path(options: Namespace, settings: Settings) -> int:
 
     if options.before is None or options.abort or options.replace_live or options.adopt_cluster_id:
         raise UsageError("--path needs --before, and does not work with --abort, --replace-live or --adopt-cluster-id")
+    if options.place is not None or options.as_of is not None or options.of is not None:
+        raise UsageError("--path uses the cluster's own backups:", "remove --from, --as-of and --of")
     path, here = restore_path.checked(options.path), world(settings)
     with nothing_done():
         living = restore_path.Living.of(here, settings)
@@ -320,17 +339,3 @@ def _restore_path(options: Namespace, settings: Settings) -> int:
     restore_path.write(living, found.plan, speaker(options))
     speaker(options)(f"{path} is back {restore_path.moment_of(found.past)}")
     return DONE
-
-
-def _of_bucket(options: Namespace) -> Settings:
-    """The settings, with the second bucket in place of the first if --copies is given. Raises UsageError if there is none."""
-    from zkboot.aws.backups import of_second_bucket
-
-    settings = settings_of(options)
-    if not getattr(options, "copies", False):
-        return settings
-    if not settings.backup.copy_bucket:
-        raise UsageError("there is no second bucket: backup.copy_bucket is not set")
-    if getattr(options, "scheduled", False):
-        raise UsageError("scheduled drills use the first bucket:", "remove --copies or --scheduled")
-    return of_second_bucket(settings)

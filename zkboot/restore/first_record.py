@@ -1,7 +1,14 @@
-"""Writes the record of a cluster that is created from a backup: in a new region, or with a new bucket."""
+"""Writes the record of a cluster that is created from a backup: in a new region, or with a new bucket.
 
-from zkboot.actions.seeding import restoring
+The backup's ensemble may still exist in its region, and may return. So the cluster gets an id of its own, unless it has one.
+Its stream is then a folder that no other ensemble writes to, and no restore can mix the two histories.
+"""
+
+import uuid
+
+from zkboot.actions.seeding import LEAP, restoring
 from zkboot.actions.writing import own_claim, put_report
+from zkboot.backup.source import source_of
 from zkboot.errors import Stale
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import Seen, observe
@@ -15,9 +22,10 @@ from zkboot.steps import step
 from zkboot.world import World
 
 
-def begin(world: World, settings: Settings, source: str) -> None:
+def begin(world: World, settings: Settings, source: str, whole: bool = False) -> None:
     """Write the cluster's first record here, with this node as the seed that restores the backup `source`.
 
+    `whole` says that it is proved to have every acknowledged write.
     This is allowed only if no living node has data of the cluster. Raises Refused before anything was changed.
     """
     commands.expect_no_pause(world, settings)
@@ -27,22 +35,25 @@ def begin(world: World, settings: Settings, source: str) -> None:
     if refusal:
         raise Refused(f"nothing was done: cluster {settings.cluster} has no record, and {refusal}")
     identities = [i for r in reports.values() for i in (r.identity, *(a.identity for a in r.archives)) if i is not None]
-    backup = world.backups.backup(source)
+    backup, known = world.backups.backup(source), cluster_id(world, settings, identities)
+    # No generation is given out twice. Another place may lack the later ones, or is read as it was before them.
+    latest = world.backups.newest(known) if known else None
+    unseen = backup.identity.generation + LEAP if known and source_of(source).place else 0
     former = Record(
         revision=max((r.revision for r in reports.values()), default=0),
         nonce="",
-        cluster_id=cluster_id(world, settings, identities) or backup.identity.cluster_id,
+        cluster_id=known or uuid.uuid4().hex,
         scope=seen.me.scope,
-        generation=max((i.generation for i in identities), default=0),
+        generation=max([unseen, latest.identity.generation if latest else 0, *(i.generation for i in identities)]),
         state=State.RESTORING,
         seed="",
         started=False,
         created=(),
-        zk_epoch=0,
+        zk_epoch=latest.epoch if latest else 0,
         members={},
     )
     act = commands.context_for_command(world, settings, Seen(seen._replace(record=former), ""))
-    new = restoring(act, backup, source)
+    new = restoring(act._replace(decision=act.decision._replace(whole=whole)), backup, source)
     with step("report joining"):
         put_report(world, settings, seen, ClusterView(seen), Holds.JOINING)
     try:

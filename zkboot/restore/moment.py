@@ -8,10 +8,11 @@ from contextlib import suppress
 from itertools import islice
 from typing import BinaryIO, NamedTuple, cast
 
-from zkboot.backup import archive, catalogue, progress
+from zkboot.backup import archive, progress
 from zkboot.backup.catalogue import Catalogue, Entry
 from zkboot.backup.compressed import FAST
 from zkboot.backup.manifest import ARCHIVE, Manifest
+from zkboot.backup.repository import Repository
 from zkboot.backup.source import Source
 from zkboot.backup.store import Store
 from zkboot.errors import Damaged, UsageError, ZkbootError
@@ -115,16 +116,17 @@ def find(store: Store, settings: Settings, point: Point, cluster_id: str, differ
     Raises UsageError if the moment is in the future, UnknownFact.
     """
     prefix = settings.backup.prefix
-    listed = catalogue.read(store, prefix)
+    repository = Repository(store, prefix)
+    listed = repository.listed
     if point.instant is not None and point.instant > listed.date + AHEAD:
         raise UsageError(
             f"{point.text} is in the future: it is {instant_in_ms(listed.date)} now, and a time without a zone is UTC",
             "add your time zone, as in 2026-11-22T10:47+05:30, or write '10m ago'",
         )
-    usable = [e for e in reversed(listed.entries) if point.may_follow(e) and (differed or e.differs is None)]
 
     def backups(adopted: Container[str] = ()) -> Iterator[tuple[Entry, Manifest]]:
-        return (one for one in catalogue.of_cluster(store, prefix, usable, cluster_id, adopted) if point.follows(*one))
+        usable = repository.usable(cluster_id, lambda e: point.may_follow(e) and (differed or e.differs is None), adopted)
+        return (one for one in usable if point.follows(*one))
 
     newest = list(islice(backups(), 1))
     stream = replay.read(store, prefix, cluster_id, newest[0][1] if newest else None)
@@ -206,9 +208,11 @@ def earliest(store: Store, settings: Settings, cluster_id: str, since: Point = E
         with suppress(TooEarly):
             first = find(store, settings, since, cluster_id)
     names = first.entry.name if first else "", end.entry.name
-    older = [entry for entry in catalogue.read(store, prefix).entries if names[0] <= entry.name < names[1] and not entry.differs]
     stream = first.stream if first else replay.read(store, prefix, cluster_id)
-    for entry, manifest in catalogue.of_cluster(store, prefix, older, cluster_id, stream.adopted):
+    usable = Repository(store, prefix).usable(
+        cluster_id, lambda e: names[0] <= e.name < names[1] and not e.differs, stream.adopted
+    )
+    for entry, manifest in (older := list(usable)[::-1]):
         history = stream.histories(manifest).get(stream.history_of(end.generation))
         if history and (parts := history.whole_way(manifest.last, end.last)):
             return end._replace(entry=entry, manifest=manifest, stream=history, parts=tuple(parts))
@@ -218,11 +222,11 @@ def earliest(store: Store, settings: Settings, cluster_id: str, since: Point = E
 def reaching(store: Store, settings: Settings, cluster_id: str, last: int) -> Moment | None:
     """The state that ends exactly with a transaction that a stopped member has named. None if the bucket lacks a part of it."""
     prefix = settings.backup.prefix
-    listed = catalogue.read(store, prefix)
-    usable = [entry for entry in reversed(listed.entries) if entry.differs is None]
+    repository = Repository(store, prefix)
+    listed = repository.listed
 
     def backups(adopted: Container[str] = ()) -> Iterator[tuple[Entry, Manifest]]:
-        return (one for one in catalogue.of_cluster(store, prefix, usable, cluster_id, adopted) if one[1].last <= last)
+        return (one for one in repository.usable(cluster_id, lambda e: e.differs is None, adopted) if one[1].last <= last)
 
     if newest := list(islice(backups(), 1)):  # mostly the newest backup and the stream after it are enough
         stream = replay.read(store, prefix, cluster_id, newest[0][1], rests=True)

@@ -7,21 +7,25 @@ import errno
 import os
 import time
 from collections.abc import Callable
+from contextlib import suppress
 
 from zkboot import files
-from zkboot.backup import catalogue, progress
+from zkboot.aws import places
+from zkboot.aws.backups import S3Backups
+from zkboot.backup import catalogue, moved, progress
 from zkboot.backup.manifest import ARCHIVE, Manifest
+from zkboot.backup.repository import IMPORT, Repository
 from zkboot.backup.sequence import expect_fit
 from zkboot.backup.source import Source, source_of
 from zkboot.backup.store import Store
 from zkboot.backup.verify import Tell, figures, mark_damaged
-from zkboot.errors import HALTED, Damaged, Halted, NoRoom
-from zkboot.model import Archive, Backup, Identity, Origin
-from zkboot.restore import moment
+from zkboot.errors import HALTED, Damaged, Halted, NoRoom, UnknownFact
+from zkboot.model import Archive, Backup, Identity, Origin, Report
+from zkboot.restore import moment, traces
 from zkboot.restore.moment import TooEarly
 from zkboot.restore.unpacked import Files, Folders
 from zkboot.settings.loading import Settings
-from zkboot.stream import beginnings, replay, segments, ship
+from zkboot.stream import beginnings, last_reports, replay, segments, ship
 from zkboot.stream.beginnings import Beginning
 from zkboot.stream.replay import DamagedStream, Stream
 from zkboot.stream.tail import Tail
@@ -49,9 +53,7 @@ class NodeBackups:
         self._too_large = f"{settings.node.run_dir}/too-large"
 
     def traces(self) -> str:
-        backup = self._settings.backup
-        objects = self._store.list(backup.prefix).objects
-        return f"{len(objects)} objects under s3://{backup.bucket}/{backup.prefix}" if objects else ""
+        return traces.in_buckets(self._store, self._settings)
 
     def newest(self, cluster_id: str) -> Backup | None:
         """The newest state of a cluster in the bucket: a backup and the stream after it, or the newest usable backup alone."""
@@ -70,14 +72,12 @@ class NodeBackups:
         A backup that was made without a quorum counts as old as the last one that is known to hold all data. One that differed in
         its drill is the last choice, and has no age: only an operator restores it.
         """
-        prefix, found = self._settings.backup.prefix, None
-        listed = catalogue.read(self._store, prefix)
-        entries = sorted(listed.entries, key=lambda entry: (entry.differs is None, entry.name), reverse=True)
-        for entry, manifest in catalogue.of_cluster(self._store, prefix, entries, cluster_id):
+        backups, found = Repository(self._store, self._settings.backup.prefix), None
+        for entry, manifest in backups.usable(cluster_id, lambda entry: entry.differs is None):
             found = found or of_manifest(manifest, None)
-            if catalogue.has_all(entry, manifest) and entry.differs is None:
-                return found._replace(age=listed.date - entry.as_of)
-        return found
+            if catalogue.has_all(entry, manifest):
+                return found._replace(age=backups.listed.date - entry.as_of)
+        return found or next((of_manifest(manifest, None) for _, manifest in backups.usable(cluster_id)), None)
 
     def reaching(self, cluster_id: str, zxid: int) -> Backup | None:
         found = moment.reaching(self._store, self._settings, cluster_id, zxid)
@@ -94,6 +94,41 @@ class NodeBackups:
     def send_rest(self, identity: Identity, server_id: int, zxid: int) -> None:
         if self._settings.backup.stream != "off":
             ship.send_rest(self._store, self._settings.backup.prefix, self._logs(), identity, server_id, zxid)
+
+    def hand_over(self, report: Report) -> None:
+        backup = self._settings.backup
+        if backup.stream == "off":
+            return
+        last_reports.write(self._store, backup.prefix, report)
+        if second := self._second():
+            assert report.identity is not None and report.server_id is not None and report.data is not None
+            last_reports.write(second, backup.prefix, report)
+            ship.send_rest(second, backup.prefix, self._logs(), report.identity, report.server_id, report.data.zxid)
+
+    def moved(self, cluster_id: str) -> str:
+        if (second := self._second()) is None:
+            return ""
+        backup, state_dir = self._settings.backup, self._settings.node.state_dir
+        said = ""
+        with suppress(OSError):
+            said = moved.remembered(state_dir)
+        with suppress(UnknownFact, OSError):  # the failure of another region must not stop this one from healing
+            said = moved.read(second, backup.copy_bucket, backup.prefix, cluster_id)
+            moved.remember(state_dir, said)
+        return said
+
+    def _mark_moved(self, old: Backup, identity: Identity, tell: Tell) -> None:
+        backup = self._settings.backup
+        mark = backup.prefix, old.identity.cluster_id, old.zxid, identity.cluster_id
+        moved.write(self._store, *mark)
+        try:
+            if second := self._second():
+                moved.write(second, *mark)
+        except UnknownFact as error:
+            tell(f"WARNING: if the backup's ensemble returns, it cannot learn that its data goes on here: {error}")
+
+    def _second(self) -> Store | None:
+        return S3Backups.of_copies(self._settings, quick=True)
 
     def _logs(self) -> Tail:
         """The server's transaction logs. The simulation has its own in this place."""
@@ -131,6 +166,9 @@ class NodeBackups:
                     raise
                 Generation(identity, server_id, seeded=True).write(data)
                 found = self.backup(source)
+                is_successor = manifest.cluster == settings.cluster and found.identity.cluster_id != identity.cluster_id
+                if is_successor and (manifest.mode != IMPORT or wanted.cluster_id):
+                    self._mark_moved(found, identity, tell)
                 archives.enter(Archive(name, found.identity, found.epoch, found.zxid))
         except NoRoom as short:
             raise DoesNotFit(f"halted: {short}", "the restore then goes on by itself") from short
@@ -144,10 +182,16 @@ class NodeBackups:
             raise
 
     def _load(self, wanted: Source) -> Manifest:
-        return catalogue.load(self._store, wanted.prefix, wanted.name)
+        return self._repository(wanted).manifest(wanted.name)
+
+    def _repository(self, wanted: Source) -> Repository:
+        if place := wanted.place:
+            return Repository(places.reader(self._settings, place), place.prefix)
+        return Repository(self._store, wanted.prefix)
 
     def _stream(self, wanted: Source, manifest: Manifest) -> Stream:
-        return replay.leading(self._store, wanted.prefix, manifest, wanted.last or 0, wanted.cluster_id)
+        there = self._repository(wanted)
+        return replay.leading(there.store, there.prefix, manifest, wanted.last or 0, wanted.cluster_id)
 
     def _known_size(self, wanted: Source) -> int:
         """The bytes of its stream, if an earlier attempt found that they do not fit; else 0."""
@@ -157,7 +201,8 @@ class NodeBackups:
     def _download(self, manifest: Manifest, wanted: Source, unpacked: Files, tell: Tell) -> None:
         name, began = manifest.name, time.monotonic()
         tell(f"restoring {name}: an archive of {mib(manifest.size)}, {mib(manifest.bytes)} in {len(manifest.files)} files")
-        unpacked.unpack(manifest, self._store.read(f"{wanted.backup}{ARCHIVE}"), "restoring")
+        there = self._repository(wanted)
+        unpacked.unpack(manifest, there.store.read(f"{there.prefix}{name}{ARCHIVE}"), "restoring")
         tell(f"the backup {name} is whole: verified to 0x{manifest.last:x}, {figures(manifest, time.monotonic() - began)}")
 
     def _replay(self, manifest: Manifest, wanted: Source, unpacked: Files, room: int, tell: Tell) -> None:

@@ -5,28 +5,31 @@ a new bucket, the cluster is created from the backup.
 """
 
 import os
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from zkboot.backup import catalogue
 from zkboot.backup.catalogue import Catalogue, Entry
 from zkboot.backup.manifest import Manifest
+from zkboot.backup.place import Place
+from zkboot.backup.repository import Repository
 from zkboot.backup.sequence import expect_fit
 from zkboot.backup.source import Source, source_of
 from zkboot.backup.store import Store
 from zkboot.backup.verify import Tell, load, verify
-from zkboot.errors import DONE, FAILED, Damaged, UsageError
+from zkboot.errors import DONE, FAILED, UsageError
 from zkboot.loop.repeat import bootstrap
 from zkboot.loop.turn import Say, Turn, plan
-from zkboot.model import Backup, Record, State
+from zkboot.model import Backup, Identity, Record, State
 from zkboot.operator import commands
 from zkboot.operator.commands import Refused
 from zkboot.record import store as records
-from zkboot.restore import first_record, moment
+from zkboot.restore import clone, first_record, moment
 from zkboot.restore.moment import Point
 from zkboot.restore.unpack import expect_room
 from zkboot.restore.verify import verify_stream
 from zkboot.settings.loading import Settings
-from zkboot.stream import replay
+from zkboot.stream import last_reports, replay
 from zkboot.text import instant_in_ms, mib, span
 from zkboot.world import World
 
@@ -38,6 +41,8 @@ class Asked(NamedTuple):
     before: Point | None  # None: the end
     adopt: bool  # the backup of another cluster is allowed
     end: Point = moment.END  # the end as it was when an operator on another machine confirmed it
+    of: str | None = None  # the id of the cluster whose data is meant
+    place: Place | None = None  # the store and the settings are those of this place
 
 
 class Chosen(NamedTuple):
@@ -52,6 +57,8 @@ class Chosen(NamedTuple):
     had_all: bool  # it is known to contain everything that was written by then
     differed: bool  # in a drill, its tree differed from the ensemble's
     recorded: bool  # the cluster has a record
+    warning: str = ""  # about the data of a cluster with another name
+    whole: bool = False  # it creates the cluster here, and last reports prove that it has every acknowledged write
 
     @property
     def told(self) -> str:
@@ -68,11 +75,13 @@ class Chosen(NamedTuple):
 
     @property
     def done(self) -> str:
-        return f"restored at {self.moment} from {self.told}"
+        return f"restored at {self.moment} from {self.told}{'; nothing was lost' if self.whole else ''}"
 
     @property
     def effect(self) -> str:
         gap = f". Nothing later can be restored, because {self.gap}" if self.gap else ""
+        gap += f". {self.warning}" if self.warning else ""
+        gap += ". Nothing is lost: the last reports of its members prove it" if self.whole else ""
         if self.recorded:
             return f"stops every member and goes back to transaction {self.moment}, {self.told}{gap}"
         return f"finds no record of the cluster and creates it here at transaction {self.moment}, from {self.told}{gap}"
@@ -84,8 +93,28 @@ def whose(world: World, store: Store, settings: Settings) -> str:
     own = recorded[0].cluster_id if recorded else world.store.secret(settings.aws.witness)
     if own is not None:
         return own
-    listed = catalogue.read(store, settings.backup.prefix)
-    return pick(store, settings, listed, Asked(None, None, adopt=True), own, os.uname().nodename)[1].cluster_id
+    backups = Repository(store, settings.backup.prefix)
+    return pick(backups, settings, Asked(None, None, adopt=True), own, os.uname().nodename)[1].cluster_id
+
+
+def only_writer(store: Store, settings: Settings) -> str:
+    """The id of the only ensemble with backups in a place. Raises Refused."""
+    found = Repository(store, settings.backup.prefix).writers()
+    if len(found) != 1:
+        raise not_one(settings, found, "")
+    return next(iter(found))
+
+
+def not_one(settings: Settings, newest: Mapping[str, Manifest], when: str) -> Refused:
+    """The refusal if no cluster has backups, or several. `newest` has the newest backup of each."""
+    where = Place(settings.backup.bucket, settings.backup.prefix)
+    if not newest:
+        return Refused(f"there is no backup under {where}{when}", "zkboot backups lists them, and with --as-of TIME deleted ones")
+    ways = (f"`--of {of}` (its newest backup is {manifest.name})" for of, manifest in newest.items())
+    return Refused(
+        f"{where} has backups of {len(newest)} clusters, and it is not known which of them you mean: nothing was done. "
+        f"Add {' or '.join(ways)}; `zkboot status` on a running cluster shows its id"
+    )
 
 
 def choose(world: World, store: Store, settings: Settings, asked: Asked, tell: Tell) -> Chosen:
@@ -94,22 +123,26 @@ def choose(world: World, store: Store, settings: Settings, asked: Asked, tell: T
     Raises Refused, UsageError, Unfit, NoRoom, Damaged, UnknownFact; nothing was changed.
     """
     by = os.uname().nodename
-    listed = catalogue.read(store, settings.backup.prefix)
+    backups = Repository(store, settings.backup.prefix)
+    listed = backups.listed
     recorded = records.read(world.store, settings.cluster)
     to_the_end = asked.before in (None, moment.END)
     point = asked.before if asked.before and not to_the_end else asked.end
     if recorded and point == moment.END:
         point = interrupted(recorded[0], world.metadata.me().instance_id)
     own = recorded[0].cluster_id if recorded else world.store.secret(settings.aws.witness)
-    entry, manifest = pick(store, settings, listed, asked, own, by)
+    entry, manifest = pick(backups, settings, asked, own, by)
     whose = manifest.cluster_id
-    if whose != own and own and not asked.name and replay.read(store, settings.backup.prefix, own).adopted:
+    if whose != own and own and not asked.name and not asked.of and replay.read(store, settings.backup.prefix, own).adopted:
         whose = own  # it has no backup of its own yet, and its stream continues one that it has adopted
     if whose != own and not asked.adopt:
         raise Refused(foreign(manifest, settings.cluster, own))
     found = None if asked.name else moment_of(store, settings, point, whose)
-    if found is not None and recorded and to_the_end:
+    if found is not None and recorded and to_the_end and asked.place is None:
         found = with_rests(world, store, settings, found, point)
+    ends: list[int] = []
+    if found is not None and to_the_end and (asked.place or not recorded):
+        found, ends = handed_over(store, settings, found, asked)
     if found is not None:
         entry, manifest = found.entry, found.manifest
         if newer := passed_over(listed, entry, point):
@@ -124,12 +157,15 @@ def choose(world: World, store: Store, settings: Settings, asked: Asked, tell: T
         expect_fit(manifest._replace(largest=max(manifest.largest, stream.longest)), settings)
         expect_room(manifest, settings, stream.size)
     instant, gap = (found.instant, found.gap) if found else (None, "")
-    source = Source(settings.backup.prefix, manifest.name)
-    known = {"differed": entry.differs is not None, "recorded": recorded is not None}
+    source, warning = Source(str(asked.place or settings.backup.prefix), manifest.name), ""
+    if manifest.cluster != settings.cluster:
+        warning = clone.warning(store, settings, manifest, found.stream.blocks(found.parts) if found else ())
+    proved = found is not None and found.last in ends and not recorded and entry.differs is None
+    known = entry.differs is not None, recorded is not None, warning, proved
     if found is None or not found.parts:
         age, had_all = listed.date - entry.as_of, catalogue.has_all(entry, manifest)
-        return Chosen(str(source), manifest, manifest.last, instant, gap, age, had_all, **known)
-    return Chosen(str(found.source(source.prefix)), manifest, found.last, instant, gap, found.age, True, **known)
+        return Chosen(str(source), manifest, manifest.last, instant, gap, age, had_all, *known)
+    return Chosen(str(found.source(source.prefix)), manifest, found.last, instant, gap, found.age, True, *known)
 
 
 def moment_of(store: Store, settings: Settings, point: Point, cluster_id: str) -> moment.Moment:
@@ -156,6 +192,15 @@ def with_rests(world: World, store: Store, settings: Settings, end: moment.Momen
     return (moment.reaching(store, settings, end.cluster_id, last) if last > end.last else None) or end
 
 
+def handed_over(store: Store, settings: Settings, end: moment.Moment, asked: Asked) -> tuple[moment.Moment, list[int]]:
+    """The end, with what a group has left when it was scaled to zero; and the transactions that are proved to end all writes."""
+    if end.stream.whose.refused or (asked.place and asked.place.as_of):  # the ensemble may have gone on after that time
+        return end, []
+    ends = last_reports.ends(store, settings.backup.prefix, Identity(end.cluster_id, end.generation))
+    wanted = (last for last in ends if last >= end.last and asked.end.zxid in (None, last + 1))
+    return next(filter(None, (moment.reaching(store, settings, end.cluster_id, last) for last in wanted)), end), ends
+
+
 def interrupted(record: Record, me: str) -> Point:
     """The moment of the restore that this node has begun and not finished; else the end.
 
@@ -179,38 +224,24 @@ def foreign(manifest: Manifest, cluster: str, own: str | None) -> str:
     )
 
 
-def pick(store: Store, settings: Settings, listed: Catalogue, asked: Asked, own: str | None, by: str) -> tuple[Entry, Manifest]:
-    """The named backup, else the newest one of the cluster `own`, else that of the only other cluster with backups.
+def pick(backups: Repository, settings: Settings, asked: Asked, own: str | None, by: str) -> tuple[Entry, Manifest]:
+    """The named backup, else the newest one of the cluster that is asked for, of `own`, or of the only other one with backups.
 
     If several other clusters have backups, only the operator knows which is meant. Raises Refused.
     """
-    where = f"s3://{settings.backup.bucket}/{settings.backup.prefix}"
     if asked.name is not None:
-        entry = listed.named(asked.name)
-        return entry, load(store, settings, entry.name, by)
+        entry = backups.listed.named(asked.name)
+        return entry, load(backups.store, settings, entry.name, by)
     point = asked.before or moment.END
     others: dict[str, tuple[Entry, Manifest]] = {}  # the newest of each cluster id
-    for entry in reversed(listed.entries):
-        if entry.damaged is not None or not point.may_follow(entry):
-            continue
-        try:
-            manifest = catalogue.load(store, settings.backup.prefix, entry.name)  # `show` comes here too, and marks nothing
-        except Damaged:
-            continue
+    for entry, manifest in backups.usable(asked.of, point.may_follow):
         if point.follows(entry, manifest):
-            if manifest.cluster_id == own:
+            if manifest.cluster_id in (own, asked.of):
                 return entry, manifest
             others.setdefault(manifest.cluster_id, (entry, manifest))
-    if not others:
-        raise Refused(
-            f"there is no backup under {where}{'' if point == moment.END else ' from before then'}; zkboot backups lists them"
-        )
-    if len(others) > 1:
-        ways = (f"`zkboot restore {entry.name} --adopt-cluster-id` for the newest of {of}" for of, (entry, _) in others.items())
-        raise Refused(
-            f"{where} has backups of clusters {' and '.join(others)}, and it is not known which of them to restore: "
-            f"nothing was done. Type {', or '.join(ways)}; `zkboot status` on a running cluster shows its id"
-        )
+    if len(others) != 1:
+        when = (f" of cluster {asked.of}" if asked.of else "") + ("" if point == moment.END else " from before then")
+        raise not_one(settings, {of: manifest for of, (_, manifest) in others.items()}, when)
     return next(iter(others.values()))
 
 
@@ -234,7 +265,7 @@ def restore(world: World, settings: Settings, say: Say, chosen: Chosen, live: bo
     if chosen.recorded:
         code = commands.replace(world, settings, tell, "restore", live, chosen.source)
     else:
-        first_record.begin(world, settings, chosen.source)
+        first_record.begin(world, settings, chosen.source, chosen.whole)
         code = bootstrap(world, settings, tell)
     if code != DONE:
         return code

@@ -13,12 +13,13 @@ from typing import NamedTuple
 from zkboot import __version__, files
 from zkboot.backup import archive, catalogue, progress
 from zkboot.backup import manifest as manifests
-from zkboot.backup.catalogue import Catalogue
+from zkboot.backup.catalogue import Catalogue, Entry
 from zkboot.backup.manifest import ARCHIVE, CURRENT, MANIFEST, Manifest
+from zkboot.backup.repository import Repository
 from zkboot.backup.sequence import extended_types, largest
 from zkboot.backup.store import Store
 from zkboot.backup.survey import Source, Survey, survey
-from zkboot.backup.verify import Tell, figures, load, mark, verify
+from zkboot.backup.verify import Tell, figures, mark, mark_damaged, verify
 from zkboot.errors import Damaged, Stale, UnknownFact
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
@@ -119,19 +120,24 @@ def already_backed_up(store: Store, settings: Settings, node: Node, begun: Begun
     """
     identity = node.identity
     here = identity.generation, max(begun.epoch, found.last >> 32), found.last
-    for entry in reversed(begun.listed.entries):
-        if entry.damaged is not None or entry.differs is not None:
-            continue
+    by = node.me.instance_id
+
+    def ignore(entry: Entry, damage: Damaged) -> None:
+        tell(f"backup {entry.name} is damaged and is ignored: {damage}")
+
+    def mark_and_ignore(entry: Entry, damage: Damaged) -> None:
+        mark_damaged(store, settings, entry.name, by, damage)
+        ignore(entry, damage)
+
+    backups = Repository(store, settings.backup.prefix, begun.listed)
+    for entry, other in backups.usable(identity.cluster_id, lambda entry: entry.differs is None, on_damage=mark_and_ignore):
+        same = other.generation == identity.generation and found.sequence.unchanged_since(other.last)
+        ahead = node.quorum is None and (other.generation, other.epoch, other.last) > here
         try:
-            other = load(store, settings, entry.name, node.me.instance_id)
-            if other.cluster_id != identity.cluster_id:
-                continue
-            same = other.generation == identity.generation and found.sequence.unchanged_since(other.last)
-            ahead = node.quorum is None and (other.generation, other.epoch, other.last) > here
             if (same or ahead) and entry.verified is None:
-                verify(store, settings, other, node.me.instance_id, tell)
+                verify(store, settings, other, by, tell)
         except Damaged as damage:
-            tell(f"backup {entry.name} is damaged and is ignored: {damage}")
+            ignore(entry, damage)
             continue
         if same and entry.verified is None:  # reading the backup back took time, and clients may have written meanwhile
             tell(f"no new backup is made: {entry.name} holds all data that this node had before that backup was verified")

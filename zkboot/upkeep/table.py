@@ -63,7 +63,8 @@ def as_text(listed: Listed) -> str:
     """The backups as a text table, the newest last."""
     if not listed.rows:
         return "there is no backup; zkboot backup makes one"
-    rows = [HEADER, *(_cells(entry, manifest, listed.date) for entry, manifest in listed.rows)]
+    several = len({manifest.cluster_id for _, manifest in listed.rows if isinstance(manifest, Manifest)}) > 1
+    rows = [HEADER, *(_cells(entry, manifest, listed.date, several) for entry, manifest in listed.rows)]
     widths = [max(len(row[column]) for row in rows) for column in range(len(HEADER))]
     lines = ["  ".join(f"{cell:{width}}" for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows]
     if isinstance(listed.stream, Unknown):
@@ -102,7 +103,7 @@ def plan_as_json(planned: Plan) -> str:
     return "\n".join(json.dumps({"name": name, "kept": fates[name]}) for name in sorted(fates))
 
 
-def _cells(entry: Entry, manifest: Manifest | str, date: float) -> tuple[str, ...]:
+def _cells(entry: Entry, manifest: Manifest | str, date: float, several_clusters: bool) -> tuple[str, ...]:
     age = span(date - entry.began)
     verified = "DAMAGED" if entry.damaged else instant(entry.verified) if entry.verified else "no"
     if isinstance(manifest, str):
@@ -114,6 +115,8 @@ def _cells(entry: Entry, manifest: Manifest | str, date: float) -> tuple[str, ..
         remarks.append(f"DIFFERED in the drill of {instant(entry.differs)}")
     if not manifest.had_quorum:
         remarks.append("made without a quorum")
+    if several_clusters:
+        remarks.append(f"of cluster {manifest.cluster_id}")
     sizes = mib(manifest.bytes), mib(manifest.size)
     return entry.name, age, f"0x{manifest.last:x}", *sizes, manifest.mode, verified, "; ".join(remarks)
 

@@ -8,10 +8,11 @@ from zkboot import files
 from zkboot.backup import age_file, catalogue
 from zkboot.backup.catalogue import Catalogue, Entry
 from zkboot.backup.manifest import Manifest
+from zkboot.backup.repository import Repository
 from zkboot.backup.store import Store
 from zkboot.backup.survey import following
-from zkboot.backup.verify import Tell, load, verify
-from zkboot.errors import Stale, UnknownFact, ZkbootError
+from zkboot.backup.verify import Tell, load, mark_damaged, verify
+from zkboot.errors import Damaged, Stale, UnknownFact, ZkbootError
 from zkboot.restore import drill, reach, scratch
 from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
@@ -96,6 +97,14 @@ def scheduled(world: World, store: Store, settings: Settings, tell: Tell, second
     remember(settings, copies_of(own_backups(store, settings), second, settings, tell), "" if made else gap, listed)
 
 
+def warn_if_moved(world: World, settings: Settings, tell: Tell) -> None:
+    """Ask the second bucket whether this cluster's data goes on elsewhere. The metrics then have the answer."""
+    with files.unknown_on_error():
+        generation = Generation.read(settings.node.data_dir)
+    if generation is not None and (said := world.backups.moved(generation.identity.cluster_id)):
+        tell(f"WARNING: {said}")
+
+
 def is_first_follower(node: Node) -> bool:
     """This one does not leave a cluster's first backup to an observer: in a new cluster, observers are about to vote."""
     if node.quorum is None:
@@ -165,14 +174,17 @@ def own_backups(
     prefix), and backups that do not count by `counts`, such as a backup that was made without a quorum. Only the newest backups
     are checked, back to the newest one that counts and is `enough`. Older backups stay in the list unchecked.
     """
-    listed = catalogue.read(store, settings.backup.prefix)
+    backups = Repository(store, settings.backup.prefix)
+    listed = backups.listed
     with files.unknown_on_error():
         generation = Generation.read(settings.node.data_dir)
+
+    def mark_and_fail(entry: Entry, damage: Damaged) -> None:
+        mark_damaged(store, settings, entry.name, os.uname().nodename, damage)
+        raise damage
+
     entries = list(listed.entries)
-    for entry in reversed(listed.entries):
-        if entry.damaged is not None:
-            continue
-        manifest = load(store, settings, entry.name, os.uname().nodename)
+    for entry, manifest in backups.usable(on_damage=mark_and_fail):
         foreign = generation is not None and manifest.cluster_id != generation.identity.cluster_id
         if foreign or not counts(entry, manifest):
             entries.remove(entry)

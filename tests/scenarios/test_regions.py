@@ -1,0 +1,321 @@
+"""The steps of docs/disaster-recovery.md, typed on an operator's machine, and what may follow them."""
+
+import json
+import re
+import shlex
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Any
+
+import boto3
+import pytest
+from botocore.exceptions import ClientError
+from kazoo.exceptions import KazooException
+from kazoo.security import make_acl
+
+from tests.lab import ensemble, vault
+from tests.lab.group import BUCKET, Group
+from tests.lab.iam import ADMIN
+from tests.lab.region import REGION, Region
+from tests.lab.vault import THERE, VAULT
+from tests.remote import laptop
+from tests.scenarios.restores import CONFIRM, back_up, lose_all_disks
+from tests.scenarios.story import LONG, hear, record
+from tests.scenarios.test_restore_elsewhere import ADOPTED, COPIES, lost, with_copies
+from tests.stream.test_lost import stored
+from zkboot.stream import segments
+
+pytestmark = pytest.mark.long
+TO_VAULT = {"copy_bucket": VAULT, "copy_region": THERE}
+IN_VAULT = f"s3://{VAULT}/backups/zk/"
+NEW_BUCKET = "zkboot-lab-new"
+NO_RECORD = "halted: cluster zk has no record"
+
+
+@pytest.fixture
+def region() -> Iterator[Region]:
+    with laptop.account() as region, pytest.MonkeyPatch.context() as patch:
+        laptop.Agents(region, patch)
+        patch.setattr(laptop, "CLUSTER", "zk")
+        yield region
+
+
+def applied(
+    region: Region, size: int, aws_region: str = REGION, name: str = "zk", more: Any = (), tls: str = "off", **backup: str
+) -> Group:
+    """Launch a stack with a bucket of its own region, and with these `more` statements for its role."""
+    bucket = BUCKET if aws_region == REGION else NEW_BUCKET
+    if bucket == NEW_BUCKET:
+        region.client("s3", THERE).create_bucket(Bucket=bucket, CreateBucketConfiguration={"LocationConstraint": THERE})
+    zk = region.group(0, name=name, aws_region=aws_region, bucket=bucket, settings={"backup": backup, "zookeeper": {"tls": tls}})
+    if statements := [*more, *(vault.copying() if backup else ())]:
+        vault.grant(region, vault.role(aws_region, name), statements)
+    return launched(zk, size)
+
+
+def launched(zk: Group, size: int) -> Group:
+    """Make the group known to `zkboot --cluster`, as Terraform does, and scale it."""
+    plan = zk.plan
+    tag = {"ResourceId": plan.name, "ResourceType": "auto-scaling-group", "Key": "zkboot:cluster", "Value": plan.cluster}
+    zk.region.client("autoscaling", plan.aws_region).create_or_update_tags(Tags=[tag | {"PropagateAtLaunch": False}])
+    stack = json.dumps({"aws": {"bucket": plan.bucket}, **plan.settings})
+    zk.region.client("ssm", plan.aws_region).put_parameter(Name=f"/zkboot/{plan.cluster}/stack", Value=stack, Type="String")
+    zk.region.client("logs", plan.aws_region).create_log_group(logGroupName=f"/zkboot/{plan.cluster}")
+    zk.scale(size)
+    zk.wait_until(lambda: len(zk.living) == size, "all are launched")
+    return zk
+
+
+def production(region: Region, size: int) -> Group:
+    """Return a serving ensemble whose backup and five later znodes are in the locked bucket."""
+    vault.make(region)
+    vault.admit(region, [vault.role(REGION)])
+    zk = applied(region, size, **TO_VAULT)
+    zk.wait_serving(size, LONG)
+    back_up(zk, zk.living[0])
+    write(zk, "both", 5, VAULT)
+    return zk
+
+
+def typed(zk: Group | None, *argv: str, code: int = 0) -> str:
+    where = ("--region", zk.plan.aws_region) if zk else ()
+    done = laptop.zkboot(*argv, *where, cluster=zk.plan.cluster if zk else "")
+    assert done.code == code, done
+    print(f"$ zkboot {' '.join(argv)}\n{done.err}{done.out}")
+    return done.out + done.err
+
+
+def write(zk: Group, name: str, count: int, bucket: str) -> None:
+    """Write znodes, and wait until this bucket has them."""
+    with ensemble.client(zk.leader().address, **zk.client_options) as session:
+        *_, last = (session.create(f"/{name}-{number}", b"x", include_data=True)[1].czxid for number in range(count))
+    zk.wait_until(lambda: any(segment.last >= last for segment in stored(zk, bucket)), f"{bucket} has the writes", LONG)
+
+
+def names(zk: Group) -> set[str]:
+    with ensemble.client(zk.leader().address, **zk.client_options) as session:
+        return set(session.get_children("/"))
+
+
+def seen(zk: Group) -> dict[str, int]:
+    found = names(zk)
+    return {kind: sum(name.startswith(f"{kind}-") for name in found) for kind in ("both", "new", "old")}
+
+
+def with_copies_as_its_bucket(region: Region, size: int, halted: str) -> Group:
+    new = launched(region.group(0, aws_region=THERE, bucket=COPIES), size)
+    for machine in new.living:
+        hear(machine, halted, region, LONG)
+    assert record(new) == {}
+    return new
+
+
+def test_two_regions_that_share_a_bucket_never_mix_their_histories(region: Region) -> None:
+    """The old region returns with one disk and halts, but an operator reseeds it. Later the new one loses all disks."""
+    old = with_copies(region)
+    back_up(old, old.living[0])
+    write(old, "both", 5, COPIES)
+    for machine in old.living:
+        machine.power_cut()
+    new = with_copies_as_its_bucket(region, 1, NO_RECORD)
+    typed(new, "restore", *ADOPTED)
+    write(new, "new", 20, COPIES)
+    survivor, *gone = old.living
+    for machine in gone:
+        region.lose(machine)
+    survivor.power_on()
+    hear(survivor, f"halted: too few voters .* restored in cluster {record(new)['cluster_id']}", region, LONG)
+    assert record(old)["generation"] == 1
+    done = survivor.zkboot("reseed", *CONFIRM, timeout=LONG)
+    assert done.returncode == 0, done.stdout
+    old.wait_serving(3, LONG)
+    write(old, "old", 200, COPIES)
+    assert record(old)["zk_epoch"] < record(new)["zk_epoch"]
+    for machine in old.living:
+        machine.power_cut()
+    lose_all_disks(new)
+    new.wait_serving(1, LONG)
+    assert seen(new) == {"both": 5, "new": 20, "old": 0}
+
+
+def moved_to_the_other_region(region: Region) -> tuple[Group, str]:
+    vault.admit(region, [vault.role(REGION), vault.role(THERE)], [ADMIN.arn])
+    new = applied(region, 1, THERE, **TO_VAULT)
+    hear(new.living[0], f"{NO_RECORD}, but there is .* add `--from {IN_VAULT}`", region, LONG)
+    return new, typed(new, "restore", "--from", IN_VAULT, *CONFIRM)
+
+
+def warning(zk: Group) -> str:
+    """Return what the backup timer says about a move."""
+    said = zk.living[0].zkboot("backup", "--scheduled", timeout=LONG).stdout
+    return next((line for line in said.splitlines() if "WARNING: this cluster's data was restored" in line), "")
+
+
+def test_the_old_region_returns_and_the_data_moves_back(region: Region) -> None:
+    old = production(region, 1)
+    old.living[0].power_cut()
+    new, told = moved_to_the_other_region(region)
+    assert "nothing was lost" not in told and seen(new)["both"] == 5
+    write(new, "new", 3, VAULT)
+    old.living[0].power_on()
+    old.wait_serving(1, LONG)
+    write(old, "old", 2, VAULT)
+    listed = typed(None, *shlex.split(warning(old).split("`")[1])[1:])
+    assert set(re.findall(r"/(?:old|new|both)-\d", listed)) == {"/old-0", "/old-1"} and not warning(new)
+
+    assert "Add `--of " in typed(old, "restore", "--from", IN_VAULT, "--replace-live", *CONFIRM, code=1)
+    typed(old, "restore", "--from", IN_VAULT, "--of", record(new)["cluster_id"], "--replace-live", *CONFIRM)
+    assert seen(old) == {"both": 5, "new": 3, "old": 0}
+    assert warning(new) and not warning(old)
+    assert [refusal for refusal in region.gateway.refused if "s3:" in refusal] == []
+
+
+def test_a_planned_move_loses_nothing_and_says_so(region: Region) -> None:
+    old = production(region, 3)
+    with ensemble.client(old.leader().address, **old.client_options) as session:
+        session.create("/queue/n-", sequence=True, makepath=True)
+    old.scale(0)
+    old.wait_until(lambda: not old.living and not any(machine.on for machine in old.machines.values()), "all have gone", LONG)
+    new, told = moved_to_the_other_region(region)
+    assert "Nothing is lost" in told and "; nothing was lost" in told and "skipped" not in told
+    with ensemble.client(new.leader().address, **new.client_options) as session:
+        assert session.create("/queue/n-", sequence=True) == "/queue/n-0000000001"
+
+
+def test_bucket_and_instances_are_deleted_by_mistake(region: Region) -> None:
+    """The parameter in SSM is left, so the cluster keeps its id."""
+    zk = production(region, 1)
+    before, s3 = record(zk), region.client("s3")
+    lost(zk)
+    delete_bucket(region)
+    s3.create_bucket(Bucket=BUCKET, CreateBucketConfiguration={"LocationConstraint": REGION})
+    region.no_capacity()
+    hear(zk.wait_until(lambda: zk.living, "a successor is launched", LONG)[0], NO_RECORD, region, LONG)
+    typed(zk, "restore", "--from", IN_VAULT, *CONFIRM)
+    assert record(zk)["cluster_id"] == before["cluster_id"]
+    write(zk, "new", 3, VAULT)
+    vault.admit(region, [vault.role(REGION)], [ADMIN.arn])
+    assert "new-2" in typed(zk, "show", "/", "--copies") and seen(zk)["both"] == 5
+
+
+def next_second(region: Region) -> str:
+    """Return a time after all that has happened, and before all that follows, by a clock with whole seconds."""
+    second = int(time.time()) + 1
+    region.wait_until(lambda: time.time() > second, "the next second begins")
+    return str(second)
+
+
+def test_no_empty_cluster_begins_over_hidden_copies(region: Region) -> None:
+    old, s3 = with_copies(region), region.client("s3", THERE)
+    s3.put_bucket_versioning(Bucket=COPIES, VersioningConfiguration={"Status": "Enabled"})
+    back_up(old, old.living[0])
+    write(old, "both", 5, COPIES)
+    lost(old)
+    before = next_second(region)
+    for key in region.objects(bucket=COPIES):
+        s3.delete_object(Bucket=COPIES, Key=key)
+    new = with_copies_as_its_bucket(region, 1, f"{NO_RECORD}, but there is a deleted backup .*`--as-of TIME`")
+    assert "with --as-of TIME deleted ones" in typed(new, "restore", *ADOPTED, code=1)
+    typed(new, "restore", "--as-of", before, *ADOPTED)
+    assert seen(new)["both"] == 5
+
+
+def as_role(region: Region, arn: str) -> Any:
+    keys = region.client("sts").assume_role(RoleArn=arn, RoleSessionName="intruder")["Credentials"]
+    signed = {"aws_access_key_id": keys["AccessKeyId"], "aws_secret_access_key": keys["SecretAccessKey"]}
+    return boto3.client("s3", THERE, endpoint_url=region.endpoint, aws_session_token=keys["SessionToken"], **signed)
+
+
+def delete_bucket(region: Region) -> None:
+    own = region.client("s3")
+    listed = own.list_object_versions(Bucket=BUCKET)
+    for one in (*listed["Versions"], *listed.get("DeleteMarkers", ())):
+        own.delete_object(Bucket=BUCKET, Key=one["Key"], VersionId=one["VersionId"])
+    own.delete_bucket(Bucket=BUCKET)
+
+
+def destroy_all(zk: Group) -> None:
+    """With all rights in the cluster's account, overwrite and delete all that can be."""
+    region = zk.region
+    lost(zk)
+    vault.grant(region, vault.role(REGION), [{"Effect": "Allow", "Action": "*", "Resource": "*"}])
+    delete_bucket(region)
+    s3 = as_role(region, vault.role(REGION))
+    for prefix in ("backups/zk/", "streams/zk/"):
+        for number, one in enumerate(s3.list_object_versions(Bucket=VAULT, Prefix=prefix)["Versions"]):
+            with pytest.raises(ClientError, match="AccessDenied"):
+                s3.delete_object(Bucket=VAULT, Key=one["Key"], VersionId=one["VersionId"], BypassGovernanceRetention=True)
+            s3.put_object(Bucket=VAULT, Key=one["Key"], Body=b"pay")
+            if number % 2:
+                s3.delete_object(Bucket=VAULT, Key=one["Key"])
+            elif one["Key"].endswith(".verified.json"):
+                s3.put_object(Bucket=VAULT, Key=one["Key"].replace("verified", "damaged"), Body=b"{}")
+    rule = {"Status": "Enabled", "Filter": {}, "NoncurrentVersionExpiration": {"NoncurrentDays": 1}}
+    for call, more in (
+        (s3.delete_bucket_policy, {}),
+        (s3.put_bucket_versioning, {"VersioningConfiguration": {"Status": "Suspended"}}),
+        (s3.put_bucket_lifecycle_configuration, {"LifecycleConfiguration": {"Rules": [rule]}}),
+        (s3.put_object_lock_configuration, {"ObjectLockConfiguration": {}}),
+        (s3.put_object, {"Key": "backups/zk/a", "ServerSideEncryption": "aws:kms"}),
+        (s3.put_object, {"Key": "backups/zk/a", "ObjectLockMode": "COMPLIANCE", "ObjectLockRetainUntilDate": "2100-01-01"}),
+        (s3.delete_bucket, {}),
+    ):
+        with pytest.raises(ClientError, match="AccessDenied"):
+            call(Bucket=VAULT, **more)
+
+
+def test_the_data_outlives_a_break_in(region: Region) -> None:
+    old, acknowledged, ended = production(region, 3), dict[str, int](), threading.Event()
+
+    def write_on() -> None:
+        with suppress(KazooException), ensemble.client(old.leader().address, **old.client_options) as session:
+            while not ended.wait(0.05):
+                path, stat = session.create("/n-", sequence=True, include_data=True)
+                acknowledged[path[1:]] = stat.czxid
+
+    writer = threading.Thread(target=write_on)
+    writer.start()
+    region.wait_until(lambda: len(acknowledged) > 150, "a client has written for some turns of the stream")
+    copied, began = max(segment.last for segment in stored(old, VAULT)), next_second(region)
+    ended.set()
+    writer.join()
+    cluster_id = record(old)["cluster_id"]
+    destroy_all(old)
+
+    vault.admit(region, [], [vault.role(THERE), ADMIN.arn])
+    place = ("--from", IN_VAULT, "--as-of", began)
+    assert "DAMAGED" not in typed(None, "backups", *place) and "verified" in typed(None, "verify", *place)
+    assert "created" in typed(None, "history", "/both-4", *place) and "1 bytes" in typed(None, "show", "/both-4", *place)
+    new = applied(region, 3, THERE, more=vault.reading(VAULT))
+    new.wait_serving(3, LONG)
+    typed(new, "restore", *place, "--replace-live", *CONFIRM)
+    new.wait_serving(3, LONG)
+    kept = names(new) & acknowledged.keys()
+    assert kept >= {name for name, zxid in acknowledged.items() if zxid <= copied} != set() and seen(new)["both"] == 5
+    assert not list(segments.listed(((key, 0) for key in region.objects(bucket=NEW_BUCKET)), "streams/zk/", cluster_id))
+    print(f"{len(acknowledged) - len(kept)} of {len(acknowledged)} writes are lost; the client wrote at most 20 a second")
+
+
+def test_staging_gets_a_copy_and_cannot_write_to_production(region: Region, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(laptop, "CLUSTER", "staging")
+    zk = applied(region, 1, tls="on")
+    staging = applied(region, 1, name="staging", more=vault.reading(BUCKET))
+    zk.wait_serving(1, LONG)
+    only_kafka = [make_acl("x509", "CN=kafka,O=zk", all=True)]
+    with ensemble.client(zk.leader().address, **zk.client_options) as session:
+        session.create("/kafka", acl=only_kafka)
+        session.create("/deleted", acl=only_kafka)
+        back_up(zk, zk.living[0])
+        session.delete("/deleted")
+        session.create("/later", acl=only_kafka)
+    write(zk, "both", 5, BUCKET)
+    staging.wait_serving(1, LONG)
+    own, before = record(staging)["cluster_id"], region.objects("backups/zk/")
+    told = typed(staging, "restore", "--from", f"s3://{BUCKET}/backups/zk", "--replace-live", "--confirm", "staging")
+    assert "may hold secrets and addresses of zk" in told and "cannot read 2 znodes, such as '/kafka'" in told
+    assert seen(staging)["both"] == 5 and record(staging)["cluster_id"] == own
+    assert region.objects("backups/zk/").keys() == before.keys() and region.gateway.refused == []
+    with pytest.raises(ClientError, match="AccessDenied"):
+        as_role(region, vault.role(REGION, "staging")).put_object(Bucket=BUCKET, Key="backups/zk/a")

@@ -1,0 +1,118 @@
+"""Reads backups in any bucket, also as they were at an earlier time: `--from` and `--as-of`.
+
+"Retaining multiple versions of objects with S3 Versioning" in the S3 User Guide: a deletion only adds a delete marker. S3 itself
+sets the time of each version and marker, in whole seconds. So whoever breaks in cannot change what the bucket held before.
+"""
+
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+from botocore.exceptions import ClientError
+
+from zkboot.aws.backups import LIMITS, MIB, Bucket, S3Backups, of_second_bucket
+from zkboot.aws.session import asking, code_of, date_of
+from zkboot.backup.place import Place
+from zkboot.backup.store import Listing, ReadOnly
+from zkboot.errors import Damaged, UnknownFact, UsageError
+from zkboot.settings.keys import Settings
+from zkboot.text import instant
+
+
+class Version(NamedTuple):
+    """A version of an object, or a delete marker. Of two, the greater one is the later one."""
+
+    written: float
+    latest: bool
+    exists: bool  # S3 does not tell the order of an older version and a marker of the same second: the version counts
+    id: str
+
+
+class Versions(Bucket):
+    """The versions in the bucket of backups. Every method may raise UnknownFact."""
+
+    def pages(self, prefix: str, after: str = "") -> Iterator[tuple[list[tuple[str, Version]], float]]:
+        """Each page of versions with their keys, and S3's clock. The versions of one key come newest first."""
+        with asking("s3:ListBucketVersions", self._name(prefix)):
+            begin = {"KeyMarker": after} if after else {}
+            for page in self._s3.get_paginator("list_object_versions").paginate(Bucket=self.bucket, Prefix=prefix, **begin):
+                found = [
+                    (one["Key"], Version(one["LastModified"].timestamp(), one["IsLatest"], kind == "Versions", one["VersionId"]))
+                    for kind in ("Versions", "DeleteMarkers")
+                    for one in page.get(kind, ())
+                ]
+                yield found, date_of(page)
+
+    def has_any(self, prefix: str) -> bool:
+        """Whether anything under a prefix can still be read, even if it is deleted."""
+        try:
+            return any(version.exists for versions, _ in self.pages(prefix) for _, version in versions)
+        except UnknownFact as error:
+            if isinstance(error.__cause__, ClientError) and code_of(error.__cause__) == "NotImplemented":
+                return False  # another maker's store that keeps no versions
+            raise
+
+
+class BucketAsOf(Versions):
+    """The bucket as it was right before a time. See `zkboot.backup.store.Reader`."""
+
+    def __init__(self, settings: Settings, as_of: int) -> None:
+        super().__init__(settings, **LIMITS)
+        self._as_of = as_of
+        self._then: dict[str, Version] = {}  # of each key that was listed
+
+    def list(self, prefix: str, after: str = "") -> Listing:
+        then, date = dict[str, Version](), 0.0
+        for versions, date in self.pages(prefix, after):
+            if self._as_of > date:
+                raise UsageError(
+                    f"--as-of {instant(self._as_of)} is in the future: it is {instant(date)} now",
+                    "a time without a zone is UTC; add your zone, as in 2026-11-22T10:47+05:30",
+                )
+            for key, version in versions:
+                if version.written < self._as_of and (key not in then or version[:-1] > then[key][:-1]):
+                    then[key] = version
+        self._then |= then
+        return Listing({key: version.written for key, version in sorted(then.items()) if version.exists}, date)
+
+    def get(self, key: str) -> bytes | None:
+        with asking("s3:GetObjectVersion", self._name(key)):
+            body = self._body(key)
+            return None if body is None else bytes(body.read())
+
+    def read(self, key: str) -> Iterator[bytes]:
+        with asking("s3:GetObjectVersion", self._name(key)):
+            body = self._body(key)
+            if body is None:
+                raise Damaged(f"{self._name(key)} did not exist at {instant(self._as_of)}, or that version has expired")
+            yield from body.iter_chunks(MIB)
+
+    def _body(self, key: str) -> Any:
+        if key not in self._then:
+            self.list(key)
+        version = self._then.get(key)
+        if version is None or not version.exists:
+            return None
+        try:
+            return self._s3.get_object(Bucket=self.bucket, Key=key, VersionId=version.id)["Body"]
+        except ClientError as error:
+            if code_of(error) == "NoSuchVersion":  # it has expired since the listing
+                return None
+            raise
+
+
+def settings_at(settings: Settings, place: Place) -> Settings:
+    """The settings with that place instead of the cluster's own.
+
+    The cluster's own buckets are reached as the settings say. Any other is in Amazon's S3, which names its region when asked.
+    """
+    backup = settings.backup
+    if place.bucket == backup.copy_bucket:
+        settings = of_second_bucket(settings)
+    elif place.bucket != backup.bucket:
+        settings = settings._replace(backup=backup._replace(bucket=place.bucket, endpoint="", profile=""))
+    return settings._replace(backup=settings.backup._replace(prefix=place.prefix))
+
+
+def reader(settings: Settings, place: Place) -> ReadOnly:
+    there = settings_at(settings, place)
+    return ReadOnly(S3Backups(there) if place.as_of is None else BucketAsOf(there, place.as_of))

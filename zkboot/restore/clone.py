@@ -1,0 +1,48 @@
+"""What an operator must know before a cluster gets the data of a cluster with another name, as staging gets production's."""
+
+from collections.abc import Iterable
+from itertools import chain
+from typing import BinaryIO
+
+from zkboot.backup.manifest import Manifest
+from zkboot.backup.store import Store
+from zkboot.restore import moment
+from zkboot.settings.keys import Settings
+from zkboot.zookeeper.blocks import Block
+from zkboot.zookeeper.transactions import SET_ACL, Acl, effect_of
+from zkboot.zookeeper.znodes import in_snapshot
+
+READ = 1  # in the permissions of an ACL
+
+
+def warning(store: Store, settings: Settings, manifest: Manifest, stream: Iterable[Block]) -> str:
+    """Raises Damaged, UnknownFact."""
+    theirs = manifest.cluster
+    text = f"The znodes may hold secrets and addresses of {theirs}: applications of {settings.cluster} may then connect there"
+    if closed := closed_znodes(store, settings, manifest, stream):
+        text += f". Clients of {settings.cluster} cannot read {len(closed):,} znodes, such as {min(closed)!r}"
+        text += f": their ACLs allow only certificates of {theirs}"
+    return text
+
+
+def closed_znodes(store: Store, settings: Settings, manifest: Manifest, stream: Iterable[Block]) -> set[str]:
+    """The znodes that only clients with a certificate of the backup's cluster may read, after these further transactions."""
+    closed: set[str] = set()
+
+    def note(path: str, acls: Iterable[Acl]) -> None:
+        readers = [acl for acl in acls if acl.perms & READ]
+        if readers and all(acl.scheme == "x509" and f"O={manifest.cluster}" in acl.id.split(",") for acl in readers):
+            closed.add(path)
+        else:
+            closed.discard(path)
+
+    def load(file: BinaryIO, name: str) -> None:
+        for path, znode in in_snapshot(file, name, lambda path: True):
+            note(path, znode.acl)
+
+    for block in chain(moment.of_backup(store, settings, manifest, load), stream):
+        if closed or b"x509" in block.data:
+            for change in (one for record in block.records() if record.changes for one in effect_of(record, "a log").changes):
+                if change.creates or change.deletes or change.kind == SET_ACL:
+                    note(change.path or "/", change.acls)
+    return closed

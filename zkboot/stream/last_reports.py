@@ -1,0 +1,59 @@
+"""The last reports of a group that was scaled to zero, beside its stream: they prove that a planned move loses nothing.
+
+A report's key is `<prefix><cluster id>/<generation>/last-<server id>.json`. Only a member that is terminated writes one, because
+a stopped one could take its promise back. `zkboot.policy.losses` has the argument.
+"""
+
+import re
+from collections.abc import Sequence
+
+from zkboot.backup.store import Store
+from zkboot.model import Configuration, Identity, Report
+from zkboot.policy.terms import majority, rank
+from zkboot.record import documents
+from zkboot.stream import beginnings, segments
+
+NAME = re.compile(r"last-[0-9]+\.json")
+
+
+def _folder(prefix: str, identity: Identity) -> str:
+    return f"{prefix}{identity.cluster_id}/{identity.generation:08}/"
+
+
+def write(store: Store, backups: str, report: Report) -> None:
+    """`backups` is `backup.prefix`. Raises UnknownFact."""
+    assert report.identity is not None
+    folder = _folder(segments.prefix_of(backups), report.identity)
+    store.put(f"{folder}last-{report.server_id}.json", documents.report_to_json(report))
+
+
+def ends(store: Store, backups: str, identity: Identity) -> list[int]:
+    """The transactions up to which a generation is proved to have every write that the cluster acknowledged, newest first.
+
+    There are none if a later generation has begun. Raises UnknownFact.
+    """
+    prefix, cluster_id = segments.prefix_of(backups), identity.cluster_id
+    folder = _folder(prefix, identity)
+    objects = store.list(f"{prefix}{cluster_id}/", f"{folder}last").objects
+    later = [one.generation for one in segments.listed(objects.items(), prefix, cluster_id, rests=True)]
+    if max([0, *later, *beginnings.listed(objects, prefix, cluster_id)]) > identity.generation:
+        return []
+    bodies = {key: store.get(key) for key in objects if key.startswith(folder) and NAME.fullmatch(key, len(folder))}
+    return proved([documents.report_of_json(body, key) for key, body in bodies.items() if body is not None])
+
+
+def proved(reports: Sequence[Report]) -> list[int]:
+    """The ends of logs that would win an election among the voters of the newest configuration, and of each later proposal."""
+    final = {(report.server_id, report.address): report.data for report in reports if report.data and report.data.committed}
+    committed = [data.committed for data in final.values() if data.committed]
+    if not committed:
+        return []
+    newest = max(committed, key=lambda configuration: configuration.version)
+    electorates = [newest, *(data.pending for data in final.values() if data.pending and data.pending.version > newest.version)]
+
+    def wins(end: tuple[int, int], among: Configuration) -> bool:
+        known = [rank(data) for voter in among.voters if (data := final.get((voter.id, voter.address)))]
+        return sum(end >= theirs and end[1] >= theirs[1] for theirs in known) >= majority(len(among.voters))
+
+    ranks = sorted(set(map(rank, final.values())), reverse=True)
+    return [end[1] for end in ranks if all(wins(end, among) for among in electorates)]
