@@ -46,6 +46,10 @@ groups:
         expr: max by (cluster) (zkboot_drill_failed) > 0
         for: 5m
         annotations: {summary: "the last test restore of {{ $labels.cluster }} failed, or could not run"}
+      - alert: moved
+        expr: max by (cluster) (zkboot_moved) > 0
+        for: 2m
+        annotations: {summary: "the data of {{ $labels.cluster }} goes on in another region"}
       - alert: heap-filling
         expr: zkboot_heap_used_percent > 60
         for: 5m

@@ -65,6 +65,15 @@ locals {
         missing    = "notBreaching"
         meaning    = "The last test restore (drill) of a backup failed, or could not run. `zkboot logs --unit zkboot-drill --since 8d --cluster ${var.cluster}` says why."
       }
+      moved = {
+        metric     = "Moved"
+        statistic  = "Maximum"
+        comparison = "GreaterThanThreshold"
+        threshold  = 0
+        minutes    = 2
+        missing    = "notBreaching"
+        meaning    = "This cluster's data was restored in another region, and goes on there. Keep clients away from this ensemble. `zkboot logs --unit zkboot-backup --cluster ${var.cluster}` says what to type."
+      }
       heap-filling = {
         metric     = "HeapUsed"
         statistic  = "Maximum"

@@ -21,7 +21,7 @@ locals {
         # AWS does not document which of the two suffixes KMS uses in China.
         "kms:ViaService" = distinct(["s3.*.amazonaws.com", "s3.*.${data.aws_partition.current.dns_suffix}"])
         "kms:EncryptionContext:aws:s3:arn" = flatten([
-          for name in concat([local.bucket_name], local.more_backup_buckets) :
+          for name in local.all_buckets :
           ["arn:${local.partition}:s3:::${name}", "arn:${local.partition}:s3:::${name}/*"]
         ])
       }
@@ -32,13 +32,15 @@ locals {
   # on a value that is unknown before the apply, such as the name of a new bucket.
   more_statements = concat(
     [local.keys_statement],
+    local.read_statements,
+    local.owner_statements,
     # Other buckets for backups: backup.bucket and backup.copy_bucket. If a bucket belongs to another account, its policy must allow this
     # role too, or settings.backup.copy_profile must name credentials of that account.
     length(local.more_backup_buckets) == 0 ? [] : [
       {
         Sid    = "BackupsElsewhere"
         Effect = "Allow"
-        Action = ["s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload"]
+        Action = ["s3:GetObject", "s3:GetObjectVersion", "s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload"]
         Resource = flatten([
           for name in local.more_backup_buckets : [
             for prefix in [local.backup_prefix, local.stream_prefix] : "arn:${local.partition}:s3:::${name}/${prefix}*"
@@ -48,7 +50,7 @@ locals {
       {
         Sid      = "SeeBackupsElsewhere"
         Effect   = "Allow"
-        Action   = ["s3:ListBucket", "s3:ListBucketMultipartUploads"]
+        Action   = ["s3:ListBucket", "s3:ListBucketVersions", "s3:ListBucketMultipartUploads"]
         Resource = [for name in local.more_backup_buckets : "arn:${local.partition}:s3:::${name}"]
       },
     ],

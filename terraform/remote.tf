@@ -39,9 +39,10 @@ locals {
       Statement = flatten([
         slice(local.role_statements, 0, index + 1),
         local.keys_statement,
+        [for one in local.read_statements : one if role == "rescuer"],
         [for name in local.more_backup_buckets : {
           Effect = "Allow"
-          Action = ["s3:ListBucket", "s3:GetObject"]
+          Action = ["s3:ListBucket", "s3:ListBucketVersions", "s3:GetObject", "s3:GetObjectVersion"]
           Resource = formatlist("arn:${local.partition}:s3:::${name}%s", (
             role == "rescuer" ? ["", "/${local.backup_prefix}*", "/${local.stream_prefix}*"] : ["", "/${local.backup_prefix}*.json"]
           ))

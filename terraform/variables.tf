@@ -291,6 +291,30 @@ variable "termination_timeout" {
 
 # Storage, identity, logs
 
+variable "bucket_owners" {
+  description = "By a bucket's name: the account that must own it. The instances refuse to use it otherwise. Name each bucket that this module does not create."
+  type        = map(string)
+  default     = {}
+  nullable    = false
+
+  validation {
+    condition     = alltrue([for bucket, owner in var.bucket_owners : can(regex("^[a-z0-9.-]{3,63} [0-9]{12}$", "${bucket} ${owner}"))])
+    error_message = "bucket_owners must be like { orders-copies = \"222222222222\" }: a bucket's name, and an account of 12 digits in quotes."
+  }
+}
+
+variable "read_backups" {
+  description = "Backups that a restore may read with `--from`, such as `[\"s3://BUCKET/backups/orders/\"]`, with their stream and their older versions. Nothing can be written there."
+  type        = list(string)
+  default     = []
+  nullable    = false
+
+  validation {
+    condition     = alltrue([for url in var.read_backups : can(regex("^s3://[a-z0-9.-]{3,63}/[\\w.=-][\\w./=-]*[/._-]$", url))])
+    error_message = "read_backups must be like [\"s3://BUCKET/backups/orders/\"], with the slash at the end, and without wildcards."
+  }
+}
+
 variable "kms_key_arn" {
   description = "A KMS key of your own for the volumes, the bucket and the log group. Its policy must let the account's IAM policies allow its use (the default policy does), and must allow CloudWatch Logs and the service-linked role of Auto Scaling to use it; otherwise no instance launches. null uses AWS's keys, the image's key for the root volume, and the account's default key for EBS if there is one: then that key must allow Auto Scaling too."
   type        = string

@@ -503,6 +503,7 @@ class Observation(NamedTuple):
     since_start: float = float("inf")  # seconds since the last of them
     since_report: float = float("inf")  # seconds since this node last wrote a report that was due
     tls_wish: Level = Level.PLAIN  # the level that this node's settings ask for
+    moved: str = ""  # that the cluster's data goes on elsewhere, in words; read together with the backup
     named: bool | Unknown = False  # a DNS record leads to this node; read only while it is terminating
 
 

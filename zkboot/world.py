@@ -21,6 +21,7 @@ from zkboot.model import (
     Origin,
     Process,
     Pulse,
+    Report,
 )
 
 
@@ -293,6 +294,12 @@ class BackupsApi(Protocol):
 
     def send_rest(self, identity: Identity, server_id: int, zxid: int) -> None:
         """Send what the bucket lacks of the stopped server's log, which ends with `zxid`. Some of it may not be committed."""
+
+    def hand_over(self, report: Report) -> None:
+        """Leave this last report and the rest of the log in both buckets, for a cluster in another region."""
+
+    def moved(self, cluster_id: str) -> str:
+        """In words, that the cluster's data goes on elsewhere; "" if the second bucket has not told this node so."""
 
     def last(self, tell: Callable[[str], None], keep: Callable[[], None]) -> None:
         """Back up this node's disk after its server was stopped for good. `keep` is called meanwhile. Raises ZkbootError."""

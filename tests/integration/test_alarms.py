@@ -90,6 +90,7 @@ def test_while_all_is_well_none_rings(zk: Group, lines: Lines) -> None:
         "Latency",
         "CertificateDays",
         "DrillFailed",
+        "Moved",
         "ZoneMajority",
         "DnsFailure",
         "RestartDue",

@@ -3,7 +3,6 @@
 Each correction follows the API reference of its service. The test of the plan lists the differences that are not corrected.
 """
 
-import json
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from typing import Any
@@ -14,14 +13,12 @@ from moto.autoscaling.models import FakeAutoScalingGroup, LifecycleHook
 from moto.core.types import Base64EncodedString
 from moto.ec2.models.launch_templates import LaunchTemplate
 from moto.ec2.models.security_groups import SecurityGroupRule
-from moto.iam.access_control import IAMPolicy, PermissionResult
+from moto.iam.access_control import PermissionResult
 from moto.iam.exceptions import NotFoundException
 from moto.iam.models import IAMBackend
 from moto.route53 import models as route53
 from moto.s3.models import FakeBucket
 from moto.s3.responses import S3Response
-
-WITHOUT_TLS = {"Bool": {"aws:SecureTransport": "false"}}
 
 
 @contextmanager
@@ -59,12 +56,8 @@ def corrected() -> Iterator[None]:
         return result
 
     def permission(bucket: FakeBucket, action: str, resource: str) -> Any:
-        """A statement of a bucket policy counts only if its condition is true. The region's plain HTTP stands for TLS."""
-        if bucket.policy is None:
-            return PermissionResult.NEUTRAL
-        policy = json.loads(bucket.policy)
-        policy["Statement"] = [statement for statement in policy["Statement"] if statement.get("Condition") != WITHOUT_TLS]
-        return IAMPolicy(json.dumps(policy)).is_action_permitted(action, resource)
+        """moto knows no principals and no conditions in a bucket's policy. `tests.lab.iam` enforces it instead."""
+        return PermissionResult.NEUTRAL
 
     def description(rule: SecurityGroupRule) -> str | None:
         """Return the description also of a rule that names a security group."""

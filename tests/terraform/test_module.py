@@ -47,6 +47,12 @@ def test_the_example_is_valid_and_plans(stack: Stack, example: str) -> None:
         assert "Warning" not in done.stdout + done.stderr
 
 
+def test_the_module_for_copies(stack: Stack) -> None:
+    assert stack.init("copy").returncode == 0
+    done = stack.run("test", folder="copy")
+    assert done.returncode == 0 and "Warning" not in done.stdout, done.stdout + done.stderr
+
+
 # --- every validation and condition is tested
 
 

@@ -17,6 +17,7 @@ from zkboot.aws import session
 from zkboot.aws.backups import S3Backups
 from zkboot.aws.group import node_metadata
 from zkboot.aws.logs import LogGroup
+from zkboot.aws.places import Versions
 from zkboot.errors import UnknownFact
 from zkboot.monitoring.logs.batches import Event
 from zkboot.record import store as record
@@ -86,6 +87,7 @@ def sees_what_is_there_and_what_is_not(found: Node) -> None:
     assert found.store.get(record.report_key(CLUSTER, "i-never-was")) is None
     found.store.list(f"control/{CLUSTER}/reports/")
     found.store.list(f"backups/{CLUSTER}/")
+    Versions(found.settings).has_any(f"backups/{CLUSTER}/")
 
 
 def backs_up(found: Node) -> None:
@@ -98,6 +100,8 @@ def copies_into(store: S3Backups, key: str) -> None:
     upload.send(b"x")
     upload.complete()
     assert b"".join(store.read(key)) == b"x"
+    version = store._s3.head_object(Bucket=store.bucket, Key=key).get("VersionId", "null")
+    store._s3.get_object(Bucket=store.bucket, Key=key, VersionId=version)
     store.upload(key, 1).abort()
     store.delete(key)
 
@@ -189,10 +193,12 @@ def test_no_action_is_superfluous(found: Node, statement: str, action: str) -> N
 COPIES, PREFIX = "copies", "backups/orders/"  # from the planned stack
 ELSEWHERE = (
     "s3:GetObject",
+    "s3:GetObjectVersion",
     "s3:PutObject",
     "s3:DeleteObject",
     "s3:AbortMultipartUpload",
     "s3:ListBucket",
+    "s3:ListBucketVersions",
     "s3:ListBucketMultipartUploads",
 )
 
@@ -204,7 +210,7 @@ def elsewhere(found: Node, planned: dict[str, dict[str, Any]]) -> Iterator[list[
     if COPIES not in [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]]:
         s3.create_bucket(Bucket=COPIES, CreateBucketConfiguration={"LocationConstraint": REGION})
     whole = json.loads(planned['aws_iam_role_policy.node["node"]']["policy"])["Statement"]
-    statements = [statement for statement in whole if statement["Sid"].endswith("Elsewhere")]
+    statements = [statement for statement in whole if statement.get("Sid", "").endswith("Elsewhere")]
     enforce(found, statements, "backups")
     yield statements
     iam_backends[ACCOUNT][PARTITION].delete_role_policy(role_of(found), "backups")
@@ -215,6 +221,7 @@ def keeps_copies(found: Node) -> None:
     assert second is not None
     copies_into(second, f"{PREFIX}{time.monotonic_ns()}")
     second.list(PREFIX)
+    second._s3.list_object_versions(Bucket=COPIES, Prefix=PREFIX)
     aborts_in(second, PREFIX)
 
 

@@ -12,6 +12,7 @@ from tests.unit.test_backup_archive import manifest_of
 from zkboot.backup import catalogue, retention
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import ARCHIVE, DIFFERS, MANIFEST, VERIFIED, File
+from zkboot.backup.repository import Repository
 from zkboot.errors import UsageError
 from zkboot.model import Identity
 from zkboot.restore import moment
@@ -324,7 +325,7 @@ def test_a_backup_that_differed_replaces_nothing_and_its_copy_and_successor_are_
     bucket.put(f"{BACKUPS}{second}{DIFFERS}", b"")
     listed = catalogue.read(bucket, BACKUPS)
     assert first in retention.kept(listed.entries, retention.Rules(newest=1), listed.date)
-    both = list(catalogue.of_cluster(bucket, BACKUPS, listed.entries, "c"))
+    both = list(Repository(bucket, BACKUPS).usable("c"))[::-1]
     bucket.delete_all(keep.outdated(bucket.list(STREAMS), STREAMS, 0, both, "c"))
     assert found_at(cluster, moment.END) == (tail(cluster.history, 11), "")
     copies.copy_missing(bucket, copy, SETTINGS, "i-1", lambda: None, print)

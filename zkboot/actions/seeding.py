@@ -31,6 +31,8 @@ from zkboot.steps import step
 from zkboot.world import World
 from zkboot.zookeeper.rewind import EPOCH_MARGIN
 
+LEAP = 64  # generations that an ensemble elsewhere may begin unseen; 31 bits of epoch allow 500 such leaps
+
 
 def create(a: ActionContext) -> str | None:
     """Name this node as the seed of the first generation and start it, or name it that of the next one if the first was lost."""
@@ -93,12 +95,14 @@ def restore(a: ActionContext) -> None:
 def restoring(a: ActionContext, backup: Backup, source: str) -> Record:
     """The record of the next generation, restored from that backup.
 
-    Generation and epoch are also above those in the backup, which may come from another cluster.
+    Generation and epoch are also above those in the backup, which may come from another cluster. If it is in another place, or
+    the record is new, its ensemble may still exist. That must never reach these epochs, so the margin is larger.
     """
+    margin = EPOCH_MARGIN * (LEAP if source_of(source).place or not a.record.created else 1)
     new = next_generation(a, State.RESTORING, source, backup.zxid, backup.identity)
     return new._replace(
         generation=max(new.generation, backup.identity.generation + 1),
-        zk_epoch=max(new.zk_epoch, max(backup.epoch, backup.zxid >> 32) + EPOCH_MARGIN),
+        zk_epoch=max(new.zk_epoch, max(backup.epoch, backup.zxid >> 32) + margin),
     )
 
 

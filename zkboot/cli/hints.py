@@ -20,10 +20,11 @@ ON_MEMBER = (
     *("backup", "verify", "prune", "restore", "adopt", "import"),
 )
 HERE = ("status", "logs", "pause", "resume", "authority", "client", "backups", "history", "show", "top")
-OF_BUCKET = ("backups", "history", "show", "top", "verify")  # these know --copies
+OF_PAST = ("history", "show", "top")
+OF_BUCKET = ("backups", "verify", *OF_PAST)  # these know --copies
 
 _WORD = r"""(?:\$?'[^']*'|"'"|[^\s`'";()])+(?<![.,:])"""
-_VALUED = "--cluster|--region|--instance|--confirm|--set|--unit|--to|issue|revoke"
+_VALUED = "--cluster|--region|--instance|--confirm|--set|--unit|--to|--from|--as-of|--of|issue|revoke"
 _ARGUMENT = rf"(?:{_VALUED}) {_WORD}|--[a-z-]+|(?:renew|list)\b|(?=[/'$0-9]|[A-Z]{{2}}){_WORD}"
 # What follows a command may say where to type it: `zkboot reseed` on i-0a1, `zkboot adopt` here.
 ZKBOOT = re.compile(
@@ -42,12 +43,13 @@ class Place(NamedTuple):
     region: str = ""
     overrides: tuple[str, ...] = ()  # KEY=VALUE
     copies: bool = False
+    reading: tuple[tuple[str, str], ...] = ()  # --from, --as-of and --of, with their values
 
     def text(self, text: str, speaker: str = "") -> str:
         """The text, with commands for this place. `speaker` is the instance that has said it."""
         if not speaker and (quoted := re.match(r"(i-[0-9a-f]+): ", text)):
             speaker = quoted[1]
-        if self.cluster:
+        if self.cluster or self.reading:
             text = ZKBOOT.sub(lambda found: self._command(found, speaker), text)
         return AWS.sub(lambda found: f"{found[0]} --region {for_shell(self.region)}", text) if self.region else text
 
@@ -79,6 +81,7 @@ class Place(NamedTuple):
         wanted += [("--instance", instance if name in (*ON_MEMBER, "status") else "")]
         sent = name in ON_MEMBER or (name == "status" and (instance or {"--live", "--instance"} & {*given}))
         wanted += [("--set", one) for one in self.overrides if not sent and name != "clusters"]
+        wanted += [(flag, value) for flag, value in self.reading if name in (OF_PAST if flag == "--of" else OF_BUCKET)]
         yield from (f"{flag} {for_shell(value)}" for flag, value in wanted if value and flag not in given)
         if self.copies and name in OF_BUCKET and "--copies" not in given:
             yield "--copies"
@@ -105,7 +108,9 @@ AS_SAID = Place()  # on an instance
 
 
 def place_of(options: Namespace) -> Place:
+    flags = {"--from": "place", "--as-of": "as_of", "--of": "of"}
+    reading = tuple((flag, value) for flag, name in flags.items() if (value := getattr(options, name, None)))
     if not getattr(options, "cluster", None):
-        return AS_SAID
+        return Place(reading=reading)
     overrides = tuple(secrets.without(f"{key}={value}") for key, value in options.set.items())
-    return Place(options.cluster, options.region or "", overrides, getattr(options, "copies", False))
+    return Place(options.cluster, options.region or "", overrides, getattr(options, "copies", False), reading)

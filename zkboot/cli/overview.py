@@ -15,6 +15,7 @@ from zkboot.text import readable, span, table
 WARNINGS = {  # by the metric that is above 0
     "Impaired": "a server is stuck, was just restarted for that, or its tree differs",
     "DrillFailed": "the last test restore failed",
+    "Moved": "this cluster's data goes on in another region; see docs/disaster-recovery.md#the-old-region-returns",
     "ZoneMajority": "the loss of one zone would end the quorum",
     "DnsFailure": "the DNS records cannot be updated",
 }

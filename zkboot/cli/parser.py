@@ -13,7 +13,7 @@ from shutil import get_terminal_size
 from types import FrameType
 from typing import Any, NoReturn
 
-from zkboot.cli import bucket, look, maintain, migrate, repair, services
+from zkboot.cli import bucket, look, maintain, migrate, places, repair, services
 from zkboot.cli.command import Command, Document, Group, command, option
 from zkboot.cli.completion import script
 from zkboot.cli.hints import place_of
@@ -133,13 +133,13 @@ def _command_first(argv: list[str]) -> list[str]:
 
 def _dispatch(options: argparse.Namespace, argv: list[str]) -> int:
     chosen = COMMANDS[options.command]
-    if getattr(options, "cluster", None) is None and chosen is not look.clusters:
+    if getattr(options, "cluster", None) is None and chosen is not look.clusters and not places.needs_no_cluster(options):
         return chosen(options)
 
     from zkboot.aws import own_machine
 
     with own_machine.operating(), place_of(options).in_errors():
-        if chosen.on_member and chosen.on_member.when(options):
+        if chosen.on_member and options.cluster is not None and chosen.on_member.when(options):
             from zkboot.cli import sending
 
             return sending.send(options, argv, chosen.on_member)

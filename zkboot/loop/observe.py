@@ -187,6 +187,7 @@ def with_backup(world: World, seen: Observation) -> Observation:
     record = seen.record
     if seen.backup is not None or not isinstance(record, Record) or not backup_decides(seen):
         return seen
+    seen = seen._replace(moved=world.backups.moved(record.cluster_id))
     return seen._replace(backup=learn(lambda: best_backup(world, ClusterView(reported(seen)[1]), record)))
 
 

@@ -52,6 +52,8 @@ def report_and_send(world: World, settings: Settings, caught_up: float = 0.0) ->
     assert report.identity is not None and report.server_id is not None and report.data is not None
     with step("send rest"):
         world.backups.send_rest(report.identity, report.server_id, report.data.zxid)
+    if losses.ends_for_good(view):
+        world.backups.hand_over(report)
     return f"server {report.server_id} has stopped at transaction {report.data.zxid:#x}, and its last report is written"
 
 

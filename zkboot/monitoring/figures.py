@@ -15,7 +15,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from zkboot import __version__, files
-from zkboot.backup import age_file
+from zkboot.backup import age_file, moved
 from zkboot.errors import UnknownFact
 from zkboot.host import clock
 from zkboot.model import SERVING, Mode
@@ -209,9 +209,10 @@ def _backups(settings: "Settings") -> Iterator[tuple[str, float | None]]:
     Without a verified backup, these are the seconds since zkboot has known that there is none.
     """
     try:
-        known = age_file.read(settings.node.state_dir)
+        known, elsewhere = age_file.read(settings.node.state_dir), moved.remembered(settings.node.state_dir)
     except OSError:
         return
+    yield "Moved", int(bool(elsewhere)) if settings.backup.copy_bucket else None
     if known is not None:
         yield "BackupAge", round(max(clock.NodeClock().now() - known.as_of, 0))
         yield "DrillFailed", None if known.drill is None else int(bool(known.drill))

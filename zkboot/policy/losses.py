@@ -28,6 +28,12 @@ def is_going(w: ClusterView) -> bool:
     return own is not None and (own.state in ("shutting-down", "stopping") or own.lifecycle == "Terminating:Proceed")
 
 
+def ends_for_good(w: ClusterView) -> bool:
+    """Whether this instance is terminated, and its group launches no other."""
+    own = w.group.instances.get(w.seen.me.instance_id) if w.group and w.group.desired == 0 else None
+    return own is not None and (own.state == "shutting-down" or own.lifecycle == "Terminating:Proceed")
+
+
 def has_begun(record: Record) -> bool:
     """Whether a server of the record's generation may have acknowledged a write. A seed does that alone, too."""
     return record.state is State.CREATED or record.started

@@ -5,7 +5,7 @@ from zkboot.policy import rolling
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.health import differs
 from zkboot.policy.member import launching
-from zkboot.policy.shared import lasting
+from zkboot.policy.shared import halt, lasting
 from zkboot.policy.terms import LEFT, UNWELL, WAITS
 
 STARTS = 5  # after this many failed starts in a row, the server is started less often
@@ -17,6 +17,17 @@ HELD = (
 )
 # What goes on if it is unknown whether the cluster is paused: a member keeps its own server running without AWS.
 WITHOUT_AWS = (Action.START, Action.RESTART, Action.STOP_STUCK, Action.MEND)
+
+
+def stay_behind(w: ClusterView, d: Decision) -> Decision:
+    if not w.seen.moved or d.name not in ("reseed", "restore", "operator_chooses"):
+        return d
+    ways = (
+        "destroy this stack, once you have saved what you need from it",
+        "`zkboot reseed` or `zkboot restore` goes on here all the same: two ensembles then have different data",
+    )
+    found = halt(f"too few voters of cluster {w.seen.cluster} remain, and {w.seen.moved}. An operator must choose:", *ways)
+    return d._replace(action=Action.HALT, reason=found.reason, choices=found.choices, whole=False)
 
 
 def pause(w: ClusterView, d: Decision) -> Decision:

@@ -1,0 +1,66 @@
+mock_provider "aws" {
+  source = "./tests/mocks"
+}
+
+variables {
+  advice     = false
+  cluster    = "staging"
+  subnet_ids = ["subnet-a", "subnet-b", "subnet-c"]
+}
+
+run "production_is_only_read" {
+  command = plan
+
+  variables {
+    read_backups  = ["s3://production/backups/orders/"]
+    bucket_owners = { production = "111111111111" }
+  }
+
+  assert {
+    condition = alltrue([
+      for policy in [output.node_policies.node, output.policies.rescuer] : toset(flatten([
+        for one in jsondecode(policy).Statement : one.Action if one.Effect == "Allow" && strcontains(jsonencode(one.Resource), ":::production")
+      ])) == toset(["s3:GetObject", "s3:GetObjectVersion", "s3:ListBucket", "s3:ListBucketVersions"])
+    ])
+    error_message = "Instances and rescuers must read there, and do nothing else."
+  }
+
+  assert {
+    condition     = strcontains(output.node_policies.node, ":::production/streams/orders/*") && !strcontains(output.policies.operator, "production/streams")
+    error_message = "The stream belongs to the backups, and holds data."
+  }
+
+  assert {
+    condition = toset(compact([
+      for one in jsondecode(output.node_policies.node).Statement : try(one.Condition.StringNotEquals["s3:ResourceAccount"], "")
+    ])) == toset(["111111111111", data.aws_caller_identity.current.account_id])
+    error_message = "Each bucket must have its expected owner."
+  }
+}
+
+run "refused" {
+  command = plan
+
+  variables {
+    read_backups  = ["s3://production/*"]
+    bucket_owners = { production = "me" }
+  }
+
+  expect_failures = [var.read_backups, var.bucket_owners]
+}
+
+run "unknown_owner" {
+  command = plan
+
+  variables {
+    advice          = true
+    clients         = { cidrs = ["10.0.0.0/16"] }
+    ami             = { id = "ami-0123456789abcdef0" }
+    alarms          = { emails = ["you@example.com"] }
+    load_balancer   = true
+    session_manager = true
+    settings        = { backup = { copy_bucket = "copies" } }
+  }
+
+  expect_failures = [check.owners_are_known]
+}
