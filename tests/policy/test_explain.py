@@ -67,12 +67,14 @@ def test_a_wrong_tree_is_never_healthy_never_copied_from_an_only_voter_and_never
         right, wrong = plan(seen), plan(seen._replace(disk=seen.disk._replace(mismatch=5)))
         reached.add((wrong.name, wrong.action))
         quorum = seen.quorum if isinstance(seen.quorum, Quorum) else None
+        assert seen.disk.data is not None
         known = quorum.configuration if quorum else seen.disk.data.committed
         alone = known is not None and [(v.id, v.address) for v in known.voters] == [(1, seen.me.address)]
         assert wrong.action not in (Action.HEALTHY, Action.ROLL), seen
         assert not alone or wrong.action not in (Action.START, Action.RESTART, Action.PROVE, Action.REJOIN), seen
         assert quorum or wrong.action is right.action or wrong.name == "wrong_tree", seen
         if wrong.action is Action.LEAVE and right.action is not Action.LEAVE:
+            assert quorum and known and wrong.change
             others = {v.id for v in known.voters} - set(wrong.change.leaving)
             assert known.server(1) not in known.voters or 2 * len(others & quorum.serving) > len(others), seen
     assert {("wrong_tree", Action.HALT), ("wrong_tree", Action.STOP)} <= reached

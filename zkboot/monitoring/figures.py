@@ -97,7 +97,8 @@ def to_journal(line: str, identifier: str, priority: int) -> None:
 
 def measure(settings: "Settings", verdict: Verdict, address: str) -> Iterator[tuple[str, float | None]]:
     """The value of each metric, for the node at `address`. An unknown value is None or left out."""
-    (mode, server), notes = _ask_own(settings, address), state_file.read(settings.node)
+    server, notes = _ask_own(settings, address), state_file.read(settings.node)
+    mode = server.get("zk_server_state", "")
     serves = mode in SERVING
     # A leader may continue for a while although it can commit nothing. So if the turn got no session, a server that says that it
     # serves does not prove a quorum.
@@ -118,7 +119,7 @@ def measure(settings: "Settings", verdict: Verdict, address: str) -> Iterator[tu
             yield "Pulse", round(1000 * (limit if pulse["seconds"] is None else pulse["seconds"]), 1)
         yield "Connections", number(server, "zk_num_alive_connections")
         yield "ZxidLag", 0 if mode == Mode.LEADER else _lag(settings, address)
-        yield from _since_before(settings, server) if server else ()
+        yield from _since_before(settings, server) if "zk_version" in server else ()
         yield from _stream(settings)  # without a leader there is nothing to send, and `Quorum` tells of that
     if mode == Mode.LEADER:
         yield from _of_the_leader(server, notes)
@@ -145,12 +146,12 @@ def _heap_used(settings: "Settings", server: Mapping[str, str]) -> float | None:
     return None if data is None or znodes is None else round(100 * (data + ZNODE * znodes) / heap, 1)
 
 
-def _ask_own(settings: "Settings", address: str) -> tuple[Mode, Mapping[str, str]]:
-    """The mode of this node's server, and its answer to `mntr`, which is empty if it is late."""
+def _ask_own(settings: "Settings", address: str) -> Mapping[str, str]:
+    """The answer of this node's server to `mntr`; only its mode if that answer is late."""
     endpoint, timeout = (address, settings.zookeeper.client_port), settings.timing.ask_timeout
     mode = fourletter.parse_srvr(fourletter.send_word(b"srvr", [endpoint], timeout)[endpoint] or "").mode
     answer = fourletter.monitor([endpoint], timeout)[endpoint] if mode in SERVING else None
-    return mode, fourletter.parse_mntr(answer or "")
+    return {"zk_server_state": mode, **fourletter.parse_mntr(answer or "")}
 
 
 def _lag(settings: "Settings", address: str) -> float | None:
