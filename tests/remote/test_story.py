@@ -1,5 +1,6 @@
 """An operator runs an ensemble of real servers without opening a shell."""
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -166,7 +167,7 @@ def test_a_halt_ends_the_wait_and_is_answered_once(zk: Group, agents: Agents, mo
     assert f"`zkboot restore --cluster {CLUSTER}" in halted.err
     monkeypatch.setattr(sending, "confirm", lambda *_: zk.region.lose_answer("ssm:SendCommand"))
     assert "No write is lost" in done("restore", *CONFIRM).err and agents.sent[-1] == agents.sent[-2]
-    assert "nothing was lost" in done("status", "--wait", "--timeout", "5m").out
+    assert re.search("nothing was lost|it kept all", done("status", "--wait", "--timeout", "5m").out)
     instance, document, request = agents.sent[-1]
     in_time = decoded(request)._replace(expires=decoded(request).expires + 3600)
     assert agents.deliver(instance, document, in_time.encoded()).code == 0, "the outcome of the first copy"

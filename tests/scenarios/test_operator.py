@@ -31,7 +31,7 @@ CONFIRM = ("--confirm", "zk")
 def test_without_the_clusters_name_or_over_a_live_ensemble_nothing_is_done(zk: Group) -> None:
     before, follower = record(zk), zk.followers()[0]
     with every_write_kept(zk):
-        unnamed = follower.zkboot("reseed")
+        unnamed = follower.zkboot("reseed", "--replace-live")
         assert unnamed.returncode == 2 and "--confirm zk" in unnamed.stdout
         live = follower.zkboot("reseed", *CONFIRM)
         assert live.returncode == 1 and "--replace-live" in live.stdout

@@ -23,7 +23,8 @@ def wait(look: Callable[[], Facts], tell: Callable[[str], None], timeout: float)
     since = (facts.now - APPLY, facts.now, REFUSED)
     while True:
         causes = ["halted" if isinstance(one, Halted) else one.problem for one in verdict.obstacles(facts)][:1]
-        left = "; ".join([*verdict.awaited(facts), *([str(facts.pause)] if facts.pause else []), *causes]) or CONFIRMING
+        awaited = verdict.awaited(facts)
+        left = "; ".join([*awaited, *([str(facts.pause)] if facts.pause and awaited else []), *causes]) or CONFIRMING
         if time.monotonic() >= end:
             raise UnknownFact(
                 f"cluster {facts.cluster} is not done after {span(timeout)}: {left}", "wait again, or raise --timeout"
