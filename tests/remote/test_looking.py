@@ -1,5 +1,6 @@
 """Finding clusters and their settings in an account, without any server."""
 
+import gc
 import json
 import time
 from collections.abc import Iterator
@@ -9,7 +10,7 @@ import pytest
 from tests.cli.schema import checked
 from tests.lab.region import BUCKET
 from tests.remote.laptop import CLUSTER, Account, account, zkboot
-from zkboot.remote import discovery, waiting
+from zkboot.remote import discovery, facts, waiting
 
 
 @pytest.fixture(scope="module")
@@ -73,3 +74,20 @@ def test_many_clusters_need_the_calls_of_one_and_old_metrics_are_unknown(region:
         "to",
         "launch",
     ]
+
+
+def test_logs_collect_garbage_because_they_may_be_followed_for_days(region: Account) -> None:
+    gc.disable()
+    try:
+        assert zkboot("logs").code == 0 and gc.isenabled()
+    finally:
+        gc.unfreeze()
+        gc.enable()
+
+
+def test_an_image_is_named_with_its_versions(region: Account) -> None:
+    ec2, versions = region.client("ec2"), {"version": "0.8.0", "zookeeper": "3.9.7", "java": "21"}
+    image = ec2.register_image(Name="zkboot")["ImageId"]
+    ec2.create_tags(Resources=[image], Tags=[{"Key": f"zkboot:{key}", "Value": value} for key, value in versions.items()])
+    named = facts.versions_of(discovery.access(None), {image, "ami-foreign"}, facts.Dispensable(strict=True))
+    assert named == {image: f"0.8.0 (ZooKeeper 3.9.7, Java 21, {image})", "ami-foreign": "ami-foreign"}
