@@ -45,8 +45,6 @@ def arguments(settings: Settings, memory: int, logback: str = "") -> list[str]:
         *(TLS_FLAGS if (held := tls_folder.read(node.conf_dir)) and held.level else ()),
         *zookeeper.jvm_flags,
         f"-Dlogback.configurationFile={logback or own_logback(settings)}",
-        f"-Dzkboot.myid={configuration.own_id(node.data_dir) or 0}",  # this and the next: see `own_load`
-        f"-Dzkboot.trail={node.data_dir}/{own_load.TRAIL}",
         f"-Dzkboot.elections={LOG_FOLDER if node.service == 'systemd' else node.run_dir}/elections",  # zkboot-watch.path reads it
         f"-Djute.maxbuffer={zookeeper.jute_maxbuffer}",
         f"-Dzookeeper.jute.maxbuffer.extrasize={sizing.extra_size(zookeeper.jute_maxbuffer, sizing.bytes_of(heap))}",
@@ -112,7 +110,8 @@ def write_arguments(settings: Settings) -> str:
     path, logback = f"{settings.node.run_dir}/java.arguments", f"{settings.node.run_dir}/{LOGBACK}"
     with files.unknown_on_error():
         files.make_folder(settings.node.run_dir)
-        files.write(logback, own_load.with_trail(files.read_text(own_logback(settings)) or CONSOLE))
+        data_dir, given = settings.node.data_dir, files.read_text(os.path.realpath(own_logback(settings))) or CONSOLE
+        files.write(logback, own_load.with_trail(given, data_dir, configuration.own_id(data_dir) or 0))
         escaped = (a.replace("\\", "\\\\").replace('"', '\\"') for a in arguments(settings, sizing.memory_of_machine(), logback))
         files.write(path, "".join(f'"{a}"\n' for a in escaped))
     return path

@@ -26,10 +26,10 @@ LOGBACK = r"""
   <turboFilter class="ch.qos.logback.classic.turbo.DynamicThresholdFilter">
     <key>myid</key>
     <defaultThreshold>${log.level:-INFO}</defaultThreshold>
-    <MDCValueLevelPair><value>${zkboot.myid}</value><level>DEBUG</level></MDCValueLevelPair>
+    <MDCValueLevelPair><value>@MYID@</value><level>DEBUG</level></MDCValueLevelPair>
   </turboFilter>
   <appender name="zkboot-load" class="ch.qos.logback.core.FileAppender">
-    <file>${zkboot.trail}</file>
+    <file>@TRAIL@</file>
     <append>false</append>
     <encoder>
       <pattern>%replace(%t %.-90m){'(?s)^main (?:Digests are (m)a|Message:Digests are not.*(:\d+)|Snapshot (loaded)).*|.+', '$1$2$3'}%nopex</pattern>
@@ -47,10 +47,11 @@ LOGBACK = r"""
 """  # noqa: E501
 
 
-def with_trail(logback: str) -> str:
+def with_trail(logback: str, data_dir: str, server_id: int) -> str:
     """That configuration of logback, with what writes the trail."""
     before, end, after = logback.rpartition(END)
-    return before + LOGBACK + end + after if end else logback
+    path = f"{data_dir}/{TRAIL}".replace("&", "&amp;").replace("<", "&lt;")
+    return before + LOGBACK.replace("@MYID@", str(server_id)).replace("@TRAIL@", path) + end + after if end else logback
 
 
 def is_over(data_dir: str) -> bool:
