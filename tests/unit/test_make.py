@@ -72,8 +72,8 @@ def mac(tmp_path: Path) -> dict[str, str]:
 
 
 def test_make_ami_in_a_new_checkout_on_a_mac(mac: dict[str, str], tmp_path: Path) -> None:
-    """Packer, pip and venv are replaced."""
-    for folder in ("packer", "requirements", "tests/setup", "tests/aws_check"):
+    """Packer, pip and venv are replaced. The checkout has no tests/."""
+    for folder in ("packer", "requirements"):
         shutil.copytree(ROOT / folder, tmp_path / folder)
     for name in ("Makefile", "pyproject.toml", "zkboot"):
         (tmp_path / name).symlink_to(ROOT / name)
@@ -84,7 +84,7 @@ def test_make_ami_in_a_new_checkout_on_a_mac(mac: dict[str, str], tmp_path: Path
     done = run("make", "ami", cwd=tmp_path, env=mac | {"AWS_REGION": "eu-west-1"})
     assert done.returncode == 0 and not re.search("not found|illegal", done.stdout), done.stdout
     assert re.match("build .* -var-file=image.pkrvars.hcl ", (tmp_path / "packer.told").read_text())
-    assert run("make", "venv", cwd=tmp_path, env=mac).stdout == "", "the environment is made once"
+    assert run("packer/tools", "build/tools", cwd=tmp_path, env=mac).stdout == "", "the environment is made once"
 
 
 def test_a_mac_knows_the_tarball_that_it_has(mac: dict[str, str], tmp_path: Path) -> None:
