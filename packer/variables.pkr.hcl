@@ -34,18 +34,18 @@ variable "instance_type" {
 }
 
 variable "distribution" {
-  description = "debian (Debian 13) or ubuntu (Ubuntu 24.04 LTS). A source_ami must be of this distribution too."
+  description = "debian (Debian 13), debian-12, ubuntu (Ubuntu 24.04 LTS) or amazon (Amazon Linux 2023). A source_ami must be of this distribution too."
   type        = string
   default     = "debian"
 
   validation {
-    condition     = contains(["debian", "ubuntu"], var.distribution)
-    error_message = "The distribution must be \"debian\" or \"ubuntu\"."
+    condition     = contains(["debian", "debian-12", "ubuntu", "amazon"], var.distribution)
+    error_message = "The distribution must be \"debian\", \"debian-12\", \"ubuntu\" or \"amazon\"."
   }
 }
 
 variable "source_ami" {
-  description = "The image to build from. It must belong to this account, Amazon, a marketplace or source_owner; \"\" is the newest of source_owner."
+  description = "The image to build from, also one that another account shares; \"\" is the newest of source_owner."
   type        = string
   default     = ""
 
@@ -59,6 +59,51 @@ variable "source_name" {
   description = "The name pattern of source_owner's images, of which the newest is used; \"\" is the distribution of this architecture."
   type        = string
   default     = ""
+}
+
+variable "ssh_username" {
+  description = "The source image's login user, who may use sudo without a password; \"\" is the distribution's: admin, ubuntu or ec2-user."
+  type        = string
+  default     = ""
+
+  validation {
+    condition     = can(regex("^([A-Za-z_][A-Za-z0-9_.-]{0,31})?$", var.ssh_username))
+    error_message = "The ssh_username must be \"\" or a user's name, such as \"admin\"."
+  }
+}
+
+variable "ssh_key_type" {
+  description = "The type of Packer's temporary SSH key: ed25519, or rsa for a source image that refuses it, as in FIPS mode."
+  type        = string
+  default     = "ed25519"
+
+  validation {
+    condition     = contains(["ed25519", "rsa"], var.ssh_key_type)
+    error_message = "The ssh_key_type must be \"ed25519\" or \"rsa\"."
+  }
+}
+
+variable "root_device" {
+  description = "The source image's RootDeviceName; \"\" is the distribution's: /dev/xvda, or /dev/sda1 for Ubuntu."
+  type        = string
+  default     = ""
+
+  validation {
+    condition     = can(regex("^(/dev/[a-z0-9]+)?$", var.root_device))
+    error_message = "The root_device must be \"\" or a name such as \"/dev/sda1\"."
+  }
+}
+
+variable "keep_time_service" {
+  description = "Keep the source image's time service and its servers, which the instances must then reach. Otherwise chrony uses AWS's time service."
+  type        = bool
+  default     = false
+}
+
+variable "check_firewall" {
+  description = "End the build if rules of nftables or iptables drop incoming connections and do not name ZooKeeper's default ports."
+  type        = bool
+  default     = true
 }
 
 variable "root_gib" {
@@ -94,6 +139,17 @@ variable "subnet_id" {
   }
 }
 
+variable "security_group_ids" {
+  description = "The builder's security groups, which must let Packer's connection in. Without any, Packer makes a group for the time of the build."
+  type        = list(string)
+  default     = []
+
+  validation {
+    condition     = alltrue([for id in var.security_group_ids : can(regex("^sg-[0-9a-f]{8,17}$", id))])
+    error_message = "The security_group_ids must be ids such as \"sg-0123456789abcdef0\"."
+  }
+}
+
 variable "connection" {
   description = "How Packer reaches the builder: public_ip or private_ip (SSH), or session_manager (SSH through it; needs instance_profile and Session Manager's plugin here)."
   type        = string
@@ -112,7 +168,7 @@ variable "instance_profile" {
 }
 
 variable "session_manager" {
-  description = "Keep AWS's agent of Session Manager in the image: the stack's `session_manager` needs it."
+  description = "Put AWS's agent of Session Manager into the image: the stack's `session_manager` needs it. A source image's own agent always stays."
   type        = bool
   default     = false
 }
@@ -125,6 +181,17 @@ variable "users" {
   validation {
     condition     = alltrue([for user in var.users : can(regex("^[0-9]{12}$", user))])
     error_message = "The users must be account ids of 12 digits."
+  }
+}
+
+variable "organizations" {
+  description = "ARNs of organizations or organizational units whose accounts may launch the image. kms_key_id is needed as for `users`."
+  type        = list(string)
+  default     = []
+
+  validation {
+    condition     = alltrue([for arn in var.organizations : can(regex("^arn:[a-z-]+:organizations::[0-9]{12}:(organization/o-[a-z0-9]+|ou/o-[a-z0-9]+/ou-[a-z0-9-]+)$", arn))])
+    error_message = "The organizations must be ARNs such as \"arn:aws:organizations::123456789012:organization/o-a1b2c3d4e5\"."
   }
 }
 
@@ -185,7 +252,7 @@ variable "revision" {
 }
 
 variable "manifest" {
-  description = "The file that gets the image's id; \"\" is build/ami.json. The lab and `make aws-check` name files of their own."
+  description = "The file that gets the image's id; \"\" is build/ami.json. The bill of materials is written beside it. The lab and `make aws-check` name files of their own."
   type        = string
   default     = ""
 }
@@ -235,8 +302,19 @@ variable "scripts" {
   }
 }
 
+variable "scripts_before" {
+  description = "A folder like `scripts`, whose *.sh files run first, before anything is downloaded: for a package mirror, a CA or a firewall rule."
+  type        = string
+  default     = ""
+
+  validation {
+    condition     = var.scripts_before == "" || length(try(fileset(abspath(var.scripts_before), "*.sh"), [])) > 0
+    error_message = "The scripts_before must be \"\" or a folder with at least one file *.sh."
+  }
+}
+
 variable "http_proxy" {
-  description = "A proxy for apt and your `scripts` in the builder, http://host:port; \"\" is none. It does not stay in the image. If it has a password, set PKR_VAR_http_proxy instead of writing it into a command."
+  description = "A proxy for every download of the builder, also in your scripts, http://host:port; \"\" is none. It does not stay in the image. If it has a password, set PKR_VAR_http_proxy instead of writing it into a command."
   type        = string
   default     = ""
   sensitive   = true

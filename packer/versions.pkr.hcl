@@ -1,5 +1,5 @@
 # All pinned versions of the image. After a change, run `make ami` and `make ami-check`.
-# Debian's packages are not pinned: an image has the versions that Debian's archive, with security updates, has on the day of the build.
+# The distribution's packages are not pinned: an image has the versions that its archive, with security updates, has on the day of the build.
 
 packer {
   # Older versions of Packer search for the plugin only on GitHub, which does not have its newer versions.
@@ -17,8 +17,10 @@ packer {
 # What the image can be built from. The accounts are those of AWS's ordinary regions.
 locals {
   distributions = {
-    debian = { title = "Debian 13", owner = "136693071363", name = "debian-13-%s-*", user = "admin", root = "/dev/xvda" }
-    ubuntu = { title = "Ubuntu 24.04 LTS", owner = "099720109477", name = "ubuntu/images/hvm-ssd-gp3/ubuntu-noble-24.04-%s-server-*", user = "ubuntu", root = "/dev/sda1" }
+    debian    = { title = "Debian 13", family = "debian", java = 21, owner = "136693071363", name = "debian-13-${local.debian}-*", user = "admin", root = "/dev/xvda" }
+    debian-12 = { title = "Debian 12", family = "debian", java = 17, owner = "136693071363", name = "debian-12-${local.debian}-*", user = "admin", root = "/dev/xvda" }
+    ubuntu    = { title = "Ubuntu 24.04 LTS", family = "debian", java = 21, owner = "099720109477", name = "ubuntu/images/hvm-ssd-gp3/ubuntu-noble-24.04-${local.debian}-server-*", user = "ubuntu", root = "/dev/sda1" }
+    amazon    = { title = "Amazon Linux 2023", family = "amazon", java = 21, owner = "amazon", name = "al2023-ami-2023.*-kernel-6.12-${var.architecture}", user = "ec2-user", root = "/dev/xvda" }
   }
 }
 
@@ -56,18 +58,18 @@ variable "zookeeper_key" {
 }
 
 variable "java_version" {
-  description = "The version of Java, one that the distribution has as openjdk-<version>-jre-headless."
+  description = "The version of Java, which the distribution must have; 0 is 21, or 17 on Debian 12."
   type        = number
-  default     = 21
+  default     = 0
 
   validation {
-    condition     = contains([21, 25], var.java_version)
-    error_message = "The java_version must be 21 or 25: the distributions have no other."
+    condition     = contains([0, 17, 21, 25], var.java_version)
+    error_message = "The java_version must be 0, 17, 21 or 25: the distributions have no other."
   }
 }
 
 variable "source_owner" {
-  description = "The account that owns the source image; \"\" is the distribution's account. In China and GovCloud, give the account there that has the distribution's images."
+  description = "The account that owns the source image; \"\" is the distribution's account, or any for a source_ami. In China and GovCloud, give the account there that has the distribution's images."
   type        = string
   default     = ""
 

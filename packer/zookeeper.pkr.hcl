@@ -1,4 +1,4 @@
-# The golden image: Debian 13 (or Ubuntu 24.04), Java, ZooKeeper and zkboot, ready to be launched by an Auto Scaling group.
+# The golden image: a Linux distribution, Java, ZooKeeper and zkboot, ready to be launched by an Auto Scaling group.
 # `make ami` prepares build/ami/ (zkboot's wheel and its dependencies) and runs this template. See README.md.
 
 locals {
@@ -9,6 +9,8 @@ locals {
   debian         = { x86_64 = "amd64", arm64 = "arm64" }[var.architecture]
   source         = local.distributions[var.distribution]
   source_owner   = var.source_owner != "" ? var.source_owner : local.source.owner
+  root_device    = var.root_device != "" ? var.root_device : local.source.root
+  java_version   = var.java_version != 0 ? var.java_version : local.source.java
   instance_type  = var.instance_type != "" ? var.instance_type : { x86_64 = "t3.small", arm64 = "t4g.small" }[var.architecture]
   zkboot_version = regex("__version__ = \"([^\"]+)\"", file("${local.root}/zkboot/__init__.py"))[0]
   built          = formatdate("YYYYMMDD'T'hhmmss'Z'", timestamp())
@@ -18,18 +20,22 @@ locals {
 
   apache = "https://archive.apache.org/dist/zookeeper/zookeeper-${var.zookeeper_version}/apache-zookeeper-${var.zookeeper_version}-bin.tar.gz"
 
-  # Debian's image does not contain the agent of Session Manager. Ubuntu's has it as a snap, which updates itself. AWS has a package in a
-  # bucket in each region. At the first boot, snapd may not be ready yet, and another program may use apt: both are waited for.
-  s3                    = "s3.${var.region}.amazonaws.com${startswith(var.region, "cn-") ? ".cn" : ""}"
-  session_manager_agent = <<-END
-    #!/bin/sh
+  # AWS has the agent of Session Manager in a bucket in each region. If Packer connects through the agent, the builder's user data
+  # installs it. Everyone on the builder can read the user data, so it gets no proxy with a password.
+  s3        = "s3.${var.region}.amazonaws.com${startswith(var.region, "cn-") ? ".cn" : ""}"
+  agent_url = "https://${local.s3}/amazon-ssm-${var.region}/latest/debian_${local.debian}/amazon-ssm-agent.deb"
+  no_proxy  = "169.254.169.254,127.0.0.1,localhost"
+  user_data = <<-END
+    #!/bin/bash
     set -eu
-    if command -v snap >/dev/null; then snap wait system seed.loaded; snap remove --purge amazon-ssm-agent; fi
-    curl --fail --silent --show-error --location --retry 5 --output /tmp/amazon-ssm-agent.deb \
-      https://${local.s3}/amazon-ssm-${var.region}/latest/debian_${local.debian}/amazon-ssm-agent.deb
-    apt-get --yes --option DPkg::Lock::Timeout=300 install /tmp/amazon-ssm-agent.deb
-    rm /tmp/amazon-ssm-agent.deb
+    if command -v amazon-ssm-agent >/dev/null; then exit; fi
+    proxy='${can(regex("[@']", var.http_proxy)) ? "" : var.http_proxy}'
+    export AGENT_URL=${local.agent_url} http_proxy=$proxy https_proxy=$proxy no_proxy=${local.no_proxy}
+    ${file("${local.root}/packer/provision/families/${local.source.family}.sh")}
+    touch /run/zkboot-agent
+    install_agent
   END
+
 
   run_tags = merge(var.tags, { for key in ["zkboot:check"] : key => var.check if var.check != "" }, { Name = "zkboot image builder" })
   tags = merge(local.run_tags, {
@@ -37,7 +43,7 @@ locals {
     "zkboot:version"    = local.zkboot_version
     "zkboot:revision"   = var.revision
     "zkboot:zookeeper"  = var.zookeeper_version
-    "zkboot:java"       = "${var.java_version}"
+    "zkboot:java"       = "${local.java_version}"
     "zkboot:built"      = local.built
     "zkboot:source-ami" = "{{ .SourceAMI }}"
   })
@@ -51,11 +57,12 @@ source "amazon-ebs" "zookeeper" {
   # Packer also applies the filter to source_ami.
   source_ami = var.source_ami
   source_ami_filter {
-    owners      = var.source_ami == "" ? [local.source_owner] : distinct(["self", "amazon", "aws-marketplace", local.source_owner])
+    owners      = var.source_ami == "" ? [local.source_owner] : var.source_owner == "" ? [] : distinct(["self", "amazon", "aws-marketplace", var.source_owner])
     most_recent = true
     filters = {
-      name                = var.source_ami != "" ? "*" : var.source_name != "" ? var.source_name : format(local.source.name, local.debian)
+      name                = var.source_ami != "" ? "*" : var.source_name != "" ? var.source_name : local.source.name
       architecture        = var.architecture
+      root-device-name    = local.root_device
       root-device-type    = "ebs"
       virtualization-type = "hvm"
     }
@@ -66,9 +73,10 @@ source "amazon-ebs" "zookeeper" {
   enable_unlimited_credits    = can(regex("^t(2|3a?|4g)\\.", local.instance_type)) # else a new t3.small has 0.4 vCPUs
   shutdown_behavior           = "terminate"
   subnet_id                   = var.subnet_id
+  security_group_ids          = var.security_group_ids
   associate_public_ip_address = var.connection == "public_ip" ? true : null
   iam_instance_profile        = var.instance_profile
-  user_data                   = var.connection == "session_manager" || var.session_manager ? local.session_manager_agent : null
+  user_data                   = var.connection == "session_manager" ? local.user_data : null
   run_tags                    = local.run_tags
   run_volume_tags             = local.run_tags
   metadata_options {
@@ -77,7 +85,7 @@ source "amazon-ebs" "zookeeper" {
     http_put_response_hop_limit = 1
   }
   launch_block_device_mappings {
-    device_name           = local.source.root
+    device_name           = local.root_device
     volume_type           = "gp3"
     volume_size           = var.root_gib
     encrypted             = true
@@ -86,11 +94,12 @@ source "amazon-ebs" "zookeeper" {
   }
 
   communicator                              = "ssh"
-  ssh_username                              = local.source.user
+  ssh_username                              = var.ssh_username != "" ? var.ssh_username : local.source.user
   ssh_interface                             = var.connection
   ssh_timeout                               = "10m"
-  temporary_key_pair_type                   = "ed25519"
-  temporary_security_group_source_public_ip = var.connection == "public_ip"
+  ssh_handshake_attempts                    = 20 # refused logins, as with a wrong ssh_username
+  temporary_key_pair_type                   = var.ssh_key_type
+  temporary_security_group_source_public_ip = var.connection == "public_ip" && length(var.security_group_ids) == 0
 
   # The image.
   ami_name           = local.name
@@ -100,6 +109,8 @@ source "amazon-ebs" "zookeeper" {
   imds_support       = "v2.0"
   ena_support        = true
   ami_users          = var.users
+  ami_org_arns       = [for arn in var.organizations : arn if !can(regex(":ou/", arn))]
+  ami_ou_arns        = [for arn in var.organizations : arn if can(regex(":ou/", arn))]
   snapshot_users     = var.users
   ami_regions        = var.copy_regions
   region_kms_key_ids = { for region in var.copy_regions : region => lookup(var.copy_kms_key_ids, region, "") }
@@ -122,8 +133,13 @@ build {
     ]
   }
 
+  # bash reads each script, because a hardened base mounts /tmp with noexec.
   provisioner "shell" {
-    inline = ["mkdir --mode=0700 ${local.remote} ${local.remote}/own"]
+    execute_command = "bash -e {{ .Path }}"
+    inline = [
+      "sudo --non-interactive true || { echo \"image: FAILED: $(whoami) may not use sudo without a password: set ssh_username\" >&2; exit 1; }",
+      "mkdir --mode=0700 ${local.remote} ${local.remote}/before ${local.remote}/own",
+    ]
   }
   provisioner "file" {
     sources = [
@@ -139,6 +155,10 @@ build {
     destination = "${local.remote}/own"
   }
   provisioner "file" {
+    sources     = var.scripts_before == "" ? [] : ["${abspath(var.scripts_before)}/"]
+    destination = "${local.remote}/before"
+  }
+  provisioner "file" {
     source      = local.payload
     destination = "${local.remote}/"
     generated   = true
@@ -148,30 +168,41 @@ build {
     scripts = [for script in sort(fileset(abspath("${path.root}/provision"), "[0-9]*.sh")) : "${path.root}/provision/${script}"]
     # The variables are in a file, because everyone on the builder can read its command lines, and a proxy's URL may have a password.
     use_env_var_file = true
-    execute_command  = "chmod +x {{ .Path }}; sudo sh -c '. {{ .EnvVarFile }}; exec {{ .Path }}'"
+    execute_command  = "sudo bash -c '. {{ .EnvVarFile }}; exec bash {{ .Path }}'"
     environment_vars = [
       "IMAGE=${local.remote}",
       "ZOOKEEPER_VERSION=${var.zookeeper_version}",
       "ZOOKEEPER_SHA512=${var.zookeeper_sha512}",
       "ZOOKEEPER_KEY=${var.zookeeper_key}",
-      "JAVA_VERSION=${var.java_version}",
+      "JAVA_VERSION=${local.java_version}",
       "ZKBOOT_VERSION=${local.zkboot_version}",
       "REVISION=${var.revision}",
       "SESSION_MANAGER=${var.session_manager}",
+      "AGENT_URL=${local.agent_url}",
+      "KEEP_TIME_SERVICE=${var.keep_time_service}",
+      "CHECK_FIREWALL=${var.check_firewall}",
+      "no_proxy=${local.no_proxy}",
       "http_proxy=${var.http_proxy}",
       "https_proxy=${var.http_proxy}",
     ]
+  }
+
+  provisioner "file" {
+    direction   = "download"
+    source      = "/usr/share/zkboot/image.cdx.json"
+    destination = "${dirname(local.manifest)}/${local.name}.cdx.json"
   }
 
   post-processor "manifest" {
     output     = local.manifest
     strip_path = true
     custom_data = {
-      name         = local.name
-      architecture = var.architecture
-      zookeeper    = var.zookeeper_version
-      zkboot       = local.zkboot_version
-      revision     = var.revision
+      name              = local.name
+      architecture      = var.architecture
+      zookeeper         = var.zookeeper_version
+      zkboot            = local.zkboot_version
+      revision          = var.revision
+      bill_of_materials = "${local.name}.cdx.json"
     }
   }
 }

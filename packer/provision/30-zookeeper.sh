@@ -14,12 +14,9 @@ fi
 
 if [ -e "$tarball.asc" ]; then
     step "the tarball's signature"
-    scratch=$(mktemp --directory)
-    list_packages >"$scratch/before"
-    install_packages gpg
-    "$IMAGE/provision/verify-signature" "$tarball" "$tarball.asc" "$IMAGE/ami/KEYS" "$ZOOKEEPER_KEY"
-    purge_what_came_since "$scratch/before"
-    rm -rf "$scratch"
+    if has gpg; then install_for_now; else install_for_now "$gpg_package"; fi
+    bash "$IMAGE/provision/verify-signature" "$tarball" "$tarball.asc" "$IMAGE/ami/KEYS" "$ZOOKEEPER_KEY"
+    remove_again
 else
     echo "there is no signature: only the tarball's SHA-512 was checked"
 fi

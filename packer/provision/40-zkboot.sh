@@ -6,10 +6,8 @@ home=/opt/zkboot
 pip=("$home/bin/python" -m pip --quiet --disable-pip-version-check --no-input install --no-cache-dir --no-compile --no-index)
 
 step "creating a virtual environment"
-before=$(mktemp)
-list_packages >"$before"
-install_packages python3-venv
-python3 -m venv "$home"
+install_for_now "${venv_packages[@]}"
+"$python" -m venv "$home"
 
 step "installing zkboot's dependencies, and checking their hashes"
 "${pip[@]}" --require-hashes --find-links "$IMAGE/ami/wheels" --requirement "$IMAGE/ami/node.txt"
@@ -19,8 +17,8 @@ step "installing zkboot $ZKBOOT_VERSION"
 
 step "removing what only the installation needed"
 "$home/bin/python" -m pip --quiet uninstall --yes pip
-purge_what_came_since "$before"
-rm -f "$before" "$home"/bin/[Aa]ctivate*
+remove_again
+rm -f "$home"/bin/[Aa]ctivate*
 
 step "compiling byte code"
 # zkboot cannot write it later, because the units mount /opt read-only. Without time stamps, the same sources give the same bytes.

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the files of packer/files/: units, and settings for the kernel, the clock, the network and the journal.
+# Installs the files of packer/files/: units, and settings for the kernel, the network and the journal.
 # shellcheck source=common.sh
 . "$IMAGE/provision/common.sh"
 files=$IMAGE/files
@@ -13,19 +13,18 @@ install -D --mode=0644 "$files/cloud-init-local.conf" /etc/systemd/system/cloud-
 install -D --mode=0644 "$files/cloud-final.conf" /etc/systemd/system/cloud-final.service.d/90-zkboot.conf
 install -D --mode=0644 "$files/tmpfiles.conf" /etc/tmpfiles.d/zkboot.conf
 
-step "kernel, journal, network, time"
+step "kernel, journal, network"
 install -D --mode=0644 "$files/sysctl.conf" /etc/sysctl.d/90-zkboot.conf
 install -D --mode=0644 "$files/journald.conf" /etc/systemd/journald.conf.d/90-zkboot.conf
 install -D --mode=0644 "$files/resolved.conf" /etc/systemd/resolved.conf.d/90-zkboot.conf
-install -D --mode=0644 "$files/chrony.conf" /etc/chrony/chrony.conf
-systemctl --quiet enable chrony.service
 
 step "writing the image's versions"
 install -D --mode=0644 --target-directory=/usr/share/doc/zkboot "$IMAGE/LICENSE" "$IMAGE/NOTICE"
-install --directory /usr/share/zkboot
+install -D --mode=0644 --target-directory=/usr/share/zkboot "$files/image.openvex.json"
 cat >/usr/share/zkboot/image <<END
 ZKBOOT_VERSION=$ZKBOOT_VERSION
 ZKBOOT_REVISION=$REVISION
 ZOOKEEPER_VERSION=$ZOOKEEPER_VERSION
 JAVA_VERSION=$JAVA_VERSION
+BUILT=$(date +%s)
 END

@@ -3,29 +3,30 @@
 # shellcheck source=common.sh
 . "$IMAGE/provision/common.sh"
 
-step "removing packages and their lists"
-apt autopurge
-apt clean
-rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/cache/debconf/*-old /var/lib/dpkg/*-old /var/backups/*
+step "removing the lists of packages"
+remove_package_caches
 
-if [ -d /run/systemd/system ]; then
+if booted; then
     step "stopping services that would write files at the shutdown"
-    systemctl --quiet stop chrony.service systemd-random-seed.service
-    systemctl --quiet stop wtmpdb-update-boot.service 2>/dev/null || true
+    systemctl --quiet stop systemd-random-seed.service
+    systemctl --quiet stop "$chrony_unit" wtmpdb-update-boot.service 2>/dev/null || true
     journalctl --relinquish-var
-    if dpkg-query --show amazon-ssm-agent >/dev/null 2>&1; then
+    if has amazon-ssm-agent; then
         # This session may run through the agent, so the agent ends last. If it stays in the image, it forgets this machine's id.
-        end="dpkg --purge amazon-ssm-agent"
-        [ "$SESSION_MANAGER" != true ] || end="systemctl stop amazon-ssm-agent"
-        systemd-run --quiet --remain-after-exit --property="ExecStop=/bin/sh -c '$end; rm -rf /var/lib/amazon /var/log/amazon'" true
+        end="systemctl stop amazon-ssm-agent; rm -rf /var/lib/amazon/ssm /var/log/amazon/ssm"
+        ! agent_goes || end="$remove_agent; rm -rf /var/lib/amazon/ssm /var/log/amazon/ssm"
+        systemd-run --quiet --remain-after-exit --property="ExecStop=/bin/sh -c '$end'" true
     fi
 fi
 
 step "removing cloud-init's state"
-if command -v cloud-init >/dev/null; then
+if [[ $(cloud-init clean --help) == *--configs* ]]; then
     cloud-init clean --logs --seed --configs all
-    rm -rf /var/lib/cloud/*
+else
+    cloud-init clean --logs --seed
+    rm -f /etc/netplan/50-cloud-init.yaml /etc/network/interfaces.d/50-cloud-init /etc/systemd/network/10-cloud-init-*.network
 fi
+rm -rf /var/lib/cloud/*
 
 step "removing the machine's identity"
 rm -f /etc/ssh/ssh_host_* /etc/hostname /var/lib/dbus/machine-id /var/lib/systemd/random-seed /var/lib/systemd/credential.secret

@@ -1,11 +1,11 @@
 # Functions for the provisioning scripts, which all read this file first. `step` names the next step. If a command fails, the error
-# names the step and the command.
+# names the step and the command. What differs between distributions is in families/.
 # shellcheck shell=bash
 set -Eeuo pipefail
 umask 022
 trap 'echo "image: FAILED: $now (${BASH_SOURCE[0]##*/} line $LINENO: $BASH_COMMAND)" >&2' ERR
 
-export DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8
+export LC_ALL=C.UTF-8 PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin
 now="starting ${0##*/}"
 
 step() {
@@ -13,24 +13,52 @@ step() {
     echo "== $now"
 }
 
-# apt-get without questions and progress bars. It waits if another program holds apt's lock.
-apt() {
-    apt-get --yes --quiet --quiet --option DPkg::Lock::Timeout=300 --option Dpkg::Use-Pty=0 --option Dpkg::Options::=--force-confold "$@"
+# End the build with a sentence that says what to do.
+refuse() {
+    echo "image: FAILED: $*" >&2
+    exit 1
 }
 
-# Install Debian packages, without the packages that they only recommend.
-install_packages() {
-    apt install --no-install-recommends "$@"
+# Whether systemd runs. It does not in an emulator of another architecture.
+booted() { [ -d /run/systemd/system ]; }
+
+has() { command -v "$1" >/dev/null; }
+
+# run_own_scripts FOLDER: run the operator's scripts in the order of their names.
+run_own_scripts() {
+    local script
+    cd "$1"
+    for script in *.sh; do
+        [ -e "$script" ] || continue
+        step "your script $script"
+        bash "./$script"
+    done
 }
 
-# List the installed packages, for `purge_what_came_since`.
-list_packages() {
-    dpkg-query --show --showformat='${Package}\n' | sort
+# install_for_now PACKAGE...: install packages that `remove_again` removes, with all that came with them.
+install_for_now() {
+    installed_before=$(list_packages | cut -f 1 | sort)
+    [ $# = 0 ] || install_packages "$@"
 }
 
-# purge_what_came_since FILE: remove the packages that are not in FILE, which is an earlier list from list_packages.
-purge_what_came_since() {
+remove_again() {
     local came
-    mapfile -t came < <(list_packages | comm -13 "$1" -)
-    [ ${#came[@]} = 0 ] || apt purge "${came[@]}"
+    mapfile -t came < <(list_packages | cut -f 1 | sort | comm -13 <(echo "$installed_before") -)
+    [ ${#came[@]} = 0 ] || remove_packages "${came[@]}"
 }
+
+# The build installs the agent of Session Manager only if the base has none, and then leaves this file.
+our_agent=/run/zkboot-agent
+
+# Whether the agent is there only for Packer's connection.
+agent_goes() { [ -e "$our_agent" ] && [ "$SESSION_MANAGER" != true ]; }
+
+# shellcheck source=/dev/null
+system=$(. /etc/os-release && echo "$ID-${VERSION_ID-} ${ID_LIKE-}")
+case $system in
+amzn-2023\ *) family=amazon ;;
+*debian*) family=debian ;;
+*) family= ;;
+esac
+# shellcheck source=families/debian.sh
+[ -z "$family" ] || . "$IMAGE/provision/families/$family.sh"

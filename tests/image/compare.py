@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 # Files that may differ, each as a pattern of the path, with the reason.
 EXCLUDED = {
+    r"usr/share/zkboot/image": "it has the time of the build",
     r"opt/zookeeper-[^/]+/zookeeper\.jsa": "the JVM's own memory: random addresses, classes as threads loaded them",
     r"etc/ssl/certs/java/cacerts": "keytool's store holds the moment at which each certificate was added",
 }

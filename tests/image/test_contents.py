@@ -41,6 +41,8 @@ COPIES = {
     "zkboot-stream.service": "etc/systemd/system/zkboot-stream.service",
     "zkboot-metrics.service": "etc/systemd/system/zkboot-metrics.service",
     "zkboot-volume.service": "etc/systemd/system/zkboot-volume.service",
+    "zkboot-firewall.service": "etc/systemd/system/zkboot-firewall.service",
+    "image.openvex.json": "usr/share/zkboot/image.openvex.json",
     "zkboot-volume": "usr/local/sbin/zkboot-volume",
     "zkCli.sh": "usr/local/bin/zkCli.sh",
     "cloud-final.conf": "etc/systemd/system/cloud-final.service.d/90-zkboot.conf",

@@ -23,7 +23,9 @@ STEPS = sorted(PROVISION.glob("[0-9]*.sh"))
 SCRIPTS = [
     path for path in sorted(PACKER.rglob("*")) if path.is_file() and path.read_bytes()[:20].startswith(b"#!/usr/bin/env bash")
 ]
-SHELL = [*SCRIPTS, PROVISION / "common.sh", *sorted((ROOT / "tests/setup").iterdir()), ROOT / ".ci/run"]
+FAMILIES = sorted((PROVISION / "families").iterdir())
+READ = [PROVISION / "common.sh", PROVISION / "checks.sh", *FAMILIES]
+SHELL = [*SCRIPTS, *READ, *sorted((ROOT / "tests/setup").iterdir()), ROOT / ".ci/run"]
 CHOSEN = {"TARBALL": "", "SHA512": "0" * 128, "SIGNATURE": "none", "KEYS": ""}
 
 
@@ -43,6 +45,16 @@ def test_each_step_is_numbered_strict_and_named() -> None:
         assert '. "$IMAGE/provision/common.sh"\n' in path.read_text(), path
         assert os.access(path, os.X_OK), path
     assert "set -Eeuo pipefail" in (PROVISION / "common.sh").read_text()
+
+
+def test_each_family_defines_the_same_names_and_only_a_family_names_a_package_manager() -> None:
+    debian, amazon = (
+        set(re.findall(r"^(\w+)(?:=|\(\))", (PROVISION / f"families/{name}.sh").read_text(), re.MULTILINE))
+        for name in ("debian", "amazon")
+    )
+    assert debian - {"apt"} == amazon - {"dnf"}
+    others = (*PROVISION.glob("*.sh"), *PACKER.glob("*.hcl"), *(PACKER / "files").iterdir())
+    assert [path.name for path in others if re.search(r"\b(apt|dpkg|dnf|rpm)\b", path.read_text())] == []
 
 
 def test_a_step_that_fails_is_named_with_its_command(tmp_path: Path) -> None:
@@ -215,6 +227,21 @@ def test_the_next_build_needs_no_download(site: Site, tmp_path: Path) -> None:
     for path in site.folder.iterdir():
         path.unlink()
     assert site.fetched(tmp_path / "to") == ["right", "signature", "keys"]
+
+
+@pytest.mark.parametrize("proxy_has_it", [True, False])
+def test_the_agent_comes_through_the_proxy_or_else_directly(site: Site, proxy_has_it: bool) -> None:
+    """The site is the proxy too: it takes the whole URL of a request for the path of a file."""
+    url = f"{site.url}/agent.deb"
+    (site.folder / "agent.deb").write_text("directly")
+    if proxy_has_it:
+        (site.folder / url).parent.mkdir(parents=True)
+        (site.folder / url).write_text("through the proxy")
+    script = f'set -eu; . {PROVISION}/families/debian.sh; snap() {{ :; }}; apt() {{ cat "$2"; }}; install_agent 2>/dev/null'
+    done = run(
+        "bash", "-c", script, env={"PATH": os.environ["PATH"], "AGENT_URL": url, "http_proxy": site.url, "https_proxy": site.url}
+    )
+    assert (done.returncode, done.stdout) == (0, "through the proxy" if proxy_has_it else "directly")
 
 
 def fetch(folder: Path, **chosen: str) -> "subprocess.CompletedProcess[str]":

@@ -1,5 +1,6 @@
 """The template, checked by the real Packer: its form, each choice of an operator, and each value that it must refuse."""
 
+import base64
 import json
 import os
 import re
@@ -12,16 +13,18 @@ from tests.image.tools import PACKER, ROOT, need, run
 
 SUBNET, IMAGE = "subnet-0123456789abcdef0", "ami-0123456789abcdef0"
 KEY = "arn:aws:kms:eu-central-1:123456789012:key/12345678-1234-1234-1234-123456789012"
+ORGANIZATIONS = "arn:aws:organizations::123456789012:"
 CHOICES = {
     "nothing chosen": {},
     "arm64": {"architecture": "arm64"},
     "a private build": {"connection": "private_ip", "subnet_id": SUBNET, "http_proxy": "http://10.0.0.2:3128"},
     "ubuntu": {"distribution": "ubuntu", "session_manager": True},
+    "amazon": {"distribution": "amazon", "architecture": "arm64", "connection": "session_manager", "instance_profile": "builder"},
     "session manager": {"connection": "session_manager", "subnet_id": SUBNET, "instance_profile": "builder"},
-    "session manager in the image": {"session_manager": True},
     "shared and copied": {
         "kms_key_id": KEY,
         "users": ["123456789012", "210987654321"],
+        "organizations": [f"{ORGANIZATIONS}organization/o-a1b2c3d4e5", f"{ORGANIZATIONS}ou/o-a1b2c3d4e5/ou-ab12-c3d4e5f6"],
         "copy_regions": ["eu-west-1", "us-gov-west-1"],
         "copy_kms_key_ids": {"eu-west-1": "alias/image", "us-gov-west-1": "alias/image"},
         "tags": {"Team": "data"},
@@ -33,7 +36,15 @@ CHOICES = {
         "zookeeper_sha512": "0" * 128,
         "zookeeper_signature": "none",
     },
-    "scripts of one's own": {"scripts": str(PACKER / "provision")},
+    "a company's base": {
+        "source_ami": IMAGE,
+        "ssh_username": "company",
+        "ssh_key_type": "rsa",
+        "root_device": "/dev/sda1",
+        "security_group_ids": ["sg-0123456789abcdef0"],
+        "scripts": str(PACKER / "provision"),
+        "scripts_before": str(PACKER / "provision"),
+    },
     "an emulator": {"endpoint": "http://10.77.0.2:4566", "skip_region_validation": True, "instance_type": "m7i-flex.large"},
 }
 # A wrong value for each variable that can be wrong, and the expected message.
@@ -41,20 +52,26 @@ REFUSED = {
     "architecture": ("amd64", 'must be "x86_64" or "arm64"'),
     "connection": ("ssm", 'must be "public_ip", "private_ip" or "session_manager"'),
     "copy_regions": (["everywhere"], "copy_regions must be names of regions"),
-    "distribution": ("fedora", 'must be "debian" or "ubuntu"'),
+    "distribution": ("fedora", 'must be "debian", "debian-12", "ubuntu" or "amazon"'),
     "deprecate_days": (-1, "must be a whole number from 0 to 3650"),
     "endpoint": ("ec2.example", "http://... or https://..."),
     "http_proxy": ("10.0.0.2:3128", "http_proxy must be"),
     "instance_type": ("small", "instance_type must be"),
-    "java_version": (17, "java_version must be 21 or 25"),
+    "java_version": (11, "java_version must be 0, 17, 21 or 25"),
     "kms_key_id": ("my key", "kms_key_id must be"),
     "name_prefix": ("My images", "name_prefix must be"),
+    "organizations": (["o-a1b2c3d4e5"], "organizations must be ARNs"),
     "region": ("Frankfurt", "region must be a region's name"),
     "revision": ("a b", "revision must be 1 to 80"),
+    "root_device": ("xvda", "root_device must be"),
     "root_gib": (2.5, "must be a whole number from 4 to 16384"),
-    "scripts": ("/nowhere/at/all", "a folder with at least one file *.sh"),
+    "scripts": ("/nowhere/at/all", 'scripts must be "" or a folder with at least one file *.sh'),
+    "scripts_before": ("/nowhere/at/all", "scripts_before must be"),
+    "security_group_ids": (["builder"], "security_group_ids must be"),
     "source_ami": ("debian", "source_ami must be"),
     "source_owner": ("debian", "source_owner must be"),
+    "ssh_key_type": ("dsa", "ssh_key_type must be"),
+    "ssh_username": ("a b", "ssh_username must be"),
     "subnet_id": ("10.0.0.0/24", "subnet_id must be"),
     "users": (["alice"], "must be account ids of 12 digits"),
     "zookeeper_key": ("andor", "zookeeper_key must be a key's full fingerprint"),
@@ -66,8 +83,10 @@ REFUSED = {
 # Every value of these variables is valid.
 FREE = {
     "check",
+    "check_firewall",
     "copy_kms_key_ids",
     "instance_profile",
+    "keep_time_service",
     "manifest",
     "session_manager",
     "skip_region_validation",
@@ -112,6 +131,21 @@ def test_it_is_built_where_terraform_looks_for_it(packer: str, told: dict[str, s
 def test_the_agent_of_session_manager_is_fetched_in_its_region(packer: str, region: str, host: str) -> None:
     told = run(packer, "inspect", PACKER, env={**os.environ, "AWS_REGION": region}).stdout
     assert f"https://s3.{region}.{host}/amazon-ssm-{region}/latest/debian_amd64/amazon-ssm-agent.deb" in told
+
+
+@pytest.mark.parametrize(("proxy", "used"), [("http://proxy.example:3128", True), ("http://me:secret@proxy.example:3128", False)])
+@pytest.mark.slow
+def test_the_builders_user_data_has_the_proxy_but_never_its_password(packer: str, proxy: str, used: bool) -> None:
+    asked = subprocess.run(
+        [packer, "console", f"-var=http_proxy={proxy}", "-var=region=eu-west-1", PACKER],
+        input="base64encode(local.user_data)\n",
+        capture_output=True,
+        text=True,
+        check=True,
+    )
+    script = base64.b64decode(asked.stdout).decode()
+    assert (proxy in script, "secret" in script) == (used, False)
+    assert script.startswith("#!/bin/bash\n") and run("bash", "-n", "-c", script).returncode == 0
 
 
 def test_each_wrong_value_is_refused_by_name(packer: str, tmp_path: Path) -> None:

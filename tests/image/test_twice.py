@@ -9,19 +9,19 @@ from tests.image.compare import differences
 from tests.image.conftest import mounted
 from tests.image.tools import need
 from tests.lab.full import base
-from tests.lab.full.image import build
+from tests.lab.full.image import build, source_of
 
 
 @pytest.mark.long
 def test_a_second_build_holds_the_same_files(image: Path, tmp_path: Path) -> None:
     need("packer")
-    root = base.ensure(print)
+    source = source_of(base.PLAIN, print)
     own = tmp_path / "provision"  # the name of a folder of the image's own
     own.mkdir()
     (own / "10-ours.sh").write_text("install -D beside.key /home/ops/.ssh/authorized_keys\n")
     (own / "beside.key").write_text("a key\n")
-    build(root, tmp_path, print, "-var", f"scripts={own}")
+    build(source, tmp_path, print, "-var", f"scripts={own}")
     assert (tmp_path / "disk/home/ops/.ssh/authorized_keys").read_text() == "a key\n"
     shutil.rmtree(tmp_path / "disk/home/ops")  # all else is the same
-    with mounted((root, tmp_path / "disk")) as second:
+    with mounted((*source.layers, tmp_path / "disk")) as second:
         assert differences(image, second) == []

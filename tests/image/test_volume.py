@@ -199,3 +199,16 @@ def test_the_log_has_a_volume_of_its_own(with_a_log_disk: None, instance: Callab
     assert told[-2:] == ["log-volume.conf", "volume.conf"]
     assert "attach the log volume under this name" in instance("vol0a", "rm /dev/sdg; ! $volume 2>&1")[-1]
     assert "detach all but the data volume" in instance("vol0a", "export log_volume=; ! $volume 2>&1")[-1]
+
+
+def test_a_volume_of_the_base_image_is_left_alone(with_a_log_disk: None, instance: Callable[[str, str], list[str]]) -> None:
+    """The second disk is not the log volume here. The base has mounted it, or only attached it."""
+    bases = "export log_volume=; mv /dev/sdg /dev/sdh"
+    mounted = f"{bases}; mkfs.ext4 -q /dev/sdh; mkdir /var/lib/audit; mount /dev/sdh /var/lib/audit"
+    named = f"{bases}; ln -s $(readlink /dev/disk/by-id/*vol0a) /dev/sdf"
+    for base in (named, mounted):
+        assert "_vol0a is mounted" in instance("vol0a", f"{base}; $volume")[-1]
+    assert (
+        "attach the data volume"
+        in instance("vol0a", f"{mounted.replace('-q', '-qF')}; rm /dev/disk/by-id/*vol0a; ! $volume 2>&1")[-1]
+    )

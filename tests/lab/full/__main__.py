@@ -12,6 +12,7 @@ import sys
 
 from tests.lab.__main__ import HELP
 from tests.lab.errors import LabError
+from tests.lab.full.base import BASES
 from tests.lab.isolation import isolate
 from tests.lab.machines import CHECKOUT
 
@@ -25,9 +26,11 @@ def main() -> int:
     run = commands.add_parser("run", help="build the image unless it is cached, launch three, tell the stories")
     run.add_argument("--keep", action="store_true", help="leave it running at the end, until Ctrl-C or `down`")
     run.add_argument("--only", default="", help="these stories alone, by name, with commas (none: an ensemble and nothing else)")
-    commands.add_parser("image", help="build the image unless it is cached")
+    build = commands.add_parser("image", help="build the image unless it is cached")
     check = commands.add_parser("check", help="make aws-check in the lab; all further arguments are those of tests.aws_check")
     check.add_argument("--ami", choices=["ready"], help="take the lab's image of this checkout; without it, the check builds one")
+    for command in (run, build, check):
+        command.add_argument("--base", choices=BASES, default="debian", help="what the image is built from (debian)")
     commands.add_parser("down", help="end the lab, however it was left, and clean up after it")
     region = commands.add_parser(
         "region",
@@ -62,7 +65,7 @@ def run(options: argparse.Namespace) -> int:
     try:
         from tests.lab.full.tell import tell
 
-        return 0 if tell(options.only, options.keep) else 1
+        return 0 if tell(options.only, options.keep, BASES[options.base]) else 1
     except KeyboardInterrupt:
         print("\nstopped: the region, its instances and all that ran on them; nothing else was touched")
         return INTERRUPTED
@@ -72,7 +75,7 @@ def image(options: argparse.Namespace) -> int:
     set_up()
     from tests.lab.full.image import ensure
 
-    print(ensure(print).layers[-1])
+    print(ensure(print, chosen=BASES[options.base]).layers[-1])
     return 0
 
 
@@ -84,7 +87,7 @@ def check(options: argparse.Namespace) -> int:
     try:
         from tests.lab.full.check import check
 
-        return check(options.arguments, options.ami == "ready")
+        return check(options.arguments, options.ami == "ready", BASES[options.base])
     except KeyboardInterrupt:
         return INTERRUPTED
 

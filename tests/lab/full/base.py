@@ -1,4 +1,4 @@
-"""The lab's replacement for Debian's own AMI: a Debian 13 root folder. mmdebstrap makes it once, and the cache keeps it.
+"""The lab's replacement for Debian's own AMIs: a root folder for each release. mmdebstrap makes it once, and the cache keeps it.
 
 Debian's cloud image contains the same and a kernel. A file of the lab tells cloud-init that the datasource is EC2's, and that a
 container provides network and udev.
@@ -10,8 +10,9 @@ import os
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
+from typing import NamedTuple
 
 from tests.cache import CACHE
 from tests.lab.errors import NotPossibleHere
@@ -40,10 +41,26 @@ FILES = {
     "etc/cloud/cloud.cfg.d/95_lab.cfg": CLOUD_INIT,
     "etc/hosts": "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n",
     "etc/machine-id": "",
-    "etc/apt/sources.list.d/debian.sources": apt.sources(apt.IN_THE_LAB, RELEASE),
 }
 LINKS = {"etc/resolv.conf": "../run/systemd/resolve/stub-resolv.conf"}
 GONE = ("etc/hostname", "var/lib/dbus/machine-id", "etc/apt/sources.list", "etc/apt/apt.conf.d/99mmdebstrap")
+
+
+class Base(NamedTuple):
+    """An image to build from. `variables` is what an operator tells Packer about it."""
+
+    release: str
+    version: int
+    variables: Mapping[str, str]
+    hardened: bool = False  # by tests.lab.full.hardened; it then belongs to a company's own account
+
+
+PLAIN = Base(RELEASE, 13, {})
+BASES = {
+    "debian": PLAIN,
+    "debian-12": Base("bookworm", 12, {"distribution": "debian-12"}),
+    "hardened": Base(RELEASE, 13, {"ssh_username": "company", "keep_time_service": "true"}, hardened=True),
+}
 
 
 def cache() -> Path:
@@ -51,16 +68,20 @@ def cache() -> Path:
     return CACHE
 
 
-def ensure(tell: Callable[[str], None], architecture: Architecture = X86) -> Path:
+def ensure(tell: Callable[[str], None], architecture: Architecture = X86, base: Base = PLAIN) -> Path:
     """Return the root folder, and make it if it does not exist. Raises NotPossibleHere with the last output of mmdebstrap."""
-    inputs = repr((RELEASE, PACKAGES, FILES, LINKS, GONE, apt.leniency(), architecture.name))
-    folder = cache() / f"debian-13-{hashlib.sha256(inputs.encode()).hexdigest()[:12]}"
+    inputs = repr((base.release, PACKAGES, _files(base), LINKS, GONE, apt.leniency(), architecture.name))
+    folder = cache() / f"debian-{base.version}-{hashlib.sha256(inputs.encode()).hexdigest()[:12]}"
     with locked(folder):
         if not folder.exists():
-            tell(f"making a Debian 13 root with mmdebstrap in {folder} (minutes, once)")
+            tell(f"making a Debian {base.version} root with mmdebstrap in {folder} (minutes, once)")
             with outside():
-                _make(folder, architecture)
+                _make(folder, architecture, base)
     return folder
+
+
+def _files(base: Base) -> dict[str, str]:
+    return FILES | {"etc/apt/sources.list.d/debian.sources": apt.sources(apt.IN_THE_LAB, base.release)}
 
 
 class locked:
@@ -77,16 +98,18 @@ class locked:
         os.close(self._held)
 
 
-def _make(folder: Path, architecture: Architecture) -> None:
+def _make(folder: Path, architecture: Architecture, base: Base) -> None:
     with tempfile.TemporaryDirectory(prefix="zkboot-lab-") as work:
         sources = Path(work) / "debian.sources"
-        sources.write_text(apt.sources(apt.mirrors(), RELEASE))
+        sources.write_text(apt.sources(apt.mirrors(), base.release))
         part = folder.with_name(folder.name + ".part")
         shutil.rmtree(part, ignore_errors=True)
         command = [*architecture.prefix, "mmdebstrap", "--quiet", "--variant=minbase", "--mode=root", "--skip=check/qemu"]
         command += [f"--architectures={architecture.debian}", f"--include={','.join(PACKAGES)}"]
         command += [f"--aptopt={line.rstrip(';')}" for line in apt.leniency()]
-        done = subprocess.run([*command, RELEASE, str(part), str(sources)], capture_output=True, text=True, cwd="/", check=False)
+        done = subprocess.run(
+            [*command, base.release, str(part), str(sources)], capture_output=True, text=True, cwd="/", check=False
+        )
     if done.returncode:
         shutil.rmtree(part, ignore_errors=True)
         raise NotPossibleHere(f"mmdebstrap failed ({done.returncode}):\n" + "\n".join(done.stderr.splitlines()[-15:]))
@@ -94,7 +117,7 @@ def _make(folder: Path, architecture: Architecture) -> None:
     for name in GONE:
         (part / name).unlink(missing_ok=True)
     leniency = {"etc/apt/apt.conf.d/95lab": "\n".join(apt.leniency()) + "\n"} if apt.leniency() else {}
-    for name, text in (FILES | leniency).items():
+    for name, text in (_files(base) | leniency).items():
         (part / name).unlink(missing_ok=True)
         (part / name).parent.mkdir(parents=True, exist_ok=True)
         (part / name).write_text(text)

@@ -47,19 +47,19 @@ def environment(region: FullRegion) -> dict[str, str]:
     }
 
 
-def check(arguments: Sequence[str], ready: bool = False) -> int:
+def check(arguments: Sequence[str], ready: bool = False, chosen: base.Base = base.PLAIN) -> int:
     """Run the check with these arguments, and return its exit code.
 
     It builds its image with Packer, as in AWS. With `ready`, it takes the lab's image.
     """
-    golden = image.ensure(print) if ready else None
-    root = base.ensure(print)
+    golden = image.ensure(print, chosen=chosen) if ready else None
+    source = image.source_of(chosen, print)
     region = FullRegion(golden)
     with region, ExitStack() as stack:
         if golden is None:
             # The agent of Systems Manager comes from AWS, and the lab does its work.
-            chosen = [*stack.enter_context(image.building(region, root, print)), "-var", "session_manager=false"]
-            given = [f"--packer={shlex.join(chosen)}"]
+            own = image.words({**chosen.variables, "session_manager": "false"})
+            given = [f"--packer={shlex.join([*stack.enter_context(image.building(region, source, print)), *own])}"]
         else:
             given = ["--ami", region.register(golden)]
         return play(region, [*given, *arguments])

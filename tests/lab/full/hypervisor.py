@@ -27,7 +27,10 @@ LOOK_EVERY = 0.5  # seconds; signals and ended processes wake the loop at once
 DISKS = "/dev/disk/by-id/nvme-Amazon_Elastic_Block_Store_"
 VOLUME = "volume.img"
 LOG_VOLUME = "log.img"
-LOG_DEVICE = "/dev/sdg"  # udev makes this link on a real instance
+DATA_DEVICE, LOG_DEVICE = "/dev/sdf", "/dev/sdg"  # udev makes these links on a real instance
+# A base image with this unit has a second volume of its own, which is empty at each launch.
+BASE_UNIT, BASE_VOLUME, BASE_DEVICE = "etc/systemd/system/var-log-audit.mount", "base.img", "/dev/sdh"
+FIREWALLS = ("usr/sbin/ufw", "usr/sbin/firewalld")  # these need the right to change the instance's own network
 # Which program logs in which unit.
 FOLLOWED = {"zkboot-volume.service": "zkboot-volume", "zkboot-recover.service": "zkboot", "zkboot-shutdown.service": "zkboot"}
 # The container's process joins its cgroup. The kernel kills it when this process ends.
@@ -64,12 +67,18 @@ class Hypervisor:
         subprocess.run(["mount", "-t", "overlay", "-o", options, self.spec["name"], str(self.root / "merged")], check=True)
 
     def attach(self) -> list[str]:
-        """Attach the data volume and the log volume, if they exist, under the names that an instance in EC2 sees."""
+        """Attach the volumes that exist, under the names that an instance in EC2 sees."""
+        if (self.root / "merged" / BASE_UNIT).exists() and not (self.root / BASE_VOLUME).exists():
+            subprocess.run(["mkfs.ext4", "-q", str(self.root / BASE_VOLUME), "64M"], check=True, stdout=subprocess.DEVNULL)
         binds = []
-        for name, volume, more in ((VOLUME, "volume", ()), (LOG_VOLUME, "log_volume", (LOG_DEVICE,))):
+        for name, volume, link in (
+            (VOLUME, self.spec["volume"], DATA_DEVICE),
+            (LOG_VOLUME, self.spec["log_volume"], LOG_DEVICE),
+            (BASE_VOLUME, "vol0ba5e", BASE_DEVICE),
+        ):
             if (self.root / name).exists():
                 device, _ = loop.attach(self.root / name)
-                binds += [f"--bind={device}:{place}" for place in (f"{DISKS}{self.spec[volume]}", *more)]
+                binds += [f"--bind={device}:{place}" for place in (f"{DISKS}{volume}", link)]
         return binds
 
     def listen(self) -> int:
@@ -99,6 +108,7 @@ class Hypervisor:
             f"--bind-ro={self.root}/hypervisor:/sys/hypervisor",
             f"--bind-ro={self.root}/firmware.conf:/run/systemd/system/cloud-init-local.service.d/firmware.conf",
             *disks,
+            *(["--capability=CAP_NET_ADMIN"] if any((self.root / "merged" / name).exists() for name in FIREWALLS) else []),
             "--resolv-conf=off",
             "--timezone=off",
             "--link-journal=no",

@@ -8,14 +8,15 @@ import signal
 import subprocess
 import tarfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
 from tests.lab.errors import LabError
-from tests.lab.full import base
+from tests.lab.full import base, hardened
 from tests.lab.full.architectures import X86, Architecture
+from tests.lab.full.base import PLAIN, Base
 from tests.lab.full.ec2 import Image
 from tests.lab.full.proxy import Proxy
 from tests.lab.full.region import FullRegion
@@ -29,25 +30,40 @@ INPUTS = ("packer", "zkboot", "requirements/node.txt", "pyproject.toml", "LICENS
 KEPT_SECONDS = 2 * 86400  # the cache keeps an unused image for so long
 LAST_LINES = 25
 MANIFEST = "ami.json"
+COMPANY = "210987654321"  # the account that owns the hardened base
 
 Tell = Callable[[str], None]
 
 
-def ensure(tell: Tell, architecture: Architecture = X86) -> Image:
+def ensure(tell: Tell, architecture: Architecture = X86, chosen: Base = PLAIN) -> Image:
     """Return the image of this checkout, and build it if the cache does not have it. No region may be open. Raises LabError."""
-    root = base.ensure(tell, architecture)
-    folder = base.cache() / f"image-{state(root.name)}"
+    source = source_of(chosen, tell, architecture)
+    folder = base.cache() / f"image-{state(source.layers[-1].name + ''.join(words(chosen.variables)))}"
     with base.locked(folder):
         if not (folder / "image.json").exists():
             tell("building the image with Packer (a few minutes; again only when packer/ or zkboot/ change)")
             shutil.rmtree(folder, ignore_errors=True)
-            built = build(root, folder, tell, architecture=architecture)
+            built = build(source, folder, tell, *words(chosen.variables))
             (folder / "image.json").write_text(json.dumps(built, indent=1))
             forget_old()
-    os.utime(folder)
-    os.utime(root)
+    for used in (folder, *source.layers):
+        os.utime(used)
     told = json.loads((folder / "image.json").read_text())
-    return Image(told["name"], ACCOUNT, (root, folder / "disk"), told["tags"], architecture)
+    return Image(told["name"], ACCOUNT, (*source.layers, folder / "disk"), told["tags"], architecture)
+
+
+def source_of(chosen: Base, tell: Tell, architecture: Architecture = X86) -> Image:
+    """Return the image of this base. No region may be open."""
+    root = base.ensure(tell, architecture, chosen)
+    if chosen.hardened:
+        return Image("company-base", COMPANY, (root, hardened.ensure(root, tell)), {}, architecture)
+    name = base.NAME.replace(f"{PLAIN.version}-{X86.debian}", f"{chosen.version}-{architecture.debian}")
+    return Image(name, base.OWNER, (root,), {}, architecture)
+
+
+def words(variables: Mapping[str, str]) -> list[str]:
+    """Return the variables as arguments of Packer."""
+    return [part for name, value in variables.items() for part in ("-var", f"{name}={value}")]
 
 
 def state(basis: str) -> str:
@@ -67,14 +83,14 @@ def files() -> Iterator[Path]:
                 yield file
 
 
-def build(root: Path, folder: Path, tell: Tell, *arguments: str, architecture: Architecture = X86) -> dict[str, Any]:
+def build(source: Image, folder: Path, tell: Tell, *arguments: str) -> dict[str, Any]:
     """Let Packer build the image, copy the disk of the new AMI to `folder`, and return the AMI's description.
 
     Packer's manifest goes to `folder` too: build/ami.json is for the images in AWS.
     """
     folder.mkdir(parents=True, exist_ok=True)
     with FullRegion() as region:
-        with building(region, root, tell, architecture) as chosen:
+        with building(region, source, tell) as chosen:
             # In the environment, because the templates of earlier releases would refuse the argument.
             call(["packer/build", *chosen, *arguments], environment(region) | {"PKR_VAR_manifest": str(folder / MANIFEST)}, tell)
         (ami,) = region.client("ec2").describe_images(Filters=[{"Name": "tag-key", "Values": ["zkboot:built"]}])["Images"]
@@ -84,29 +100,26 @@ def build(root: Path, folder: Path, tell: Tell, *arguments: str, architecture: A
 
 
 @contextmanager
-def building(region: FullRegion, root: Path, tell: Tell, architecture: Architecture = X86) -> Iterator[list[str]]:
+def building(region: FullRegion, source: Image, tell: Tell) -> Iterator[list[str]]:
     """Let the region build images inside this block, and yield what Packer must be told for it."""
     with outside():
         call(["packer/prepare"], os.environ, tell)
     tarball = distribution()
-    region.register(Image(base.NAME.replace(X86.debian, architecture.debian), base.OWNER, (root,), {}, architecture))
-    proxy = Proxy(f"{region.network.PREFIX}.0.2", base.cache() / "packages")
+    ami = region.register(source)
     variables = {
         "region": REGION,
-        "architecture": architecture.name,
+        "architecture": source.architecture.name,
+        "source_ami": "" if source.owner == base.OWNER else ami,  # Packer finds Debian's by its name
         "endpoint": region.endpoint,
         "skip_region_validation": "true",
         "connection": "private_ip",
         "subnet_id": region.subnet(),
-        "http_proxy": proxy.url,
         "zookeeper_tarball": str(tarball),
         "zookeeper_sha512": hashlib.sha512(tarball.read_bytes()).hexdigest(),
         "zookeeper_signature": "none",
     }
-    try:
-        yield [part for name, value in variables.items() for part in ("-var", f"{name}={value}")]
-    finally:
-        proxy.close()
+    with Proxy(f"{region.network.PREFIX}.0.2", base.cache() / "packages") as proxy:
+        yield words(variables | {"http_proxy": proxy.url})
 
 
 def environment(region: FullRegion) -> dict[str, str]:
@@ -164,7 +177,7 @@ def nobodys(member: tarfile.TarInfo) -> tarfile.TarInfo:
 
 def forget_old() -> None:
     """Remove images from the cache that no lab has used for days. The instances of a running lab use their image's files."""
-    for pattern in ("image-*", "debian-13-*"):
+    for pattern in ("image-*", "debian-*"):
         for path in base.cache().glob(pattern):
             if path.is_dir() and path.stat().st_mtime < time.time() - KEPT_SECONDS:
                 shutil.rmtree(path)

@@ -14,6 +14,7 @@ from tests.demo.witness import Witness
 from tests.lab.errors import LabError, NotPossibleHere
 from tests.lab.full import image
 from tests.lab.full.apply import SCALE, STACK, Applied
+from tests.lab.full.base import PLAIN, Base
 from tests.lab.full.region import FullRegion
 from tests.lab.full.stories import STORIES, Story
 from tests.lab.group import Group
@@ -39,7 +40,7 @@ class Told(NamedTuple):
     well: bool
 
 
-def tell(only: str, keep: bool) -> bool:
+def tell(only: str, keep: bool, base: Base = PLAIN) -> bool:
     """Build the image, launch the instances and play the stories. Returns whether every story succeeded."""
     # kazoo warns of every lost connection, and these stories lose many connections.
     logging.getLogger("kazoo").setLevel(logging.CRITICAL)
@@ -47,7 +48,8 @@ def tell(only: str, keep: bool) -> bool:
     ends = not keep and (not only or STACK in only.split(","))
     with Narrator(len(chosen) + 2 + ends) as narrator:
         narrator.chapter(1, "The image")
-        golden = image.ensure(narrator.moves if narrator.console.is_terminal else lambda line: narrator.plain(f"  {line}", "dim"))
+        moves = narrator.moves if narrator.console.is_terminal else lambda line: narrator.plain(f"  {line}", "dim")
+        golden = image.ensure(moves, chosen=base)
         narrator.reached(f"{golden.name}")
         with FullRegion(golden) as region:
             try:
