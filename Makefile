@@ -36,8 +36,8 @@ demo: ## Watch an ensemble build and heal itself; KEEP=1 leaves it running
 	@$(RUN) tests.demo $(if $(call on,KEEP),--keep)
 
 .PHONY: lab
-lab: venv zookeeper ## Build the image with Packer, boot three instances and test them (root, Linux); KEEP=1 leaves them running; ONLY=power,scale
-	@$(RUN) tests.lab.full run $(if $(call on,KEEP),--keep) $(call option,--only,ONLY)
+lab: venv zookeeper ## Build the image with Packer, boot three instances and test them (root, Linux); KEEP=1 leaves them running; ONLY=power,scale BASE=hardened
+	@$(RUN) tests.lab.full run $(if $(call on,KEEP),--keep) $(call option,--only,ONLY) $(call option,--base,BASE)
 
 .PHONY: lab-shell
 lab-shell: ## Open a shell in an instance of a running lab: I=1, or the beginning of its id; without I, list the instances
@@ -60,9 +60,10 @@ release: venv ## Build wheel, source archive and bill of materials into dist/
 	@packer/release
 
 .PHONY: ami
-ami: venv ## Build the image in AWS with the variables in image.pkrvars.hcl; Packer also gets ARGS, for example ARGS="-var region=eu-central-1" (packer/README.md)
+ami: ## Build the image in AWS with the variables in image.pkrvars.hcl; Packer also gets ARGS, for example ARGS="-var region=eu-central-1" (packer/README.md)
 	@$(call not_in_lab,ami-check)
-	@$(RUN) tests.aws_check.credentials packer/build $(addprefix -var-file=,$(wildcard image.pkrvars.hcl)) $(ARGS)
+	@packer/tools build/tools
+	@VENV=build/tools build/tools/bin/python packer/login.py packer/build $(addprefix -var-file=,$(wildcard image.pkrvars.hcl)) $(ARGS)
 
 .PHONY: ami-check
 ami-check: venv zookeeper ## Build this checkout's image in the lab, boot three, kill a leader, reboot one (root, Linux)
@@ -71,9 +72,9 @@ ami-check: venv zookeeper ## Build this checkout's image in the lab, boot three,
 AWS_CHECK = $(RUN) $(if $(call on,LAB),tests.lab.full check,tests.aws_check)
 
 .PHONY: aws-check
-aws-check: venv ## Prove it in your own AWS account: says the price, asks, tests, removes all. YES=1 AMI=ami-… TYPE=… ONLY=kill TAGS=Team=data BOUNDARY=arn:…; LAB=1 plays it here
+aws-check: venv ## Prove it in your own AWS account: says the price, asks, tests, removes all. YES=1 AMI=ami-… BASE=amazon TYPE=… ONLY=kill TAGS=Team=data BOUNDARY=arn:…; LAB=1 plays it here
 	@$(AWS_CHECK) $(if $(call on,YES),--yes) $(call option,--ami,AMI) $(call option,--type,TYPE) $(call option,--only,ONLY) \
-	    $(call option,--tags,TAGS) $(call option,--boundary,BOUNDARY) $(call option,--packer,ARGS)
+	    $(call option,--tags,TAGS) $(call option,--boundary,BOUNDARY) $(call option,--base,BASE) $(call option,--packer,ARGS)
 
 .PHONY: aws-clean
 aws-clean: venv ## Show what make aws-check has left in your AWS account, and remove it; YES=1 asks nothing
@@ -147,7 +148,7 @@ bench: venv zookeeper ## Measure zkboot on this machine, compared with doing the
 
 .PHONY: lock
 lock: venv ## Update the lock files from requirements/*.in, with hashes, for Python 3.11 to 3.13
-	@set -e; cd requirements; for name in node dev; do \
+	@set -e; cd requirements; for name in node dev ami; do \
 	    ../$(VENV)/bin/uv pip compile --quiet --no-config --no-cache --upgrade --universal --python-version 3.11 --generate-hashes \
 	        --no-emit-index-url --no-emit-find-links --custom-compile-command "make lock" --output-file $$name.txt $$name.in; \
 	    echo "requirements/$$name.txt"; \

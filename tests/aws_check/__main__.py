@@ -10,7 +10,7 @@ import sys
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from tests.aws_check import credentials
+from packer.login import from_login
 from tests.aws_check.errors import CheckError
 
 INTERRUPTED = 130
@@ -34,6 +34,11 @@ def boundary(text: str) -> str:
     return text
 
 
+def base(text: str) -> list[str]:
+    """Return Packer's arguments for a distribution, an image of a company, or both."""
+    return [f"-var={'source_ami' if word.startswith('ami-') else 'distribution'}={word}" for word in text.split(",")]
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(
         prog="python -m tests.aws_check", description="An ensemble in your own AWS account, tested and removed."
@@ -42,6 +47,9 @@ def main() -> int:
     parser.add_argument("--yes", action="store_true", help="ask no question")
     parser.add_argument("--only", default="", help="these stories alone, by name, with commas")
     parser.add_argument("--ami", default="", help="an image that has Session Manager's agent; without it, one is built")
+    parser.add_argument(
+        "--base", type=base, default=[], help="what to build from: a distribution, an image, or both: amazon,ami-…"
+    )
     parser.add_argument("--type", default="t3.small", help="the type of all instances (t3.small)")
     parser.add_argument("--tags", type=tags, default={}, help="more tags for all that is made: KEY=VALUE, with commas")
     parser.add_argument("--boundary", type=boundary, help="the ARN of the permissions boundary for all roles")
@@ -55,10 +63,10 @@ def main() -> int:
 
     interrupts.catch()
     try:
-        with credentials.from_login():
+        with from_login():
             if options.clean:
                 return 0 if clean(options.yes) else 1
-            packer = [argument for given in options.packer for argument in given]
+            packer = [argument for given in (options.base, *options.packer) for argument in given]
             asked = Asked(options.only, options.ami, options.type, packer, options.yes, options.tags, options.boundary)
             return 0 if check(asked) else 1
     except (CheckError, BotoCoreError, ClientError) as error:

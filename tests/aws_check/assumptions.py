@@ -30,7 +30,8 @@ WELL = "done"
 # cloud-init is still busy for a moment after the server serves. "degraded done" and the warnings are only in the long form.
 BOOTED = (
     "systemctl --failed --plain --no-legend | cut --delimiter=' ' --fields=1; "
-    r"cloud-init status --wait --long | sed --quiet 's/^extended_status: //p; /^\(recoverable_\)\?errors:$/,$p'"
+    "cloud-init status --wait --long | "  # before version 23.4 it has no extended status
+    r"sed --quiet '/^\(extended_\)\?status: /h; /^\(recoverable_\)\?errors:$/,$H; ${x; s/^[a-z_]*: //p}'"
 )
 CLOCK = "chronyc -n sources | grep '^\\^\\*' || echo 'no time source is selected'"
 VOLUME = "findmnt --noheadings --output=SOURCE /var/lib/zookeeper || echo 'no volume of its own'"

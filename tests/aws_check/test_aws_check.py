@@ -234,6 +234,7 @@ def program(folder: Path, name: str, script: str) -> Path:
 @pytest.mark.parametrize(
     ("long", "found"),
     [
+        ("status: done\nboot_status_code: enabled-by-generator\ndetail:\nDataSourceEc2Local", ("done", True)),
         ("status: done\nextended_status: done\nerrors: []\nrecoverable_errors: {}", ("done", True)),
         (
             "status: done\nextended_status: degraded done\nerrors: []\nrecoverable_errors:\nWARNING:\n\t- no such key",

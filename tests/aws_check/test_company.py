@@ -18,6 +18,7 @@ from moto.ec2.exceptions import EC2ClientError
 from moto.ec2.models import ec2_backends
 from moto.ec2.responses import EC2Response
 
+from packer.login import from_login
 from tests.aws_check import before, check, credentials, leftovers, scene, stack, stories
 from tests.aws_check.errors import CheckError
 from tests.aws_check.leftovers import TAG, Item
@@ -62,7 +63,7 @@ def login(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_credentials_of_aws_login(login: None) -> None:
-    with credentials.from_login():
+    with from_login():
         copy = Path(os.environ["AWS_CONFIG_FILE"])
         assert boto3.Session().get_credentials().access_key == ADMIN_KEY
         assert credentials.minutes_left() is None
@@ -159,7 +160,7 @@ def test_the_builder_as_ec2_sees_it(login: None, tmp_path: Path, monkeypatch: py
     for name, file in (("BUILD", "build"), ("CHECKS", "checks")):
         monkeypatch.setattr(stack, name, tmp_path / file)
     monkeypatch.setattr(EC2Response, "run_instances", refuse)
-    with credentials.from_login(), Region() as region, tags.ending():
+    with from_login(), Region() as region, tags.ending():
         monkeypatch.setenv("AWS_ENDPOINT_URL", region.endpoint)
         ec2 = region.client("ec2")
         source = Ec2(tmp_path, print, {}.get).register(ec2_backends[ACCOUNT][REGION], Image(base.NAME, base.OWNER, (), {}))
