@@ -67,6 +67,7 @@ def _with_new_password(options: Namespace) -> int:
     "zkboot client issue kafka --cluster orders",
     option("task issue|list|revoke", "what to do", choices=["issue", "list", "revoke"]),
     option("name NAME", "the application; `shared` is the certificate that all clients can share", nargs="?", default=""),
+    option("--ca FILE", "with issue: accept the certificates of this CA, such as your company's, under that name"),
     CONFIRM,
     *FROM_ANYWHERE,
 )
@@ -82,6 +83,8 @@ def client(options: Namespace) -> int:
 
     if bool(options.name) == (options.task == "list"):
         raise UsageError("`issue` and `revoke` need the application's name, and `list` takes none")
+    if options.ca is not None and options.task != "issue":
+        raise UsageError("--ca belongs to `client issue`")
     if options.task != "list" and not options.cluster:
         raise UsageError("the nodes' role may not change certificates", "use your own credentials, and add --cluster NAME")
     settings, speak = settings_of(options), speaker(options)
@@ -92,10 +95,15 @@ def client(options: Namespace) -> int:
         print(json.dumps({"clients": [one._asdict() for one in found]}) if options.json else "\n".join(table(rows)))
         return DONE
     if options.task == "issue":
-        made = clients.issue(store, settings, options.name)
+        made = clients.issue(store, settings, options.name, options.ca)
         fetch = f"aws ssm get-parameter --region {settings.aws.region} --name {made.parameter} --with-decryption"
-        speak(f"{made.name} has the identity x509:{made.identity} until {made.expires}", **made._asdict())
-        speak(f"fetch its file: (umask 077; {fetch} --query Parameter.Value --output text > client.pem)")
+        fetch += " --query Parameter.Value --output text"
+        if made.identity == clients.THEIR_OWN:
+            speak(f"the certificates of the CA {made.name} are accepted until {made.expires}", **made._asdict())
+            speak(f"each client appends this to its key and certificate: {fetch} >> client.pem")
+        else:
+            speak(f"{made.name} has the identity x509:{made.identity} until {made.expires}", **made._asdict())
+            speak(f"fetch its file: (umask 077; {fetch} > client.pem)")
     else:
         clients.expect_known(store, settings.cluster, options.name)
         confirm(options, settings, f"revokes the certificate {options.name} for good")

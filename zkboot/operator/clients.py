@@ -15,11 +15,12 @@ from zkboot.operator.commands import wake_members
 from zkboot.operator.renewal import overwrite
 from zkboot.settings.forms import NAME
 from zkboot.settings.keys import Settings
-from zkboot.tls import authority, clients, ledger, parameters
+from zkboot.tls import authority, clients, company, ledger, parameters
 from zkboot.tls.clients import SHARED
 from zkboot.world import Store, World
 
 RESERVED = (SHARED, "member", parameters.MEMBERS, parameters.CLIENTS)
+THEIR_OWN = "(each certificate's subject)"  # in place of the identity, for a company's CA
 MOST = 200  # a server names all its CAs in one message of the handshake, and Java takes 32 KiB
 
 
@@ -36,14 +37,18 @@ def listed(store: Store, cluster: str) -> list[Client]:
     return [shared] * accepted.shared + [_client(cluster, name, ca) for name, ca in sorted(accepted.cas.items())]
 
 
-def issue(store: Store, settings: Settings, name: str) -> Client:
-    """Write the application's file. If it has a certificate, that stays, and the file gets the servers' present CAs."""
+def issue(store: Store, settings: Settings, name: str, ca_file: str | None = None) -> Client:
+    """Write the application's file. If it has a certificate, that stays, and the file gets the servers' present CAs.
+
+    With `ca_file`, the file has no key, but lets all certificates of that CA in: see `company`.
+    """
     cluster, now = settings.cluster, time.time()
     wrong = UsageError(
         f"{name!r} cannot name a client", f"use {NAME.words}, but no - at the start, and not {', '.join(RESERVED)}"
     )
     if not NAME.fits(name) or name in RESERVED:
         raise wrong
+    theirs = None if ca_file is None else company.read(ca_file, cluster, now)
     if (shared := store.secret(parameters.names(cluster)[1])) is None:
         raise ZkbootError(f"cluster {cluster} has no TLS yet", 'set zookeeper.tls = "on" first')
     known = ledger.read(store, cluster)
@@ -53,7 +58,13 @@ def issue(store: Store, settings: Settings, name: str) -> Client:
     if len({name, *accepted.cas}) > MOST:
         raise ZkbootError(f"cluster {cluster} has {MOST} client certificates, the most possible", "revoke one first")
     file = clients.file_of(store, cluster, name)
-    if file is None or clients.revocation(file.ca) in known.words or file.ca.not_valid_after_utc.timestamp() <= now:
+    if file and (clients.revocation(file.ca) in known.words or file.ca.not_valid_after_utc.timestamp() <= now):
+        file = None
+    if file and theirs and not company.is_for(file, theirs):
+        raise UsageError(f"{name} has another certificate or CA: nothing was done", "choose a new name, or revoke this one first")
+    if file is None and theirs is not None:
+        file = company.cross_signed(theirs, name, cluster, now)
+    elif file is None:
         new = authority.make(f"CA of {name}", cluster, now)
         file = clients.File(authority.sign(new, name, (), now, authority.AUTHORITY_DAYS).pem, new.certificate)
     accepted = accepted._replace(cas={**accepted.cas, name: file.ca})
@@ -104,4 +115,5 @@ def _servers(shared: str) -> str:
 
 
 def _client(cluster: str, name: str, ca: x509.Certificate) -> Client:
-    return Client(name, f"CN={name},O={cluster}", clients.parameter_of(cluster, name), f"{ca.not_valid_after_utc:%Y-%m-%d}")
+    identity = THEIR_OWN if company.is_companys(ca) else f"CN={name},O={cluster}"
+    return Client(name, identity, clients.parameter_of(cluster, name), f"{ca.not_valid_after_utc:%Y-%m-%d}")

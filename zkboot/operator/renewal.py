@@ -53,7 +53,8 @@ def renew(options: argparse.Namespace) -> str:
 def overwrite(aws: Aws, name: str, value: str) -> None:
     """Write a secret. The nodes' role may not do this."""
     with asking("ssm:PutParameter", f"the parameter {name}"):
-        clients(aws).client("ssm").put_parameter(Name=name, Value=value, Type="SecureString", Overwrite=True)
+        tier = "Intelligent-Tiering"  # the free one, unless a company's large CA makes the value longer than 4 KB
+        clients(aws).client("ssm").put_parameter(Name=name, Value=value, Type="SecureString", Overwrite=True, Tier=tier)
 
 
 def next_step(cluster: str, known: Authorities | None, client: str | None, now: float) -> Step:

@@ -12,6 +12,7 @@ from typing import NamedTuple
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric.types import CertificatePublicKeyTypes
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 AUTHORITY_DAYS = 3650
@@ -47,7 +48,8 @@ class Signed(NamedTuple):
     ends: float  # seconds since 1970
 
 
-def make(of: str, cluster: str, now: float) -> Authority:
+def make(of: str, cluster: str, now: float, days: float = AUTHORITY_DAYS, below: int | None = 0) -> Authority:
+    """`below` is the number of CAs that may stand between this one and a certificate; None means any."""
     key = ec.generate_private_key(ec.SECP256R1())
     usage = x509.KeyUsage(
         digital_signature=False,
@@ -61,8 +63,8 @@ def make(of: str, cluster: str, now: float) -> Authority:
         decipher_only=False,
     )
     name = _name(of, cluster)
-    builder = _builder(name, name, key.public_key(), now, AUTHORITY_DAYS)
-    builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+    builder = _builder(name, name, key.public_key(), now, days)
+    builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=below), critical=True)
     builder = builder.add_extension(usage, critical=True)
     builder = builder.add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
     return Authority(of, cluster, key, builder.sign(key, hashes.SHA256()))
@@ -88,6 +90,21 @@ def sign(authority: Authority, name: str, names: Iterable[str], now: float, days
     return Signed(pem, certificate.not_valid_after_utc.timestamp())
 
 
+def cross_sign(
+    authority: Authority,
+    other: x509.Certificate,
+    extensions: Iterable[x509.Extension[x509.ExtensionType]],
+    now: float,
+    days: float,
+) -> x509.Certificate:
+    """Sign the name and the key of another CA."""
+    builder = _builder(other.subject, authority.certificate.subject, other.public_key(), now, days)
+    for extension in extensions:
+        builder = builder.add_extension(extension.value, extension.critical)
+    issuer = x509.AuthorityKeyIdentifier.from_issuer_public_key(authority.key.public_key())
+    return builder.add_extension(issuer, critical=False).sign(authority.key, hashes.SHA256())
+
+
 def pem_of(certificate: x509.Certificate) -> str:
     return certificate.public_bytes(serialization.Encoding.PEM).decode()
 
@@ -99,7 +116,7 @@ def pem_of_key(key: ec.EllipticCurvePrivateKey) -> str:
 
 
 def _builder(
-    subject: x509.Name, issuer: x509.Name, key: ec.EllipticCurvePublicKey, now: float, days: float
+    subject: x509.Name, issuer: x509.Name, key: CertificatePublicKeyTypes, now: float, days: float
 ) -> x509.CertificateBuilder:
     begins = datetime.fromtimestamp(int(now), UTC)
     return (
