@@ -1,7 +1,6 @@
 """What the pulse shows of real servers that are well, and of servers that only say so."""
 
 import os
-import re
 import time
 from pathlib import Path
 
@@ -11,6 +10,7 @@ from tests.gray import faults
 from tests.integration.servers import IDENTITY, Machine, machines
 from tests.lab import ensemble, processes
 from tests.lab.region import Region
+from tests.scenarios.story import have_it_look, hear
 from zkboot.model import Configuration, Level, Mode, Pulse, Role
 from zkboot.tls import authority
 from zkboot.zookeeper import pulse, tls_folder
@@ -84,7 +84,7 @@ def test_a_server_that_ran_out_of_memory_is_known_by_that(tmp_path: Path) -> Non
 
 @pytest.mark.long
 def test_a_leader_with_very_many_top_level_names_serves_and_is_warned_of(region: Region) -> None:
-    zk = region.group(1, settings={"zookeeper": {"heap": "512m"}, "timing": {"ask_timeout": 0.5}})
+    zk = region.group(1, settings={"zookeeper": {"heap": "512m"}})
     zk.wait_serving(1)
     (one,) = zk.living
     server = one.server_pid
@@ -94,7 +94,6 @@ def test_a_leader_with_very_many_top_level_names_serves_and_is_warned_of(region:
             for number in range(first, first + 500):
                 jobs.create(f"/job-{number}"), jobs.delete(f"/job-{number}")
             jobs.commit()
-    for _ in range(3):
-        said = zk.wait_until(lambda: (plan := one.zkboot("plan").stdout).startswith("healthy") and plan, "it is healthy")
-        assert re.search(r"WARNING: `mntr` is slow, because .* more than 7\d,000 top-level znodes", said), said
+    have_it_look(one)
+    hear(one, r"healthy: .* WARNING: `mntr` is slow, because .* more than 7\d,000 top-level znodes", region)
     assert one.server_pid == server

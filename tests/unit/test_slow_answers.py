@@ -8,6 +8,7 @@ from contextlib import contextmanager
 import pytest
 
 from zkboot.model import Mode, Pulse, Symptom
+from zkboot.world import Peer
 from zkboot.zookeeper import fourletter
 
 FIGURES = b"zk_quorum_size\t3\nzk_synced_followers\t2\n"
@@ -53,6 +54,12 @@ def test_an_answer_that_has_begun_is_read_to_its_end_in_little_memory() -> None:
     values = fourletter.parse_mntr(answer)
     assert len(answer) < 2 * fourletter.KEPT and values["zk_quorum_size"] == "3"
     assert len(values) - 4 + int(values[fourletter.LEFT_OUT]) == 100_000
+
+
+def test_a_leader_whose_answer_is_cut_off_still_leads() -> None:
+    peer = Peer(Mode.LEADER, 1)
+    assert fourletter.add_mntr(peer, "zk_version\t3.9\nzk_server_state\tleader\n") == peer._replace(late=True)
+    assert fourletter.add_mntr(peer, fourletter.NOT_SERVING) is None
 
 
 def test_unknown_counters_are_no_symptom() -> None:

@@ -109,15 +109,15 @@ def parse_srvr(answer: str) -> Peer:
 def add_mntr(peer: Peer, answer: str) -> Peer | None:
     """Add the leader's figures to `peer`.
 
-    Returns `peer` unchanged if the server refuses the word. Returns None if the figures are missing, because the server has just
-    stopped leading.
+    Returns `peer` unchanged if the server refuses the word. Returns None if the server has just stopped leading.
     """
     if REFUSED in answer:
         return peer
     values = parse_mntr(answer)
     voters, followers = number(values, "zk_quorum_size"), number(values, "zk_synced_followers")
     if voters is None or followers is None:
-        return None
+        # A server closes a connection without a session after 10 s, also in the middle of its answer.
+        return peer._replace(late=True) if values and values.get("zk_server_state", Mode.LEADER) == Mode.LEADER else None
     strangers = number(values, "zk_synced_non_voting_followers") or 0
     observers = number(values, "zk_synced_observers")
     return peer._replace(
