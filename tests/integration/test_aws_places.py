@@ -11,6 +11,7 @@ from tests.integration.aws import BUCKET, REGION, Node, in_pages_of, node
 from tests.lab import vault
 from tests.lab.iam import ACCOUNT, OTHER_ADMIN_KEY
 from tests.lab.vault import VAULT
+from tests.remote import laptop
 from zkboot.aws import places
 from zkboot.aws.backups import S3Backups
 from zkboot.backup.place import Place, parse_place
@@ -119,3 +120,20 @@ def test_the_record_names_a_place(place: Place) -> None:
 def test_what_is_no_place(text: str) -> None:
     with pytest.raises(UsageError, match="is no place of backups"):
         parse_place(text)
+
+
+@pytest.mark.parametrize(
+    ("typed", "said"),
+    [
+        ("backups --from production", "is no place of backups"),
+        ("backups --from s3://abc/backups/a/ --copies", "not allowed with"),
+        ("backups --from s3://abc/backups/a/ --as-of 0x5", "write a time"),
+        ("show / --from s3://abc/backups/a/ --of ../a", "this is no cluster id"),
+        ("verify --from s3://abc/backups/a/ --drill", "a drill uses the cluster's own backups"),
+        ("restore --from s3://abc/backups/a/", "--region work only with --cluster"),
+    ],
+)
+def test_wrong_flags_are_refused_before_any_call(typed: str, said: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("ZKBOOT_CONFIG", raising=False)
+    done = laptop.zkboot(*typed.split(), "--region", REGION, cluster="")
+    assert done.code == 2 and said in done.err, done

@@ -7,6 +7,7 @@ from zkboot.backup.place import Place, parse_place
 from zkboot.backup.store import Store
 from zkboot.cli.shared import bucket_of, expect_node, settings_of
 from zkboot.errors import SettingsError, UsageError
+from zkboot.settings import forms
 from zkboot.settings.keys import Settings
 
 
@@ -31,8 +32,12 @@ def meant(options: Namespace, settings: Settings, store: Store) -> str | None:
     """The id of the cluster whose data the operator means; None if it is the command's own cluster. Raises Refused."""
     from zkboot.restore.whole import only_writer
 
-    if options.of is not None or options.place is None:
-        return options.of and str(options.of)
+    if options.of is not None:
+        if not forms.NAME.fits(options.of):
+            raise UsageError(f"--of {options.of!r}: this is no cluster id", "`zkboot backups --json` shows the ids")
+        return str(options.of)
+    if options.place is None:
+        return None
     if name := getattr(options, "name", None):
         from zkboot.backup import verify
 

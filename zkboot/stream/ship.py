@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
-from threading import Event
+from threading import Event, Lock
 from typing import NamedTuple, Protocol
 
 from zkboot import files
@@ -247,12 +247,16 @@ def end_of(found: Iterable[segments.Segment], begin: int) -> int:
 
 def run(settings: Settings, buckets: Sequence[Bucket], tell: Tell, stop: Event) -> None:
     """Ship until `stop` is set. Then send what was written since. Each bucket has a thread: a slow one delays no other."""
-    progress = sent.Progress(settings.node.run_dir, len(buckets))
+    progress, telling = sent.Progress(settings.node.run_dir, len(buckets)), Lock()
+
+    def tell_alone(sentence: str) -> None:
+        with telling:
+            tell(sentence)
 
     def to(number: int) -> None:
-        shipper = Shipper(buckets[number], settings, tell, buckets[0] if number else None)
+        shipper = Shipper(buckets[number], settings, tell_alone, buckets[0] if number else None)
         try:
-            _run(settings, shipper, partial(progress.note, number), tell, stop)
+            _run(settings, shipper, partial(progress.note, number), tell_alone, stop)
         except BaseException:
             stop.set()
             raise
