@@ -11,6 +11,7 @@ from tests.integration.aws import Node, node
 from tests.integration.servers import Machine, machines
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from zkboot import steps
+from zkboot.aws import credentials
 from zkboot.aws.backups import S3Backups
 from zkboot.backup import age_file, catalogue
 from zkboot.backup import manifest as manifests
@@ -97,6 +98,7 @@ def test_a_second_bucket_that_denies_costs_the_backup_nothing_and_gets_it_later(
     )  # a backup's name is its second, so another test's backup may have the same name
     good = vault.read_text()
     vault.write_text(good.replace(ADMIN_SECRET, "x").replace(ADMIN_KEY, "AKIANOBODY"))
+    credentials.forget()
     place.second = S3Backups.of_copies(place.settings)
     place.scheduled()
     name = place.newest().name
@@ -105,6 +107,7 @@ def test_a_second_bucket_that_denies_costs_the_backup_nothing_and_gets_it_later(
     assert remembered(place) != name, "without a copy the backups' age goes on growing, and its alarm rings"
     place.said.clear()
     vault.write_text(good)
+    credentials.forget()
     place.second = S3Backups.of_copies(place.settings)
     # The node that made the backup may still be copying it. After one more look, every node may copy it.
     place.scheduled()

@@ -415,7 +415,8 @@ def test_the_timer_makes_one_when_it_is_due_and_this_node_is_to(place: Place, en
     assert newest is not None and newest.name == long_ago and newest.verified
     off = Place(aws, ensemble[1], interval=0)
     off.scheduled()
-    assert off.said == ["no backup: backup.interval is 0, which switches scheduled backups off"]
+    assert off.said[0] == "no backup: backup.interval is 0, which switches scheduled backups off"
+    assert off.said[1].startswith("WARNING: the stream grows")
 
 
 def test_what_was_set_aside_goes_once_a_newer_backup_is_verified(
