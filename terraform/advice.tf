@@ -30,7 +30,7 @@ check "way_to_answer_a_halt" {
 
 check "pinned_image" {
   assert {
-    condition     = !var.advice || module.objects.ami.id != null || module.objects.ami.manifest != null || length(regexall("[*?]", module.objects.ami.name)) == 0
+    condition     = !var.advice || local.ami_filter.name == "image-id" || length(regexall("[*?]", module.objects.ami.name)) == 0
     error_message = "The image is not pinned: after anybody has built a newer one, the next apply replaces all members. Set ami = { id = \"${data.aws_ami.this.id}\" }."
   }
 }

@@ -28,12 +28,26 @@ locals {
     }
   }
 
+  # CloudWatch Logs asks its callers for their own permission to use the key of a log group.
+  log_key_statements = {
+    for who, more in { node = ["kms:GenerateDataKey"], reader = [] } : who => var.kms_key_arn == null ? [] : [{
+      Sid      = "KeyOfTheLogs"
+      Effect   = "Allow"
+      Action   = concat(["kms:Decrypt", "kms:DescribeKey"], more)
+      Resource = var.kms_key_arn
+      Condition = {
+        StringLike = { "kms:ViaService" = distinct(["logs.*.amazonaws.com", "logs.*.${data.aws_partition.current.dns_suffix}"]) }
+      }
+    }]
+  }
+
   # More statements, which depend on the variables. They are in the same policy as the template's: the number of policies must not depend
   # on a value that is unknown before the apply, such as the name of a new bucket.
   more_statements = concat(
     [local.keys_statement],
     local.read_statements,
     local.owner_statements,
+    local.log_key_statements.node,
     # Other buckets for backups: backup.bucket and backup.copy_bucket. If a bucket belongs to another account, its policy must allow this
     # role too, or settings.backup.copy_profile must name credentials of that account.
     length(local.more_backup_buckets) == 0 ? [] : [
@@ -99,6 +113,7 @@ resource "aws_iam_role" "node" {
 
   # A role's name must be unique in the account, so it contains the region.
   name                 = "${local.name}-${local.region}"
+  path                 = module.objects.role.path
   description          = "ZooKeeper ${local.cluster}: what an instance may do"
   permissions_boundary = module.objects.role.permissions_boundary
   tags                 = local.tags
@@ -115,7 +130,7 @@ resource "aws_iam_role" "node" {
   force_detach_policies = true
 
   lifecycle {
-    ignore_changes = [name] # see fixed.tf
+    ignore_changes = [name, path] # see fixed.tf
   }
 }
 
@@ -129,10 +144,16 @@ resource "aws_iam_role_policy" "node" {
 
 resource "aws_iam_instance_profile" "node" {
   name = "${local.name}-${local.region}"
+  path = module.objects.role.path
   role = local.role_name
   tags = local.tags
 
   lifecycle {
-    ignore_changes = [name] # see fixed.tf
+    ignore_changes = [name, path] # see fixed.tf
+
+    postcondition {
+      condition     = self.path == module.objects.role.path
+      error_message = "role.path is ${module.objects.role.path}, but the instances' profile is at ${self.path}. IAM cannot move it, and a replacement would take the members' credentials away: set role.path back."
+    }
   }
 }

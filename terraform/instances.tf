@@ -4,6 +4,20 @@ data "aws_ec2_instance_type" "this" {
   instance_type = var.instance_type
 }
 
+data "aws_ssm_parameter" "image" {
+  count = module.objects.ami.parameter == null ? 0 : 1
+
+  name            = module.objects.ami.parameter
+  with_decryption = false # a wrong name must not bring a secret into the state
+
+  lifecycle {
+    postcondition {
+      condition     = can(regex("^ami-[0-9a-f]{8,17}$", self.insecure_value))
+      error_message = "ami.parameter: ${self.name} must be a parameter of the type String with an image's id, such as ami-0123456789abcdef0."
+    }
+  }
+}
+
 locals {
   # A build for several regions or architectures names several images: "eu-west-1:ami-1,us-east-1:ami-2".
   manifest = module.objects.ami.manifest == null ? null : jsondecode(file(module.objects.ami.manifest))
@@ -16,6 +30,7 @@ locals {
   ami_filter = (
     module.objects.ami.id != null ? { name = "image-id", values = [module.objects.ami.id], remedy = "correct ami.id" } :
     module.objects.ami.manifest != null ? { name = "image-id", values = local.manifest_images, remedy = "build it for this region, or correct ami.manifest" } :
+    module.objects.ami.parameter != null ? { name = "image-id", values = data.aws_ssm_parameter.image[*].insecure_value, remedy = "correct the id in ami.parameter" } :
     { name = "name", values = [module.objects.ami.name], remedy = "run `make ami` for this region, or correct ami.name" }
   )
 }

@@ -50,7 +50,7 @@ variable "http_proxy" {
 }
 
 variable "vpc_endpoints" {
-  description = "VPC endpoints for subnets without internet access: a gateway endpoint for S3 in these route tables, and interface endpoints for EC2, Auto Scaling, SSM and CloudWatch Logs. Everyone in the VPC then reaches these services through the interface endpoints, which admit only the members and `cidrs`: if others use the services too, add the VPC's range. `route53` adds the endpoint that `dns` needs (not in China and GovCloud); it is on if `dns` has `create_zone`. Leave all of this out if the VPC already has these endpoints."
+  description = "VPC endpoints for subnets without internet access: a gateway endpoint for S3 in these route tables, and interface endpoints for EC2, Auto Scaling, SSM and CloudWatch Logs. Everyone in the VPC then reaches these services through the interface endpoints, which admit only the members and `cidrs`: if others use the services too, add the VPC's range. `route53` adds the endpoint that `dns` needs (not in China and GovCloud, and perhaps not in Seoul's zones apne2-az2 and apne2-az4); it is on if `dns` has `create_zone`. Leave all of this out if the VPC already has these endpoints."
   type        = any
   default     = null
 
@@ -82,14 +82,14 @@ variable "observers" {
 }
 
 variable "ami" {
-  description = "The image. Give its `id`, or the `manifest` that `make ami` writes (build/ami.json). Without either, the newest image with this `name` is used (`*` and `?` match). The image must belong to one of these `owners`."
+  description = "The image. Give its `id`, the `manifest` that `make ami` writes (build/ami.json), or the name or ARN of an SSM `parameter` that has the id. Otherwise the newest image with this `name` is used (`*` and `?` match). The image must belong to one of these `owners`: for an image of another account, name that account."
   type        = any
   default     = {}
   nullable    = false
 
   validation {
-    condition     = length(setsubtract(try(keys(var.ami), []), ["id", "manifest", "name", "owners"])) == 0
-    error_message = "ami has no key ${join(", ", nonsensitive(sensitive(setsubtract(try(keys(var.ami), []), ["id", "manifest", "name", "owners"]))))}. Its keys are id, manifest, name, owners."
+    condition     = length(setsubtract(try(keys(var.ami), []), ["id", "manifest", "parameter", "name", "owners"])) == 0
+    error_message = "ami has no key ${join(", ", nonsensitive(sensitive(setsubtract(try(keys(var.ami), []), ["id", "manifest", "parameter", "name", "owners"]))))}. Its keys are id, manifest, parameter, name, owners."
   }
 }
 
@@ -161,25 +161,25 @@ variable "bucket" {
 }
 
 variable "role" {
-  description = "The instances' role. This module creates it, with this `permissions_boundary`. To use your own role, give its `name` and attach the policies of the output `node_policies` to it. The name must be known when Terraform plans, so it cannot come from a `name_prefix`."
+  description = "The instances' role. This module creates it, with this `permissions_boundary`, and at this `path`, which cannot be changed later. The instance profile is at that path too. To use your own role, give its `name` and attach the policies of the output `node_policies` to it. The name must be known when Terraform plans, so it cannot come from a `name_prefix`."
   type        = any
   default     = {}
   nullable    = false
 
   validation {
-    condition     = length(setsubtract(try(keys(var.role), []), ["name", "permissions_boundary"])) == 0
-    error_message = "role has no key ${join(", ", nonsensitive(sensitive(setsubtract(try(keys(var.role), []), ["name", "permissions_boundary"]))))}. Its keys are name, permissions_boundary."
+    condition     = length(setsubtract(try(keys(var.role), []), ["name", "permissions_boundary", "path"])) == 0
+    error_message = "role has no key ${join(", ", nonsensitive(sensitive(setsubtract(try(keys(var.role), []), ["name", "permissions_boundary", "path"]))))}. Its keys are name, permissions_boundary, path."
   }
 }
 
 variable "alarms" {
-  description = "The alarms, and whom they notify: SNS topics, and `emails`. Each address must confirm AWS's first mail. `backup_age`: seconds after which the last verified backup is too old. `disk_percent`: how full a disk may be. null creates no alarms."
+  description = "The alarms, and whom they notify: SNS topics, and `emails`. Each address must confirm AWS's first mail. `backup_age`: seconds after which the last verified backup is too old. `disk_percent`: how full a disk may be. `image_days`: after how many days a member's image is overdue. null creates no alarms."
   type        = any
   default     = {}
 
   validation {
-    condition     = length(setsubtract(try(keys(var.alarms), []), ["emails", "topic_arns", "backup_age", "disk_percent"])) == 0
-    error_message = "alarms has no key ${join(", ", nonsensitive(sensitive(setsubtract(try(keys(var.alarms), []), ["emails", "topic_arns", "backup_age", "disk_percent"]))))}. Its keys are emails, topic_arns, backup_age, disk_percent."
+    condition     = length(setsubtract(try(keys(var.alarms), []), ["emails", "topic_arns", "backup_age", "disk_percent", "image_days"])) == 0
+    error_message = "alarms has no key ${join(", ", nonsensitive(sensitive(setsubtract(try(keys(var.alarms), []), ["emails", "topic_arns", "backup_age", "disk_percent", "image_days"]))))}. Its keys are emails, topic_arns, backup_age, disk_percent, image_days."
   }
 }
 

@@ -71,6 +71,16 @@ output "zone_id" {
   value       = local.zone_id
 }
 
+output "settings" {
+  description = "The argument `settings`, by key. A plan shows the user data only in base64, and this output shows which setting changes. Any such change replaces all members. zookeeper.extra and jvm_flags may have passwords, so only a checksum stands for them."
+  value = merge([
+    for section, values in var.settings : {
+      for key, value in values : "${section}.${key}" => [value, "checksum ${substr(sha256(jsonencode(value)), 0, 8)}"][contains(["extra", "jvm_flags"], key) ? 1 : 0]
+      if value != null
+    } if can(keys(values))
+  ]...)
+}
+
 output "commands" {
   description = "Commands to copy: show the members' addresses, show those of the observers' group, show the load balancer's fixed addresses, scale the group, list its instances and activities, read the logs (with zkboot, or only with the AWS CLI), open a shell on an instance, get a client certificate."
   value = {
@@ -95,7 +105,7 @@ output "commands" {
     logs = "aws logs tail ${aws_cloudwatch_log_group.this.name} --region ${local.region} --since 1h --follow"
     shell = (
       var.session_manager ? "aws ssm start-session --region ${local.region} --target INSTANCE-ID" :
-      var.key_name != null ? "ssh admin@ADDRESS, on Ubuntu ubuntu@ADDRESS (first allow port 22 in a security group)" :
+      var.key_name != null ? "ssh admin@ADDRESS, or the image's login user if it is not Debian's (first allow port 22 in a security group)" :
       "none: set session_manager or key_name"
     )
   }

@@ -40,6 +40,7 @@ locals {
         slice(local.role_statements, 0, index + 1),
         local.keys_statement,
         [for one in local.read_statements : one if role == "rescuer"],
+        local.log_key_statements.reader,
         [for name in local.more_backup_buckets : {
           Effect = "Allow"
           Action = ["s3:ListBucket", "s3:ListBucketVersions", "s3:GetObject", "s3:GetObjectVersion"]

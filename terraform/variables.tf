@@ -172,7 +172,7 @@ variable "instance_type" {
 }
 
 variable "key_name" {
-  description = "An EC2 key pair for SSH as the user `admin` (on Ubuntu `ubuntu`). null installs no key. Port 22 is closed: to open it, add a rule to the groups in the output `security_group_ids`."
+  description = "An EC2 key pair for SSH as the image's login user (`admin` on Debian). null installs no key. Port 22 is closed: to open it, add a rule to the groups in the output `security_group_ids`."
   type        = string
   default     = null
 }

@@ -70,7 +70,7 @@ variable "http_proxy" {
 }
 
 variable "vpc_endpoints" {
-  description = "VPC endpoints for subnets without internet access: a gateway endpoint for S3 in these route tables, and interface endpoints for EC2, Auto Scaling, SSM and CloudWatch Logs. Everyone in the VPC then reaches these services through the interface endpoints, which admit only the members and `cidrs`: if others use the services too, add the VPC's range. `route53` adds the endpoint that `dns` needs (not in China and GovCloud); it is on if `dns` has `create_zone`. Leave all of this out if the VPC already has these endpoints."
+  description = "VPC endpoints for subnets without internet access: a gateway endpoint for S3 in these route tables, and interface endpoints for EC2, Auto Scaling, SSM and CloudWatch Logs. Everyone in the VPC then reaches these services through the interface endpoints, which admit only the members and `cidrs`: if others use the services too, add the VPC's range. `route53` adds the endpoint that `dns` needs (not in China and GovCloud, and perhaps not in Seoul's zones apne2-az2 and apne2-az4); it is on if `dns` has `create_zone`. Leave all of this out if the VPC already has these endpoints."
   type = object({
     route_table_ids = list(string)
     route53         = optional(bool)
@@ -111,12 +111,13 @@ variable "observers" {
 }
 
 variable "ami" {
-  description = "The image. Give its `id`, or the `manifest` that `make ami` writes (build/ami.json). Without either, the newest image with this `name` is used (`*` and `?` match). The image must belong to one of these `owners`."
+  description = "The image. Give its `id`, the `manifest` that `make ami` writes (build/ami.json), or the name or ARN of an SSM `parameter` that has the id. Otherwise the newest image with this `name` is used (`*` and `?` match). The image must belong to one of these `owners`: for an image of another account, name that account."
   type = object({
-    id       = optional(string)
-    manifest = optional(string)
-    name     = optional(string, "zkboot-*")
-    owners   = optional(list(string), ["self"])
+    id        = optional(string)
+    manifest  = optional(string)
+    parameter = optional(string)
+    name      = optional(string, "zkboot-*")
+    owners    = optional(list(string), ["self"])
   })
   default  = {}
   nullable = false
@@ -127,8 +128,13 @@ variable "ami" {
   }
 
   validation {
-    condition     = var.ami.id == null || var.ami.manifest == null
-    error_message = "ami.id and ami.manifest both name the image: leave one of them out."
+    condition     = length([for way in [var.ami.id, var.ami.manifest, var.ami.parameter] : way if way != null]) <= 1
+    error_message = "ami.id, ami.manifest and ami.parameter each name the image: give only one of them."
+  }
+
+  validation {
+    condition     = var.ami.parameter == null ? true : can(regex("^(arn:[a-z-]+:ssm:[a-z0-9-]+:[0-9]{12}:parameter/)?[\\w./-]+(:[\\w.-]+)?$", var.ami.parameter))
+    error_message = "ami.parameter must be an SSM parameter's name, such as \"/zkboot-image/x86_64\", or its ARN. A version or a label may follow after a colon."
   }
 
   validation {
@@ -275,10 +281,11 @@ variable "bucket" {
 }
 
 variable "role" {
-  description = "The instances' role. This module creates it, with this `permissions_boundary`. To use your own role, give its `name` and attach the policies of the output `node_policies` to it. The name must be known when Terraform plans, so it cannot come from a `name_prefix`."
+  description = "The instances' role. This module creates it, with this `permissions_boundary`, and at this `path`, which cannot be changed later. The instance profile is at that path too. To use your own role, give its `name` and attach the policies of the output `node_policies` to it. The name must be known when Terraform plans, so it cannot come from a `name_prefix`."
   type = object({
     name                 = optional(string)
     permissions_boundary = optional(string)
+    path                 = optional(string, "/")
   })
   default  = {}
   nullable = false
@@ -287,15 +294,21 @@ variable "role" {
     condition     = var.role.name == null || var.role.permissions_boundary == null
     error_message = "role.permissions_boundary applies only to a role that this module creates: set it on your own role ${coalesce(var.role.name, "-")} yourself."
   }
+
+  validation {
+    condition     = can(regex("^/([!-~]{1,510}/)?$", var.role.path))
+    error_message = "role.path must begin and end with a slash, and have no spaces, such as \"/teams/storage/\"."
+  }
 }
 
 variable "alarms" {
-  description = "The alarms, and whom they notify: SNS topics, and `emails`. Each address must confirm AWS's first mail. `backup_age`: seconds after which the last verified backup is too old. `disk_percent`: how full a disk may be. null creates no alarms."
+  description = "The alarms, and whom they notify: SNS topics, and `emails`. Each address must confirm AWS's first mail. `backup_age`: seconds after which the last verified backup is too old. `disk_percent`: how full a disk may be. `image_days`: after how many days a member's image is overdue. null creates no alarms."
   type = object({
     emails       = optional(list(string), [])
     topic_arns   = optional(list(string), [])
     backup_age   = optional(number, 180000)
     disk_percent = optional(number, 80)
+    image_days   = optional(number, 90)
   })
   default = {}
 
@@ -307,6 +320,11 @@ variable "alarms" {
   validation {
     condition     = var.alarms == null ? true : var.alarms.disk_percent > 0 && var.alarms.disk_percent < 100
     error_message = "alarms.disk_percent must be above 0 and below 100."
+  }
+
+  validation {
+    condition     = var.alarms == null ? true : var.alarms.image_days >= 1
+    error_message = "alarms.image_days is in days, at least 1."
   }
 
   validation {

@@ -146,3 +146,13 @@ run "another_vpc_would_part_the_members" {
 
   expect_failures = [aws_security_group.members]
 }
+
+run "another_path_is_refused" {
+  command = plan
+
+  variables {
+    role = { path = "/teams/storage/" }
+  }
+
+  expect_failures = [aws_iam_instance_profile.node]
+}

@@ -42,6 +42,39 @@ run "an_image_by_its_id" {
   }
 }
 
+run "an_image_of_another_account_from_a_parameter" {
+  command = plan
+
+  variables {
+    ami = { parameter = "arn:aws:ssm:eu-west-1:210987654321:parameter/zkboot-image/x86_64:7", owners = ["210987654321"] }
+  }
+
+  override_data {
+    target = data.aws_ssm_parameter.image[0]
+    values = { insecure_value = "ami-0123456789abcdef0" }
+  }
+
+  assert {
+    condition     = local.ami_filter.name == "image-id" && one(local.ami_filter.values) == "ami-0123456789abcdef0" && one(data.aws_ami_ids.candidates.owners) == "210987654321"
+    error_message = "the parameter names the image, and its owner is checked all the same"
+  }
+}
+
+run "a_parameter_with_something_else" {
+  command = plan
+
+  variables {
+    ami = { parameter = "/zkboot-image/x86_64" }
+  }
+
+  override_data {
+    target = data.aws_ssm_parameter.image[0]
+    values = { insecure_value = "zkboot-*" }
+  }
+
+  expect_failures = [data.aws_ssm_parameter.image]
+}
+
 run "an_image_of_packers_manifest" {
   command = plan
 

@@ -96,7 +96,7 @@ run "with_nothing_said" {
   }
 
   assert {
-    condition     = toset(keys(aws_cloudwatch_metric_alarm.ensemble)) == toset(["certificates-expiring", "disk-filling", "halted", "no-fresh-backup", "no-quorum", "new-generation", "impaired", "drill-failed", "moved", "heap-filling", "zone-majority", "stream-interrupted"]) && length(aws_cloudwatch_metric_alarm.no_tolerance) == 1 && length(aws_cloudwatch_metric_alarm.boot_failed) == 1 && length(aws_cloudwatch_metric_alarm.volume_impaired) == 1
+    condition     = toset(keys(aws_cloudwatch_metric_alarm.ensemble)) == toset(["certificates-expiring", "disk-filling", "halted", "no-fresh-backup", "no-quorum", "new-generation", "impaired", "drill-failed", "moved", "heap-filling", "image-overdue", "zone-majority", "stream-interrupted"]) && length(aws_cloudwatch_metric_alarm.no_tolerance) == 1 && length(aws_cloudwatch_metric_alarm.boot_failed) == 1 && length(aws_cloudwatch_metric_alarm.volume_impaired) == 1
     error_message = "all alarms"
   }
 
@@ -209,6 +209,21 @@ run "with_everything_asked_for" {
   }
 
   expect_failures = [check.way_to_route_53] # a warning, as there may be a NAT gateway too
+
+  assert {
+    condition = {
+      for who, policy in merge(output.policies, { node = output.node_policies.node }) : who => [
+        for one in jsondecode(policy).Statement : one.Action
+        if try(one.Resource == var.kms_key_arn && one.Condition.StringLike["kms:ViaService"] == ["logs.*.amazonaws.com"], false)
+      ] if contains(["node", "viewer"], who)
+    } == { node = [["kms:Decrypt", "kms:DescribeKey", "kms:GenerateDataKey"]], viewer = [["kms:Decrypt", "kms:DescribeKey"]] }
+    error_message = "nodes write the encrypted log, and viewers read it"
+  }
+
+  assert {
+    condition     = keys(output.settings) == ["zookeeper.client_port", "zookeeper.extra"] && output.settings["zookeeper.client_port"] == 12181 && !strcontains(jsonencode(output.settings), "2191")
+    error_message = "a plan shows the settings, but no value that may be a password"
+  }
 
   assert {
     condition = (

@@ -11,6 +11,7 @@ from tests.terraform.module import EXAMPLES, MODULE, OBJECTS, Stack, as_text, bl
 
 TESTS = sorted(path.name for path in MODULE.glob("tests/*.tftest.hcl"))
 APPLIED = "new-vpc"  # tests/full/test_apply.py applies this example
+BESIDE = [path for path in EXAMPLES if path.name != "pipeline"]  # test_pipeline.py has the example with a git URL
 
 
 def test_every_file_is_formatted() -> None:
@@ -35,7 +36,7 @@ def test_terraform_test(stack: Stack, name: str) -> None:
 
 @pytest.mark.parametrize(
     "example",
-    [pytest.param(path.name, marks=pytest.mark.long if path.name == APPLIED else ()) for path in EXAMPLES],
+    [pytest.param(path.name, marks=pytest.mark.long if path.name == APPLIED else ()) for path in BESIDE],
 )
 def test_the_example_is_valid_and_plans(stack: Stack, example: str) -> None:
     folder = f"examples/{example}"
@@ -112,5 +113,5 @@ def test_no_arn_names_its_partition() -> None:
 
 
 def test_the_examples_use_the_module_beside_them() -> None:
-    sources = [body["source"] for example in EXAMPLES for _, body in blocks("module", example)]
-    assert sources == ["../.."] * len(EXAMPLES)
+    sources = [body["source"] for example in BESIDE for _, body in blocks("module", example)]
+    assert sources == ["../.."] * len(BESIDE)

@@ -154,6 +154,21 @@ output "java_connect_string" {
   value       = module.zookeeper.java_connect_string
 }
 
+output "bucket" {
+  description = "The bucket for the cluster record, the reports and the backups."
+  value       = module.zookeeper.bucket
+}
+
+output "policies" {
+  description = "IAM policies for those who type `zkboot COMMAND --cluster`."
+  value       = module.zookeeper.policies
+}
+
+output "settings" {
+  description = "The settings, so that a plan shows which of them changes."
+  value       = module.zookeeper.settings
+}
+
 output "commands" {
   description = "Commands to copy."
   value       = module.zookeeper.commands

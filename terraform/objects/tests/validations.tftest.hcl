@@ -60,10 +60,12 @@ run "fourth" {
   command = plan
 
   variables {
+    ami    = { parameter = "resolve:ssm:/zkboot-image/x86_64" }
     bucket = { name = "orders--x-s3" }
+    role   = { path = "/teams" }
   }
 
-  expect_failures = [var.bucket]
+  expect_failures = [var.ami, var.bucket, var.role]
 }
 
 run "fifth" {
@@ -72,9 +74,10 @@ run "fifth" {
   variables {
     dns    = { name = "zk.orders.internal" }
     bucket = { undo_days = 1 }
+    alarms = { image_days = 0 }
   }
 
-  expect_failures = [var.dns, var.bucket]
+  expect_failures = [var.alarms, var.dns, var.bucket]
 }
 
 run "sixth" {

@@ -1,4 +1,5 @@
 """Terraform in the region of booted instances. The real provider applies an unchanged example of the stack, as a user types it.
+Terraform has only the policies that the module ships for it. The operator's other commands run as the administrator.
 
 One override file lies beside the example. It tells the provider which parts are not AWS here (the example's own provider block is
 empty). It also tells the instances where the region's AWS is, and makes them as fast and small as the lab's instances.
@@ -14,6 +15,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from tests.lab import deploying
 from tests.lab.errors import LabError, NotPossibleHere
 from tests.lab.full.region import HEAP, FullRegion
 from tests.lab.group import Group, GroupPlan
@@ -56,6 +58,7 @@ class Applied:
         here = {"AWS_REGION": REGION, "AWS_ENDPOINT_URL": region.endpoint}
         variables = {"TF_VAR_cluster": cluster, "TF_VAR_cidr": CIDR}
         self._stack = Stack(copy.folder, {**copy.environment, **aws, **here, **variables})
+        self._deployer = deploying.user(region.client("iam"), *deploying.NEW_VPC)
         self._name = f"zkboot-{cluster}"
         (root / TYPED).write_text(json.dumps({"folder": str(copy.folder), "environment": {**aws, **here, **variables}}))
         self._module: dict[str, Any] = {}
@@ -86,7 +89,7 @@ class Applied:
 
         Raises LabError if it fails for another reason than a bucket that is not empty.
         """
-        done = self._stack.run("destroy", "-auto-approve", "-input=false")
+        done = self._terraform("destroy", "-auto-approve", "-input=false")
         if done.stderr.count("Error: ") != done.stderr.count("BucketNotEmpty"):
             raise LabError(f"terraform destroy failed ({done.returncode}):\n{done.stderr}")
         return self.resources()
@@ -147,8 +150,11 @@ class Applied:
             raise LabError(f"{shlex.join(command)} failed ({done.returncode}): {done.stderr.strip()}")
         return done.stdout
 
+    def _terraform(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        return self._stack._replace(environment={**self._stack.environment, **self._deployer}).run(*arguments)
+
     def _well(self, *arguments: str) -> str:
-        done = self._stack.run(*arguments)
+        done = self._terraform(*arguments)
         if done.returncode:
             lines = [*done.stdout.splitlines(), *done.stderr.splitlines()]
             raise LabError(f"terraform {arguments[0]} failed ({done.returncode}):\n" + "\n".join(lines[-LAST_LINES:]))

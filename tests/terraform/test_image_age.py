@@ -1,0 +1,31 @@
+"""From the image's own file, through a member's metric, to the stack's alarm."""
+
+import time
+from pathlib import Path
+
+import pytest
+
+from tests.terraform.alarms import alarms
+from zkboot.host import image
+from zkboot.monitoring import figures, metrics
+from zkboot.settings.keys import Aws, Node, Settings
+
+
+@pytest.mark.parametrize(
+    ("built", "fires"),
+    [("BUILT={old}", True), ("BUILT={new}", False), ("", None), ("BUILT=yesterday", None)],
+)
+def test_one_overdue_member_fires_the_alarm(
+    built: str, fires: bool | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """`fires` is None if the age is unknown: then it is not sent."""
+    now = int(time.time())
+    (tmp_path / "image").write_text("JAVA_VERSION=21\n" + built.format(old=now - 91 * image.DAY, new=now - 89 * image.DAY))
+    monkeypatch.setattr(image, "FILE", str(tmp_path / "image"))
+    node = Node(**dict.fromkeys(("conf_dir", "data_dir", "state_dir", "run_dir"), str(tmp_path)))
+    measured = figures.measure(Settings("orders", Aws("orders"), node=node), figures.HEALTHY, "127.0.0.1")
+    values = {name: value for name, value in measured if value is not None}
+    assert ("ImageDays" in values) == (fires is not None)
+    minute = [metrics.document("orders", "i-1", now, values, {}), metrics.document("orders", "i-2", now, {"ImageDays": 1}, {})]
+    alarm = alarms()["image-overdue"]
+    assert alarm.rings("orders", [minute] * alarm.minutes) == bool(fires)
