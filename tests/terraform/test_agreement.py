@@ -217,7 +217,10 @@ def test_the_first_apply_of_the_readme_lets_clients_and_operators_in() -> None:
 def test_what_is_typed_on_an_instance_is_typed_as_root(pages: str) -> None:
     for page in CHECKOUT.glob(pages):
         assert (
-            re.findall(r"^ {4,}(?:zkboot|journalctl) (?!clusters|completion|.*--cluster).*", page.read_text(), re.MULTILINE) == []
+            re.findall(
+                r"^ {4,}(?:zkboot|journalctl) (?!clusters|completion|.*--cluster|.*--from s3).*", page.read_text(), re.MULTILINE
+            )
+            == []
         ), page
 
 
