@@ -54,6 +54,10 @@ groups:
         expr: zkboot_heap_used_percent > 60
         for: 5m
         annotations: {summary: "the znodes of {{ $labels.cluster }} need {{ $value }} % of the heap: type zkboot top"}
+      - alert: image-overdue
+        expr: max by (cluster) (zkboot_image_days) > 90
+        for: 15m
+        annotations: {summary: "a member of {{ $labels.cluster }} runs an image that is {{ $value }} days old"}
       - alert: zone-majority
         expr: max by (cluster) (zkboot_zone_majority) > 0
         for: 1h

@@ -83,6 +83,15 @@ locals {
         missing    = "notBreaching"
         meaning    = "The znodes need more than 60 % of the heap. A full heap stops all servers together. `zkboot top --cluster ${var.cluster}` shows what grows. Delete znodes, or choose an instance_type with more memory."
       }
+      image-overdue = {
+        metric     = "ImageDays"
+        statistic  = "Maximum"
+        comparison = "GreaterThanThreshold"
+        threshold  = module.objects.alarms.image_days
+        minutes    = 15
+        missing    = "notBreaching"
+        meaning    = "A member runs an image that is older than ${module.objects.alarms.image_days} days, so it lacks security updates. Build a new image with `make ami`, and apply it."
+      }
       zone-majority = {
         metric     = "ZoneMajority"
         statistic  = "Maximum"

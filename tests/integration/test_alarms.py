@@ -91,6 +91,7 @@ def test_while_all_is_well_none_rings(zk: Group, lines: Lines) -> None:
         "CertificateDays",
         "DrillFailed",
         "Moved",
+        "ImageDays",
         "ZoneMajority",
         "DnsFailure",
         "RestartDue",

@@ -17,7 +17,7 @@ from moto.iam.access_control import PermissionResult
 from moto.iam.exceptions import NotFoundException
 from moto.iam.models import IAMBackend
 from moto.route53 import models as route53
-from moto.s3.models import FakeBucket
+from moto.s3.models import FakeBucket, FakeDeleteMarker
 from moto.s3.responses import S3Response
 
 
@@ -84,6 +84,7 @@ def corrected() -> Iterator[None]:
         (LaunchTemplate, "create_version", version_of),
         (S3Response, "_bucket_response_put", tagged),
         (FakeBucket, "get_permission", permission),
+        (FakeDeleteMarker, "dispose", lambda marker: None),  # without it, moto cannot delete an object's last delete marker
         (SecurityGroupRule, "description", property(description)),
         (SecurityGroupRule, "referenced_group_info", property(referenced)),
     ]

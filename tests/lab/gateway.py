@@ -13,7 +13,7 @@ from typing import Any, NoReturn
 from moto.moto_server.werkzeug_app import DomainDispatcherApplication, MotoRequestHandler, create_backend_app
 from werkzeug.serving import make_server
 
-from tests.lab import iam, monitoring
+from tests.lab import deploying, iam, monitoring
 from tests.lab.errors import LabError
 from tests.lab.faults import Answer, Dropped, Fault, error_answer, is_conditional
 
@@ -54,7 +54,7 @@ class Gateway:
             threading.Lock()
         )  # moto checks a condition, then writes: without this lock, two writes could both succeed
         self._server = make_server(address, port, self, threaded=True, request_handler=QuietHandler)
-        self.url = f"http://{address}:{port}"
+        self.url = f"http://{address}:{self._server.port}"
         self._thread = threading.Thread(target=self._server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True)
         self._thread.start()
 
@@ -103,7 +103,8 @@ class Gateway:
             return error_answer(call, refused.code, str(refused))
 
     def _carry_out(self, environ: dict[str, Any], call: iam.Call, caller: iam.Caller) -> Answer:
-        iam.authorize(call, caller)
+        for needed in deploying.checks(call, environ, read_body(environ)):
+            iam.authorize(needed, caller)
         if caller.account != iam.ACCOUNT:
             environ["HTTP_X_MOTO_ACCOUNT_ID"] = caller.account
         with self._conditional if is_conditional(environ) else nullcontext():

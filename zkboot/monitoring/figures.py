@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from zkboot import __version__, files
 from zkboot.backup import age_file, moved
 from zkboot.errors import UnknownFact
-from zkboot.host import clock
+from zkboot.host import clock, image
 from zkboot.model import SERVING, Mode
 from zkboot.monitoring import metrics
 from zkboot.settings import sizing
@@ -108,6 +108,7 @@ def measure(settings: "Settings", verdict: Verdict, address: str) -> Iterator[tu
     yield "NewGeneration", int(clock.NodeClock().now() - notes.get("went_back", 0) < NEW)
     yield "Impaired", int(bool(notes.get("impaired")))
     yield "RestartDue", 1 if notes.get("restart_due") else None
+    yield "ImageDays", image.days(clock.NodeClock().now())
     yield "DiskUsed", _disk_used(settings)
     yield from _backups(settings)
     yield "CertificateDays", _certificate_days(settings)

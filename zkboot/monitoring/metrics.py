@@ -39,6 +39,7 @@ METRICS: Mapping[str, Metric] = {
     "CertificateDays": Metric(
         "Count", "days until this node's certificate expires, or until the CAs must be renewed; not sent without TLS"
     ),
+    "ImageDays": Metric("Count", "days since this node's image was built; not sent if the image does not say it"),
     "Halted": Metric("None", "1 if zkboot has halted and an operator must decide, else 0"),
     "RestartDue": Metric("None", "1 while this member has a rolling restart ahead; else it is not sent"),
     "NewGeneration": Metric("None", "1 for an hour after a reseed or restore that may have lost writes, else 0"),
