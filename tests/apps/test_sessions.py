@@ -4,22 +4,24 @@ All clients connect once, before the first change, and have their library's defa
 docs/clients.md.
 """
 
+import socket
 import time
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from kazoo.client import KazooClient
 
-from tests.apps.balancer import FASTER, load_balancer, pace
+from tests.apps.balancer import ADDRESSES, FASTER, load_balancer, pace
 from tests.apps.faults import as_in_the_readme, whole
 from tests.apps.lab import connect_string, records
 from tests.apps.libraries import C, Curator, GoDefaults, Java
 from tests.apps.program import Failed, Place, Program, built
-from tests.apps.run import STRANDED, Busy, hosts_file, in_service
+from tests.apps.run import Busy, hosts_file, in_service
 from tests.lab import ensemble, isolation
 from tests.lab.errors import NotPossibleHere
 from tests.lab.group import Group
@@ -27,7 +29,9 @@ from tests.lab.region import Region
 from tests.scenarios.restores import CONFIRM
 from zkboot.settings.keys import Zookeeper
 
-DNS, BALANCER = "dns", "load_balancer"
+DNS, BALANCER, ONE_NAME = "dns", "load_balancer", "load_balancer, connect_string"  # the first two by java_connect_string
+NAME = "balancer.orders.internal"
+STRANDED = 40.0  # seconds without work, beside an ensemble that serves: the longest session is over
 PATIENCE = 900.0  # seconds for one change
 Clients = Mapping[tuple[str, str], list[Busy]]  # by library, and by the way to the members
 
@@ -36,9 +40,7 @@ class KazooDefaults(Program):
     name, title = "kazoo", "kazoo"
 
     def start(self) -> None:
-        hosts = self.place.connect_string
-        # The load balancer has one name. With several entries kazoo would wait less for a silent target.
-        self._client: Any = KazooClient(hosts.partition(",")[0] if hosts[0].isdigit() else hosts)
+        self._client: Any = KazooClient(self.place.connect_string)
         self._client.start_async()
 
     def work(self) -> None:
@@ -57,7 +59,7 @@ class KazooDefaults(Program):
         self._client.close()
 
 
-COPIES: Mapping[type[Program], int] = {KazooDefaults: 4, GoDefaults: 4, C: 4, Java: 2, Curator: 1}
+COPIES: Mapping[type[Program], int] = {KazooDefaults: 12, GoDefaults: 4, C: 4, Java: 2, Curator: 1}
 
 
 @contextmanager
@@ -68,16 +70,23 @@ def connected(zk: Group, folder: Path) -> Iterator[Clients]:
             BALANCER: stack.enter_context(load_balancer(folder, lambda: in_service(zk))),
         }
         hosts = stack.enter_context(hosts_file(folder / "hosts", ways[DNS]))
+        usual, named = socket.getaddrinfo, f"{NAME}:{ways[BALANCER].rpartition(':')[2]}"
+        of_kazoo = ways | {BALANCER: ",".join([named] * 3), ONE_NAME: named}  # it counts entries, and tries each address of each
 
-        def client(library: type[Program], way: str, copy: int) -> Busy:
+        def resolve(host: Any, *more: Any, **options: Any) -> Any:
+            return [found for one in (ADDRESSES if host == NAME else [host]) for found in usual(one, *more, **options)]
+
+        stack.enter_context(patch.object(socket, "getaddrinfo", resolve))
+
+        def client(library: type[Program], way: str, connect: str, copy: int) -> Busy:
             own = folder / f"{way}-{copy}"
-            place = Place(ways[way], hosts, own, lambda: ensemble.client(zk.leader().address), lambda: in_service(zk))
+            place = Place(connect, hosts, own, lambda: ensemble.client(zk.leader().address), lambda: in_service(zk))
             return stack.enter_context(closing(Busy(library(place))))
 
         yield {
-            (library.name, way): [client(library, way, copy) for copy in range(copies)]
+            (library.name, way): [client(library, way, connect, copy) for copy in range(copies)]
             for library, copies in COPIES.items()
-            for way in ways
+            for way, connect in (of_kazoo if library is KazooDefaults else ways).items()
         }
 
 
@@ -113,7 +122,7 @@ def restart(zk: Group) -> None:
     zk.wait_until(lambda: all(one.server_pid not in (0, pid) for one, pid in before.items()), "all have restarted", PATIENCE)
 
 
-CHANGES: tuple[Callable[[Group], None], ...] = (scale_in, refresh, restart)
+CHANGES: tuple[Callable[[Group], None], ...] = (scale_in, refresh, restart, restart)
 
 
 @pytest.mark.long
