@@ -224,8 +224,8 @@ def import_(scene: Scene) -> End:
 @event(weight=3, replaces=True)
 def restore(scene: Scene) -> End:
     """Go back to the moment before one of the writes, which may be of a history that was given up."""
-    sight = scene.choose.choice([sight for sight in scene.writer.sights if sight.writes])
-    place = scene.choose.randrange(len(sight.writes) + 1) // 2
+    places = [(sight, place) for sight in scene.writer.sights for place in range(len(sight.writes))]
+    sight, place = places[scene.backed_up + int(scene.choose.random() ** 2 * (len(places) - scene.backed_up))]
     tree = sight.names | {write.name for write in sight.writes[:place]}
     replace(scene, scene.some()[0], ["restore", "--before", f"{sight.writes[place].zxid:#x}"], tree)
     return None

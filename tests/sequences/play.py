@@ -140,6 +140,8 @@ def first_backup(scene: Scene) -> None:
         raise Wrong("the new ensemble takes no writes")
     if not scene.within(LONG, lambda: scene.zk.living[0].zkboot("backup", timeout=LONG).returncode == 0):
         raise Wrong("the new ensemble makes no backup")
+    scene.backed_up = scene.writer.acknowledged + 1
+    scene.within(LONG, lambda: scene.writer.acknowledged > scene.backed_up + 1)
 
 
 def strike_all(scene: Scene, sequence: Sequence) -> None:

@@ -53,6 +53,7 @@ class Scene:
         self.excuses: list[Excuse] = []
         self.without_aws: set[Machine] = set()
         self.parked: set[Machine] = set()  # stopped, and in standby
+        self.backed_up = 0  # so many of the first writes may be in the first backup
         self.revoked: list[Path] = []
         self.stream_was_interrupted = self.bucket_was_deleted = False
         self._destroyed: set[str] = set()  # the addresses of disks that went without a shutdown
@@ -95,18 +96,28 @@ class Scene:
         for record in self.record and self._records.values():
             if record["generation"] > former["generation"]:
                 origin = record.get("origin") or {"whole": not former["generation"], "zxid": "0"}
-                order = self._order(former) if former.get("intent") else None
+                order = self._order(former, int(origin["zxid"], 16)) if former.get("intent") else None
                 yield Generation(
                     record["generation"], record["zk_epoch"], origin.get("whole", False), int(origin["zxid"], 16), order
                 )
             former = record
 
-    def _order(self, record: dict[str, Any]) -> Order | None:
-        """Return what the command in this record has asked for."""
-        typed = [one for one in self.commands if one.machine.instance_id == record["intent"]["instance_id"]]
-        typed = [one for one in typed if one.generation <= record["generation"] and "nothing was done" not in (one.output or "")]
-        typed = [one for one in typed if one.words[0] == record["intent"]["command"] and "--abort" not in one.words]
-        return Order(typed[-1].tree, typed[-1].process.returncode == 0) if typed and typed[-1].tree is not None else None
+    def _order(self, record: dict[str, Any], last: int) -> Order | None:
+        """Return what the command in this record has asked for. It has restored up to the transaction `last`."""
+        intent = record["intent"]
+        typed = [
+            one for one in self.commands if (one.machine.instance_id, one.words[0]) == (intent["instance_id"], intent["command"])
+        ]
+        typed = [one for one in typed if one.generation <= record["generation"] and "--abort" not in one.words]
+        command = next((one for one in typed[::-1] if "nothing was done" not in (one.output or "")), None)
+        if command is None or command.tree is None:
+            return None
+        done = command.process.returncode == 0
+        if "--before" in command.words and (not done or "nothing later was restored" in (command.output or "")):
+            return Order(
+                command.tree - {one.name for sight in self.writer.sights for one in sight.writes if one.zxid > last}, done
+            )
+        return Order(command.tree, done)
 
     # What is done
 
