@@ -25,7 +25,7 @@ class Advice(NamedTuple):
 
     @property
     def halted(self) -> bool:
-        return "halted:" in self.message
+        return "halted:" in self.message or "which is terminated) is in progress" in self.message
 
 
 class NothingIsLeft(Exception):
