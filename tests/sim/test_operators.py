@@ -9,6 +9,7 @@ from tests.sim.files import ON_VOLUME, Files
 from tests.sim.node import Node
 from tests.sim.simulation import Simulation
 from tests.sim.test_guards import leader_last, to_the_last_one
+from zkboot.model import Holds
 from zkboot.operator import commands
 from zkboot.record import documents
 from zkboot.record import store as records
@@ -215,4 +216,23 @@ def test_a_reseed_goes_on_from_the_disks_if_the_bucket_and_then_the_quorum_are_l
     (named,) = [node for node in nodes if f"`zkboot reseed` on {node.id} " in nodes[0].said]
     sim.type_in(named, "reseed")
     directed.wait(lambda: directed.leads(named) and directed.record().generation == 2, "it leads", 120)
+    directed.ends_well()
+
+
+def test_nodes_that_join_report_again_if_the_bucket_is_lost(directed: Director) -> None:
+    """Otherwise `zkboot reseed` would wait for their reports without an end."""
+    sim = directed.sim
+    seed, *gone = directed.grow(3)
+    directed.terminate(*gone)
+    held = directed.reach(seed, "before build", 120)
+    sim.fleet.frozen = False
+    directed.wait(lambda: sum(directed.reports(node, Holds.JOINING) for node in sim.living()) == 3, "both begin to join", 120)
+    directed.run(5)
+    for listed in sim.bucket.list(""):
+        sim.bucket.delete(listed.key)
+    sim.ledger.records.clear()
+    directed.release(held)
+    directed.run(60)
+    sim.type_in(seed, "reseed")
+    directed.wait(lambda: directed.leads(seed), "it leads", 120)
     directed.ends_well()

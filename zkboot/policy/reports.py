@@ -60,7 +60,8 @@ def refreshed(seen: Observation, view: ClusterView, due: bool) -> Holds | None:
     """What to report now; None if the present report stays."""
     report, truth = view.own_report, what_to_report(seen)
     if seen.server.running and seen.disk.state is not DiskState.DATA:
-        return None  # the disk is reported when its server has stopped
+        lost = report is None and seen.record is None and seen.disk.identity is not None  # with the bucket, while it joined
+        return Holds.JOINING if lost else None  # the disk is reported when its server has stopped
     if view.record is not None and view.record.intent is not None:
         return None
     if report is None and seen.disk.promised:

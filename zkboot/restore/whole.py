@@ -75,7 +75,8 @@ class Chosen(NamedTuple):
 
     @property
     def done(self) -> str:
-        return f"restored at {self.moment} from {self.told}{'; nothing was lost' if self.whole else ''}"
+        gap = f"; nothing later was restored, because {self.gap}" if self.gap else ""  # --confirm skips the question
+        return f"restored at {self.moment} from {self.told}{'; nothing was lost' if self.whole else gap}"
 
     @property
     def effect(self) -> str:
