@@ -97,7 +97,7 @@ source "amazon-ebs" "zookeeper" {
   ssh_username                              = var.ssh_username != "" ? var.ssh_username : local.source.user
   ssh_interface                             = var.connection
   ssh_timeout                               = "10m"
-  ssh_handshake_attempts                    = 20 # refused logins, as with a wrong ssh_username
+  ssh_handshake_attempts                    = 10 # refused logins, as with a wrong ssh_username
   temporary_key_pair_type                   = var.ssh_key_type
   temporary_security_group_source_public_ip = var.connection == "public_ip" && length(var.security_group_ids) == 0
 

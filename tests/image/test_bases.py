@@ -17,11 +17,19 @@ from tests.lab.full.machine import FullMachine
 from tests.lab.full.proxy import Proxy
 from tests.lab.full.region import FullRegion
 from tests.lab.group import Group
+from tests.lab.isolation import download
 from tests.scenarios.story import every_write_kept
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(3600), pytest.mark.usefixtures("golden")]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(3600)]
 METRICS = 7000
 SCAN = "oscap xccdf eval --progress --profile cis_level1_server /usr/share/xml/scap/ssg/content/ssg-debian13-ds.xml"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def lab() -> None:
+    done = download([ROOT / "tests/setup/lab"])
+    if done.returncode:
+        pytest.skip(f"SKIPPED, NOT PROVED: {done.stderr.strip()}")
 
 
 def serving(region: FullRegion, size: int) -> tuple[Group, FullMachine]:
