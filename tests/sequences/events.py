@@ -19,7 +19,7 @@ from tests.lab.iam import ACCOUNT, PARTITION
 from tests.lab.machines import Machine
 from tests.lab.region import REGION
 from tests.remote.laptop import CLUSTER, zkboot
-from tests.sequences import foreign
+from tests.sequences import foreign, other_region
 from tests.sequences.client import PAUSE
 from tests.sequences.scene import CONFIRM, Command, Scene
 
@@ -244,6 +244,12 @@ def replace(scene: Scene, machine: Machine, words: Sequence[str], tree: frozense
 def has_begun_or_ended(scene: Scene, typed: Command) -> bool:
     intent = scene.record.get("intent") or {}
     return intent.get("instance_id") == typed.machine.instance_id or typed not in scene.running()
+
+
+@event()
+def restored_elsewhere(scene: Scene) -> End:
+    """Another region goes on from this cluster's backups, and writes its own history under the same prefix."""
+    return other_region.take_over(scene)
 
 
 @event(weight=2)

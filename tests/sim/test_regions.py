@@ -1,0 +1,88 @@
+"""Two regions share a bucket: a cluster goes on in the second, and the first returns. No restore mixes their histories."""
+
+from collections.abc import Iterator
+from contextlib import closing
+from functools import partial
+from random import Random
+from unittest.mock import patch
+
+import pytest
+
+from tests.sim import stories, streams
+from tests.sim.backups import NodeBackups, allow
+from tests.sim.director import Director
+from tests.sim.files import REWOUND, written
+from tests.sim.simulation import Simulation
+
+THEIRS = 1_000_000  # the numbers of the second region's writes begin here
+SENDS = 12.0  # seconds in which the members send some of their writes
+
+
+@pytest.fixture
+def there() -> Iterator[Director]:
+    with closing(Simulation(2)) as sim:
+        yield Director(sim)
+
+
+def held(region: Director) -> set[int]:
+    leader = region.sim.leader()
+    assert leader is not None
+    return written(leader.files.log or []) - {REWOUND}
+
+
+def take_over(old: Director, new: Director) -> None:
+    """Create the cluster in the new region from the old one's backup, with that bucket as its own."""
+    sim, backups = new.sim, new.sim.backups
+    backups.objects, backups.made = old.sim.backups.objects, list(old.sim.backups.made)
+    backups.objects._now = lambda: max(old.sim.now, sim.now)
+    sim.ledger._number = THEIRS
+    allow(sim)
+    sim.scale(3)
+    new.wait(lambda: len(sim.living()) == 3 and all("has no record" in node.said for node in sim.living()), "all halt")
+    typing, source = sim.living()[0], backups.prefix + backups.made[0].about.name
+    sim.command(typing, "restore --adopt-cluster-id", partial(stories.beginning, typing, source))
+    new.wait(sim.settled, "the cluster serves there")
+
+
+def catch_up(late: Director, other: Director) -> None:
+    late.run(max(other.sim.now - late.sim.now, 0.0))
+
+
+@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 21))])
+def test_each_region_restores_only_its_own_history(directed: Director, there: Director, seed: int) -> None:
+    choose, regions = Random(seed), [directed, there]
+    directed.grow(3)
+    directed.back_up()
+    common = directed.sim.backups.made[0].writes
+    take_over(directed, there)
+    for region in regions:
+        streams.send(region.sim, choose)
+    # Each loses a majority or all disks, once or twice: so both begin generations of the same numbers.
+    for region in choose.sample(2 * regions, 4):
+        other = there if region is directed else directed
+        catch_up(region, other)
+        region.back_up()
+        region.run(SENDS)
+        catch_up(other, region)
+        before, generation = held(region), region.record().generation
+        region.terminate(*choose.sample(region.sim.living(), choose.choice((2, 3))))
+        region.ends_well()
+        assert region.record().generation > generation and common < held(region) & before
+        assert [write for write in held(region) - common if (write > THEIRS) != (region is there)] == []
+    assert directed.record().zk_epoch < there.record().zk_epoch
+
+
+@pytest.mark.parametrize("lost", [2, 3])
+def test_an_ensemble_whose_data_went_on_elsewhere_begins_no_generation_by_itself(directed: Director, lost: int) -> None:
+    members = directed.grow(3)
+    directed.back_up()
+    with patch.object(NodeBackups, "moved", return_value="its data goes on elsewhere"):
+        directed.terminate(*members[:lost])
+        directed.sim.fleet.frozen = False
+        living = directed.sim.living
+        directed.wait(
+            lambda: len(living()) == 3 and all("halted" in n.said and "elsewhere" in n.said for n in living()), "all halt"
+        )
+        assert directed.record().generation == 1
+    directed.ends_well()
+    assert directed.record().generation == 2
