@@ -91,6 +91,7 @@ def wrongs(history: History) -> Iterator[str]:
             continue
         begun = [one for one in history.generations if first < one.number <= last]
         excuses = [one.seconds for one in history.excuses if begun and first <= one.generation <= last]
+        excuses += [LAST_SECONDS for one in begun if one.order and not one.order.done]  # the operator has given them up
         readings = [
             list(_of_step(history, tree, later, since, max(excuses, default=0))) for tree, since in _sources(former, begun)
         ]

@@ -32,6 +32,7 @@ def history(names: str, session_ended: bool, generations: list[Generation], excu
         ("xy", True, [IMPORTED, THIRD], [], ""),
         ("xy", True, [INTERRUPTED, THIRD], [], ""),
         ("abcd", False, [INTERRUPTED, THIRD], [], ""),
+        ("abc", True, [INTERRUPTED, THIRD._replace(whole=False, zxid=3)], [], ""),
         ("abc", False, [], ALLOWED, "says that nothing was lost"),
         ("abc", False, [WHOLE], ALLOWED, "says that nothing was lost"),
         ("abcd", True, [WHOLE], ALLOWED, "the session has ended"),
