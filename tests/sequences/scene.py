@@ -82,7 +82,9 @@ class Scene:
     def is_whole(self) -> bool:
         """Whether all members serve as voters of a created generation, and nothing is under way."""
         record, addresses = self.record, {machine.address for machine in self.zk.living}
-        if RECORD not in self.bucket.keys or record["state"] != "created" or record.get("intent") or record.get("restart"):
+        if RECORD not in self.bucket.keys or record["state"] != "created" or record.get("intent"):
+            return False
+        if any(machine.instance_id in str(record.get("restart")) for machine in self.zk.living):
             return False
         if self.running() or len(addresses) != self.size or not self.zk.in_service(self.size):
             return False
