@@ -87,7 +87,7 @@ resource "aws_s3_bucket_policy" "this" {
 
 # No rule expires a current object: the newest backup is needed however old it is.
 resource "aws_s3_bucket_lifecycle_configuration" "this" {
-  bucket = aws_s3_bucket_versioning.this.id
+  bucket = aws_s3_bucket.this.id
 
   rule {
     id     = "undo"
@@ -103,4 +103,7 @@ resource "aws_s3_bucket_lifecycle_configuration" "this" {
       days_after_initiation = 2
     }
   }
+
+  # Rules for older versions need versioning.
+  depends_on = [aws_s3_bucket_versioning.this]
 }
