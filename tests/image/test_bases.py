@@ -97,7 +97,10 @@ def test_debian_12_serves_and_firewalld_is_opened() -> None:
     with FullRegion(image.ensure(print, chosen=BASES["debian-12"])) as region:
         zk, member = serving(region, 3)
         assert 'version "17.' in member.run("java", "-version").stdout
-        assert member.run("systemctl", "--failed", "--plain", "--no-legend", "zk*", "zookeeper*", "cloud*").stdout == ""
+        assert (
+            member.run("systemctl", "list-units", "--failed", "--plain", "--no-legend", "zk*", "zookeeper*", "cloud*").stdout
+            == ""
+        )
         with Proxy(f"{region.network.PREFIX}.0.2", cache() / "packages") as proxy:
             install = "apt-get -qq update; apt-get -qq install --no-install-recommends firewalld"
             done = member.run("env", f"http_proxy={proxy.url}", "sh", "-ec", install, timeout=900)

@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from tests.lab import deploying
 from tests.lab.errors import LabError
 from tests.lab.full import base, hardened
 from tests.lab.full.architectures import X86, Architecture
@@ -20,7 +21,7 @@ from tests.lab.full.base import PLAIN, Base
 from tests.lab.full.ec2 import Image
 from tests.lab.full.proxy import Proxy
 from tests.lab.full.region import FullRegion
-from tests.lab.iam import ACCOUNT, ADMIN_KEY, ADMIN_SECRET
+from tests.lab.iam import ACCOUNT
 from tests.lab.isolation import outside
 from tests.lab.machines import CHECKOUT
 from tests.lab.region import REGION
@@ -123,8 +124,8 @@ def building(region: FullRegion, source: Image, tell: Tell) -> Iterator[list[str
 
 
 def environment(region: FullRegion) -> dict[str, str]:
-    """Return Packer's environment: the credentials of the region's administrator, and no calls to HashiCorp."""
-    aws = {"AWS_ACCESS_KEY_ID": ADMIN_KEY, "AWS_SECRET_ACCESS_KEY": ADMIN_SECRET, "AWS_EC2_METADATA_DISABLED": "true"}
+    """Return Packer's environment: a user with only the shipped policy to build, and no calls to HashiCorp."""
+    aws = {**deploying.user(region.client("iam"), *deploying.BUILD), "AWS_EC2_METADATA_DISABLED": "true"}
     return {**os.environ, **aws, "CHECKPOINT_DISABLE": "1", "AWS_ENDPOINT_URL": region.endpoint}
 
 
