@@ -91,6 +91,12 @@ class TestHardened:
         manual = (ROOT / "docs/company.md").read_text()
         assert [rule for rule in added if f"`{rule}`" not in manual] == []
 
+    def test_a_new_member_reaches_the_others_before_its_server_starts(self, booted: FullRegion, member: FullMachine) -> None:
+        (zk,) = booted.groups.values()
+        with every_write_kept(zk):
+            zk.scale(4)
+            zk.wait_serving(4, FRESH)
+
 
 def test_debian_12_serves_and_firewalld_is_opened() -> None:
     """Debian 12 has the systemd of Amazon Linux 2023, and firewalld is the firewall of that family."""
