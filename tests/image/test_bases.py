@@ -108,7 +108,7 @@ def test_debian_12_serves_and_firewalld_is_opened() -> None:
             == ""
         )
         with Proxy(f"{region.network.PREFIX}.0.2", cache() / "packages") as proxy:
-            install = "apt-get -qq update; apt-get -qq install --no-install-recommends firewalld"
+            install = "apt-get -qq update; apt-get -qq install --no-install-recommends firewalld netbase"
             done = member.run("env", f"http_proxy={proxy.url}", "sh", "-ec", install, timeout=900)
         assert done.returncode == 0, done.stdout
         member.shut_down()
