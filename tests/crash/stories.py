@@ -54,7 +54,9 @@ OF_THE_ENSEMBLE: dict[str, Story] = {
     "promise": Story(damage.an_empty_promise_is_taken_back, ("register", "report joining", "raise", "report data")),
     "hang": Story(damage.a_server_hangs, ("stop", "configure", "start")),
     "record": Story(damage.the_record_is_deleted, ("adopt",)),
-    "reseed": Story(damage.a_majority_is_terminated, ("stop", "reseed", "mark over", "rewind", *SEEDING, *FOLLOWING)),
+    "reseed": Story(
+        damage.a_majority_is_terminated, ("stop", "reseed", "mark over", "name history", "rewind", *SEEDING, *FOLLOWING)
+    ),
     "bring back": Story(damage.a_seed_is_lost_once_the_others_have_archived, ("bring back",)),
     # There are two stories, because the members may look before the command wakes them, if it is killed when it writes its
     # intent.
@@ -78,7 +80,9 @@ OF_BACKUPS: dict[str, Story] = {
     "copy": Story(backups.a_backup_is_copied, ("write manifest of copy",)),
     "delete backups": Story(backups.old_backups_are_deleted, ("delete",)),
     "delete archives": Story(backups.an_archive_is_deleted, ("give up archive",)),
-    "restore": Story(backups.all_disks_are_lost, ("restore", "unpack", "bring back", "rewind", *SEEDING, *FOLLOWING)),
+    "restore": Story(
+        backups.all_disks_are_lost, ("restore", "name history", "unpack", "bring back", "rewind", *SEEDING, *FOLLOWING)
+    ),
     "restore anew": Story(backups.all_is_lost_but_the_backups, ("report joining", "begin")),
     "restore given up": Story(backups.a_backup_is_given_up, ("intend", "wake", "name seed", "give up")),
     "drill": Story(backups.a_backup_is_drilled, ("unpack", "start scratch server", "mark verified", "mark drilled")),
