@@ -35,7 +35,7 @@ run "a_key_and_a_bucket_of_the_same_apply" {
   assert {
     condition = alltrue([
       for name in ["KeysOfTheBuckets", "KeyOfTheLogs", "BackupsElsewhere", "SeeBackupsElsewhere"] :
-      contains([for statement in jsondecode(module.zookeeper.node_policies.node).Statement : statement.Sid], name)
+      contains([for statement in jsondecode(module.zookeeper.node_policies.node).Statement : try(statement.Sid, "")], name)
     ])
     error_message = "the role may use the key and the bucket that were made beside it"
   }
