@@ -47,7 +47,7 @@ def serving(applied: Applied) -> Group:
 
 @pytest.fixture
 def proxy(full_region: FullRegion) -> Iterator[WayOut]:
-    with WayOut(full_region, "orders-behind-a-proxy") as proxy:
+    with WayOut(full_region, "zkboot-behind-a-proxy") as proxy:
         yield proxy
 
 

@@ -21,6 +21,7 @@ CREATION = (
     "ec2:DescribeInstances",
     "s3:GetObject",
     "s3:ListBucket",
+    "s3:ListBucketVersions",
     "s3:PutObject",
     "ssm:GetParameter",
     "ssm:PutParameter",
