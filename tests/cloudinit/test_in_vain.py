@@ -20,7 +20,8 @@ pytestmark = pytest.mark.slow
 SECONDS = 33  # bootstrap_timeout, long enough for the line after half a minute
 LONGER = 50  # for a machine whose boot ends only when its server serves; it boots before the others
 # Reports are written only once, so that the last lines do not depend on a report at that moment.
-TIMING = {"bootstrap_timeout": SECONDS, "turn_pause": 2, "recover_interval": 4, "report_interval": 600}
+# The start limit is the shipped one: a wait names a command only after it.
+TIMING = {"bootstrap_timeout": SECONDS, "turn_pause": 2, "recover_interval": 4, "report_interval": 600, "start_limit": 60}
 GAVE_UP = f"gave up after ({SECONDS}|{LONGER}|1800) s"
 CREATING = r"all 1 instances are registered \(i-\w+\) and no older ensemble exists: creating cluster \w+"
 SEEDING = r"this node is the seed of generation 1 \(creating\): building its disk, then starting its server"
