@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from tests.cloudinit.members import EVERY, WRITING
-from tests.cloudinit.story import Line, any_of, ended, hold_to, may, says
+from tests.cloudinit.story import Line, any_of, ended, hold_to, says
 from tests.lab.group import DEADLINE, Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
@@ -20,14 +20,16 @@ pytestmark = pytest.mark.slow
 SECONDS = 33  # bootstrap_timeout, long enough for the line after half a minute
 LONGER = 50  # for a machine whose boot ends only when its server serves; it boots before the others
 # Reports are written only once, so that the last lines do not depend on a report at that moment.
-# The start limit is the shipped one: a wait names a command only after it.
-TIMING = {"bootstrap_timeout": SECONDS, "turn_pause": 2, "recover_interval": 4, "report_interval": 600, "start_limit": 60}
+TIMING = {"bootstrap_timeout": SECONDS, "turn_pause": 2, "recover_interval": 4, "report_interval": 600}
 GAVE_UP = f"gave up after ({SECONDS}|{LONGER}|1800) s"
 CREATING = r"all 1 instances are registered \(i-\w+\) and no older ensemble exists: creating cluster \w+"
 SEEDING = r"this node is the seed of generation 1 \(creating\): building its disk, then starting its server"
 TIMER_PERIOD = r"(/\S+/zookeeper\.log|journalctl -u zkboot-recover and journalctl -u zookeeper)"
 NOT_SERVING = rf"not serving; {EVERY} continues: see {TIMER_PERIOD}, and run zkboot plan --why"
 UNUSABLE = r"no server is started and no timer is enabled: the settings cannot be used; `zkboot config` names each problem"
+# A wait names a command once it has lasted for the start limit, which is short in the lab.
+STATUS = r"(; `zkboot status` shows all members; see .* in the manual)?"
+LAUNCHES = r"(; `aws autoscaling describe-scaling-activities [^`]+` shows the launches)?"
 FULL = (
     r"We currently do not have sufficient m7g\.large capacity in the Availability Zone you requested \(eu-west-1c\)\. "
     r"Launching EC2 instance failed\."
@@ -36,6 +38,7 @@ FULL = (
 
 def in_vain(why: str) -> tuple[Line, ...]:
     """Return the expected lines if a fact stays unknown."""
+    why += STATUS
     return any_of(rf"waiting: {why}"), says(rf"{GAVE_UP} and created nothing: {why}"), says(NOT_SERVING)
 
 
@@ -177,11 +180,11 @@ def test_the_log_says_what_to_mend(groups: dict[str, Group], name: str) -> None:
 
 
 def third_missing(both: str, reason: str) -> tuple[Line, ...]:
-    two = rf"2 of 3 instances registered: {both}; missing: 1 not launched yet"
+    two = rf"2 of 3 instances registered: {both}; missing: 1 not launched yet{LAUNCHES}"
     return (
         any_of(r"waiting: 1 of 3 instances registered: .*", WRITING),
         says(f"waiting: {two}"),
-        may(f"waiting: {two}{reason}"),
+        any_of(f"waiting: {two}", f"waiting: {two}{reason}"),
         says(f"{GAVE_UP} and created nothing: {two}{reason}"),
         says(NOT_SERVING),
     )
@@ -207,13 +210,13 @@ def test_an_instance_that_never_registers(groups: dict[str, Group]) -> None:
     [silent] = [machine for machine in zk.living if machine.said("no command java")]
     [waiting] = [machine for machine in zk.living if machine is not silent]
     here, there = (rf"{m.instance_id} \({re.escape(m.address)}" for m in (waiting, silent))
-    one = rf"1 of 2 instances registered: {here}\); missing: {there}, Pending:Wait\)"
+    one = rf"1 of 2 instances registered: {here}\); missing: {there}, Pending:Wait\){LAUNCHES}"
     why = r"; see /var/log/cloud-init-output\.log on each of them"
     hold_to(
         waiting,
         any_of(rf"waiting: 1 of 2 instances registered: {here}\); missing: 1 not launched yet", WRITING),
         says(f"waiting: {one}"),
-        may(f"waiting: {one}{why}"),
+        any_of(f"waiting: {one}", f"waiting: {one}{why}"),
         says(f"{GAVE_UP} and created nothing: {one}{why}"),
         says(NOT_SERVING),
     )
