@@ -44,7 +44,7 @@ class _Importer(SourceFileLoader):
 
     def exec_module(self, module: ModuleType) -> None:
         super().exec_module(module)
-        vars(module)["__getattr__"] = old_names(module.__name__)
+        vars(module).setdefault("__getattr__", old_names(module.__name__))
 
 
 sys.meta_path.insert(0, _Importer)

@@ -1,0 +1,126 @@
+"""What ZooKeeper knows of: servers and their configuration, the data on a disk, and whose data it is."""
+
+from enum import IntEnum, StrEnum
+from typing import NamedTuple
+
+HIGHEST_ID = 255  # the highest server id in ZooKeeper
+
+
+class Role(StrEnum):
+    """What a server is in a configuration, in ZooKeeper's words."""
+
+    PARTICIPANT = "participant"
+    OBSERVER = "observer"
+
+
+class Ports(NamedTuple):
+    """The ports of a server. All servers of an ensemble use the same `client` port."""
+
+    client: int = 2181
+    quorum: int = 2888
+    election: int = 3888
+
+
+class Server(NamedTuple):
+    """One `server.N=` line of a configuration. `ClusterView.line` makes the line of a new server."""
+
+    id: int
+    address: str
+    role: Role = Role.PARTICIPANT
+    client_port: int = Ports().client
+    quorum_port: int = Ports().quorum
+    election_port: int = Ports().election
+
+
+class Configuration(NamedTuple):
+    """The members of an ensemble at one version, which is the zxid of the change (0 for a file without a version)."""
+
+    version: int
+    servers: tuple[Server, ...]
+
+    @property
+    def voters(self) -> tuple[Server, ...]:
+        return tuple(s for s in self.servers if s.role is Role.PARTICIPANT)
+
+    @property
+    def observers(self) -> tuple[Server, ...]:
+        return tuple(s for s in self.servers if s.role is Role.OBSERVER)
+
+    def server(self, server_id: int) -> Server | None:
+        return next((s for s in self.servers if s.id == server_id), None)
+
+
+def voters_alone(configuration: Configuration | None) -> Configuration | None:
+    """The configuration without observers; None if it has no voters."""
+    return configuration._replace(servers=configuration.voters) if configuration and configuration.voters else None
+
+
+class Change(NamedTuple):
+    """One change of the members. It applies only to the configuration with that version."""
+
+    joining: tuple[Server, ...]
+    leaving: tuple[int, ...]
+    version: int
+
+
+class Mode(StrEnum):
+    """A server's mode in its answer to `srvr`; NONE if it runs but does not serve."""
+
+    LEADER = "leader"
+    FOLLOWER = "follower"
+    OBSERVER = "observer"
+    STANDALONE = "standalone"
+    NONE = "none"
+
+
+SERVING = (Mode.LEADER, Mode.FOLLOWER, Mode.OBSERVER)
+
+
+class Level(IntEnum):
+    """TLS: the connections that a member's server accepts, and those that it makes to other members."""
+
+    PLAIN = 0  # accepts and makes plain-text connections
+    TAKES = 1  # accepts both, makes plain-text connections
+    SPEAKS = 2  # accepts both, makes TLS connections
+    ALONE = 3  # accepts and makes only TLS connections
+
+
+class Identity(NamedTuple):
+    """The cluster and generation that data belongs to. It is in the generation file, in the identity znode and in reports."""
+
+    cluster_id: str
+    generation: int
+
+    def __str__(self) -> str:
+        return f"generation {self.generation} of cluster {self.cluster_id}"
+
+
+class Data(NamedTuple):
+    """The data on a disk that ZooKeeper can load: its epochs, last zxid and configurations."""
+
+    current_epoch: int
+    accepted_epoch: int
+    zxid: int
+    committed: Configuration | None
+    pending: Configuration | None = None
+
+    @property
+    def ids(self) -> tuple[int, ...]:
+        """The ids of all servers in its configurations."""
+        configurations = [c for c in (self.committed, self.pending) if c]
+        return tuple(sorted({server.id for c in configurations for server in c.servers}))
+
+    @property
+    def for_report(self) -> "Data":
+        """The data as it is reported.
+
+        Configurations then have only the voters, so that reports of large ensembles stay small. And a number that is below 0 on a
+        damaged disk without one whole transaction is 0.
+        """
+        return Data(
+            current_epoch=max(self.current_epoch, 0),
+            accepted_epoch=max(self.accepted_epoch, 0),
+            zxid=max(self.zxid, 0),
+            committed=voters_alone(self.committed),
+            pending=voters_alone(self.pending),
+        )

@@ -1,0 +1,210 @@
+"""What a node finds out: about itself, its server, the ensemble, the group and the backups. And the limits that it keeps."""
+
+from collections.abc import Mapping
+from enum import StrEnum
+from typing import NamedTuple
+
+from zkboot.model.ensemble import Configuration, Data, Identity, Mode, Ports
+from zkboot.model.stored import Archive, Scope
+
+
+class Unknown(NamedTuple):
+    """A fact that could not be learned, with the reason. zkboot then waits."""
+
+    why: str
+
+
+class Me(NamedTuple):
+    """This node, by its instance metadata."""
+
+    instance_id: str
+    address: str
+    zone: str
+    scope: Scope
+
+
+class DiskState(StrEnum):
+    """`unknown`: the disk is not mounted, is full or has an I/O error. `damaged`: its content failed verification."""
+
+    UNKNOWN = "unknown"
+    EMPTY = "empty"
+    DAMAGED = "damaged"
+    DATA = "data"
+
+
+class Disk(NamedTuple):
+    """This node's data disk, and what the root disk stores about it."""
+
+    state: DiskState
+    why: str = ""  # the reason for unknown and damaged; for empty, if a first copy had no room
+    identity: Identity | None = None  # from the generation file
+    server_id: int | None = None  # from the generation file
+    myid: int | None = None  # from ZooKeeper's own file, if there is no generation file
+    seeded: bool = False  # this node built the disk as the seed of its generation
+    fenced: bool = False  # the record was marked as started before this seed's server started
+    over: bool = False  # the generation was replaced, so a start needs a record that allows it
+    marked: bool = False  # ZooKeeper's `initialize` marker exists
+    data: Data | None = None  # for a damaged disk, the readable part
+    promised: bool = False  # the root disk's copy of an `empty` report: the server stays stopped
+    archives: tuple[Archive, ...] = ()
+    logged: bool = True  # there is a transaction log; a server creates the first one with its first transaction
+    torn: bool = False  # the damage is a torn log, which can be mended
+    mismatch: int = 0  # a load of this data gave a wrong tree, from this transaction on (digest mismatch)
+
+
+class Process(NamedTuple):
+    """This node's server process: whether it runs, for how many seconds, and its mode."""
+
+    running: bool = False
+    age: float = 0.0
+    mode: Mode = Mode.NONE
+    moved: int = 0  # bytes that it has read and written
+    out_of_memory: bool = False  # that is why it has ended
+
+
+class Symptom(StrEnum):
+    """What two pulses of a server show, as the end of a message about it."""
+
+    NONE = ""
+    LATE = "did not answer a test write in time"
+    OVERLOADED = "answers test writes too late, but works: it is overloaded, and is not restarted"
+    MUTE = "answers no writes"
+    STALLED = "answers no writes, and commits none"
+    UNFLUSHED = "commits writes, but flushes none to its disk"
+    DEAF = "has closed its election port"
+    DIFFERS = "has another tree than the leader (digest mismatch)"
+
+
+class Pulse(NamedTuple):
+    """A test write through a server that says that it serves, and its counters afterwards (None if it does not tell them)."""
+
+    seconds: float | None  # None if the write did not come back
+    mode: Mode
+    zxid: int
+    answered: int | None = None  # writes of its clients
+    flushed: int | None = None  # flushes of its transaction log
+    mismatches: int | None = 0  # transactions after which the digest of its tree was not the leader's
+    deaf: bool = False  # its election port is closed
+    names: int = 0  # about how many top-level names it keeps metrics for, if they are many
+
+    def symptom(self, earlier: "Pulse | None") -> Symptom:
+        """Overload and a stuck thread both lose the test write. Only the counters tell them apart."""
+        votes = self.mode is not Mode.OBSERVER
+        if self.deaf and votes:
+            return Symptom.DEAF
+        if earlier is None or earlier.zxid >> 32 != self.zxid >> 32:
+            return Symptom.LATE if self.seconds is None else Symptom.NONE
+        if votes and self.zxid > earlier.zxid and self.flushed is not None and self.flushed == earlier.flushed:
+            return Symptom.UNFLUSHED
+        if self.seconds is not None:
+            grown = self.mismatches is not None and earlier.mismatches is not None and self.mismatches > earlier.mismatches
+            return Symptom.DIFFERS if grown else Symptom.NONE
+        if self.answered is not None and self.answered == earlier.answered:
+            return Symptom.STALLED if self.zxid == earlier.zxid else Symptom.MUTE
+        return Symptom.OVERLOADED if earlier.seconds is None else Symptom.LATE
+
+
+class Vitals(NamedTuple):
+    """Whether servers work, whatever they say. "Lately" is within ten times `Limits.start`."""
+
+    symptom: Symptom = Symptom.NONE  # of this node's server
+    others: Mapping[int, bool] = {}  # whether a test write came back, by the id of each other member that was tried
+    cures: int = 0  # how often this node's server was restarted for a symptom, if it had one lately
+    tries: int = 0  # attempts to start it since it last served
+    idle: float = float("inf")  # seconds since it last loaded or copied data
+    out_of_memory: bool = False  # it has ended for that lately
+    names: int = 0  # see `Pulse`
+
+
+class Quorum(NamedTuple):
+    """A serving leader of this cluster and generation, and its members."""
+
+    leader: int  # server id
+    epoch: int  # the leader's
+    configuration: Configuration
+    serving: frozenset[int]  # ids of the members that answered as leader, follower or observer
+    synced: frozenset[str]  # addresses of all servers that follow the leader with all data, members or not
+    proved: bool  # the identity znode of this generation exists, so a quorum has acknowledged a write
+
+
+class Comparison(NamedTuple):
+    """This node's server beside the leader's, after a client has read from it."""
+
+    version: str  # of ZooKeeper
+    leaders_version: str
+    behind: int | None  # transactions that the leader had before the read, and this server lacks; None after an election
+    mismatches: int  # transactions during the comparison after which the digest of its tree was not the leader's
+
+
+class Foreign(NamedTuple):
+    """A leader of another cluster whose configuration contains this node's server."""
+
+    address: str
+    cluster_id: str
+
+
+class Instance(NamedTuple):
+    """An instance in EC2 and in the group. `lifecycle` is "" if it is not in the group."""
+
+    id: str
+    address: str
+    zone: str
+    state: str  # EC2's: pending, running, shutting-down, stopping, stopped, terminated; `unknown` where EC2 does not answer
+    lifecycle: str  # the group's: Pending, Pending:Wait, InService, Terminating:Wait, …
+    template: str = ""  # the launch template and its version, from which the group launched it; "" if that is unknown
+
+
+class Group(NamedTuple):
+    """The Auto Scaling group and the instances that were asked for, at one moment."""
+
+    desired: int
+    instances: Mapping[str, Instance]
+    lists_me: bool  # the answer contains this node's own instance
+    date: float  # EC2's clock at the answer
+    template: str = ""  # from which this node's group launches now; "" if that is unknown
+    observers: frozenset[str] = frozenset()  # the instances of the observers' group, which `desired` does not count
+    zones: int = 0  # in how many zones the voters' group has subnets
+
+
+class Backup(NamedTuple):
+    """The facts about a backup that the policy needs."""
+
+    name: str
+    identity: Identity
+    epoch: int
+    zxid: int
+    age: float | None  # seconds by S3's clock since it was known to contain all writes; None if it never was
+    streamed: bool = False  # the stream continues it, up to `zxid`
+    adopted: bool = False  # the backup is another cluster's, and the stream is that of `identity`
+    unread: str = ""  # why it is unknown how far the stream continues it
+
+    @property
+    def source(self) -> str:
+        """How a record names it, behind the prefix: see `zkboot.backup.source`."""
+        adopter = f"+{self.identity.cluster_id}" if self.adopted else ""
+        return f"{self.name}@{self.zxid:#x}{adopter}" if self.streamed else self.name
+
+
+class ConditionAge(NamedTuple):
+    """How long this node has found a condition true, without a break."""
+
+    seconds: float
+    since: float  # S3's clock when it was first found
+
+
+class Limits(NamedTuple):
+    """The settings that the policy needs. Durations are in seconds."""
+
+    max_voters: int = 5
+    id_offset: int = 0
+    staleness: float = 14.0  # how long a server's answer may be outdated
+    start: float = 60.0  # how long a start may take before it counts as failed
+    consistency: float = 300.0  # how long EC2 may not list a new instance yet
+    auto_restore: float = 0.0  # the greatest age of a backup that is restored automatically; 0 is off
+    report: float = 20.0  # without a quorum, reports are written again this often
+    backups: bool = False  # backups are enabled, and a last one is made when the desired capacity becomes 0
+    ports: Ports = Ports()  # for new servers
+    canary: float = 60.0  # how long the canary is compared with the others; 0 is off
+    any_age: bool = False  # `auto_restore` is not set, so it does not limit a restore that loses nothing
+    replace_after: float = 0.0  # a member that has not served for so long asks for its own replacement; 0 is off
+    named: float = 0.0  # how long DNS may still name a member that has left; 0 without DNS records
