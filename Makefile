@@ -32,8 +32,8 @@ zookeeper: ## Download ZooKeeper into the cache; ZOOKEEPER_HOME=... uses your ow
 .PHONY: demo
 demo: ## Watch an ensemble build and heal itself; KEEP=1 leaves it running
 	@$(MAKE) -j 2 venv zookeeper
-	@$(call needs_module,tests.demo)
-	@$(RUN) tests.demo $(if $(call on,KEEP),--keep)
+	@$(call needs_module,tests.tools.demo)
+	@$(RUN) tests.tools.demo $(if $(call on,KEEP),--keep)
 
 .PHONY: lab
 lab: venv zookeeper ## Build the image with Packer, boot three instances and test them (root, Linux); KEEP=1 leaves them running; ONLY=power,scale BASE=hardened
@@ -49,7 +49,7 @@ lab-down: ## Stop the lab and remove all its files
 
 .PHONY: vm
 vm: venv zookeeper ## Boot the image in QEMU: power cuts, memory limits, a disk that hangs (root, Linux; an hour; continues after a stop); ARCH=arm64 ONLY=boot,cuts AGAIN=1
-	@$(RUN) tests.vm $(call option,--arch,ARCH) $(if $(call on,AGAIN),--again) $(call option,--only,ONLY)
+	@$(RUN) tests.tools.vm $(call option,--arch,ARCH) $(if $(call on,AGAIN),--again) $(call option,--only,ONLY)
 
 .PHONY: wheel
 wheel: venv ## Build what the image needs into build/ami: zkboot's wheel and its locked dependencies
@@ -69,7 +69,7 @@ ami: ## Build the image in AWS with the variables in image.pkrvars.hcl; Packer a
 ami-check: venv zookeeper ## Build this checkout's image in the lab, boot three, kill a leader, reboot one (root, Linux)
 	@$(RUN) tests.lab.full run --only kill,reboot
 
-AWS_CHECK = $(RUN) $(if $(call on,LAB),tests.lab.full check,tests.aws_check)
+AWS_CHECK = $(RUN) $(if $(call on,LAB),tests.lab.full check,tests.tools.aws_check)
 
 .PHONY: aws-check
 aws-check: venv ## Prove it in your own AWS account: says the price, asks, tests, removes all. YES=1 AMI=ami-… BASE=amazon TYPE=… ONLY=kill TAGS=Team=data BOUNDARY=arn:…; LAB=1 plays it here
@@ -79,7 +79,7 @@ aws-check: venv ## Prove it in your own AWS account: says the price, asks, tests
 .PHONY: aws-clean
 aws-clean: venv ## Show what make aws-check has left in your AWS account, and remove it; YES=1 asks nothing
 	@$(call not_in_lab,lab-down)
-	@$(RUN) tests.aws_check --clean $(if $(call on,YES),--yes)
+	@$(RUN) tests.tools.aws_check --clean $(if $(call on,YES),--yes)
 
 # Three tests at a time, because many tests wait for servers. CONTRIBUTING.md says what each target runs.
 PYTEST = $(RUN) pytest tests -n 3 --no-loadscope-reorder
@@ -102,27 +102,27 @@ test-long: venv zookeeper ## Run the longest tests, which no other target runs: 
 
 .PHONY: crash
 crash: venv zookeeper ## Kill zkboot and cut the power at every step (hours; continues after a stop); ONLY=join,reseed AGAIN=1 ONCE=1 STORIES=1
-	@$(RUN) tests.crash $(if $(call on,ONCE),--once) $(if $(call on,STORIES),--stories) $(if $(call on,AGAIN),--again) $(call option,--only,ONLY)
+	@$(RUN) tests.tools.crash $(if $(call on,ONCE),--once) $(if $(call on,STORIES),--stories) $(if $(call on,AGAIN),--again) $(call option,--only,ONLY)
 
 .PHONY: chaos
 chaos: venv zookeeper ## Play every fault at every moment (hours; continues after a stop); report in build/chaos.html; ONLY="idle,backup/power" AGAIN=1
-	@$(RUN) tests.chaos $(if $(call on,AGAIN),--again) $(call option,--only,ONLY)
+	@$(RUN) tests.tools.chaos $(if $(call on,AGAIN),--again) $(call option,--only,ONLY)
 
 .PHONY: sequences
 sequences: venv zookeeper ## Play random sequences of overlapping events on real servers (an hour; continues after a stop); COUNT=100 SEED=500 JOBS=2 EVENTS="import:done all-terminated"
-	@$(RUN) tests.sequences $(call option,--count,COUNT) $(call option,--seed,SEED) $(call option,--jobs,JOBS) $(call option,--events,EVENTS)
+	@$(RUN) tests.tools.sequences $(call option,--count,COUNT) $(call option,--seed,SEED) $(call option,--jobs,JOBS) $(call option,--events,EVENTS)
 
 .PHONY: apps
 apps: venv zookeeper ## Run Kafka, Solr, ClickHouse and the client libraries through five faults, and check their work; ONLY=kafka,restore
-	@$(RUN) tests.apps $(call option,--only,ONLY)
+	@$(RUN) tests.tools.apps $(call option,--only,ONLY)
 
 .PHONY: scale
 scale: venv ## Measure zkboot with 3 to 255 members, and a bucket with up to 1,000 clusters; report in build/scale.html
-	@$(RUN) tests.scale
+	@$(RUN) tests.tools.scale
 
 .PHONY: soak
 soak: venv ## Simulate a million random schedules on all cores (continues after a stop); ARGS="--count 50000"
-	@$(RUN) tests.sim.soak $(ARGS)
+	@$(RUN) tests.tools.soak $(ARGS)
 
 .PHONY: lint
 lint: venv ## Check rules and format (ruff), layers (import-linter) and types (mypy)
@@ -143,8 +143,8 @@ docs: venv ## Generate the pages and tables that come from the code: in docs/, t
 
 .PHONY: bench
 bench: venv zookeeper ## Measure zkboot on this machine, compared with doing the same by hand
-	@$(call needs_module,tests.bench)
-	@$(RUN) tests.bench $(ARGS)
+	@$(call needs_module,tests.tools.bench)
+	@$(RUN) tests.tools.bench $(ARGS)
 
 .PHONY: lock
 lock: venv ## Update the lock files from requirements/*.in, with hashes, for Python 3.11 to 3.13

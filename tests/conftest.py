@@ -14,15 +14,15 @@ from xdist.scheduler import LoadScopeScheduling
 # stories are divided into two halves. The longest come first, so that no worker is left alone with one at the end. The image is
 # built before its tests begin. Single files are listed only for their place in the order.
 TOGETHER = (
-    "tests/full/",
-    "tests/crash/test_ensemble",
+    "tests/image/full/",
+    "tests/runs/crash/test_ensemble",
     "tests/scenarios/test_re",
     "tests/scenarios/",
     "tests/sim/test_random",
     "tests/policy/",
-    "tests/terraform/",
-    "tests/image/",
-    "tests/crash/",
+    "tests/terraform/test_",
+    "tests/image/test_",
+    "tests/runs/crash/",
 )
 
 
@@ -42,7 +42,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 # A failed `assert` in a helper shows its values too, as in a test. This would slow down the simulation and the proof of the
 # policy, which check very often.
 pytest.register_assert_rewrite(
-    *(f"tests.{path.name}" for path in Path(__file__).parent.iterdir() if path.is_dir() and path.name not in ("policy", "sim"))
+    *(f"tests.{name}" for name in ("image", "runs", "scenarios", "servers", "terraform", "tools", "unit")),
+    *(f"tests.lab.{path.stem}" for path in Path(__file__).with_name("lab").iterdir() if path.name != "sim"),
 )
 
 

@@ -8,12 +8,28 @@ from pathlib import Path
 
 import pytest
 
-from tests.full.conftest import golden  # noqa: F401 (a fixture: it builds the image, or skips and says why)
+from tests.lab.errors import NotPossibleHere
 from tests.lab.full.ec2 import Image
+from tests.lab.full.image import ensure
+from tests.lab.isolation import download
+from tests.lab.machines import CHECKOUT
 
 
 @pytest.fixture(scope="session")
-def image(golden: Image) -> Iterator[Path]:  # noqa: F811
+def golden() -> Image:
+    """The image of this checkout. Packer builds it if it is not in the cache, which takes minutes."""
+    done = download([CHECKOUT / "tests/setup/lab"])
+    if done.returncode:
+        why = (done.stderr.strip().splitlines() or ["tests/setup/lab failed without a word"])[-1]
+        pytest.skip(f"SKIPPED, NOT PROVED: {why}")
+    try:
+        return ensure(print)
+    except NotPossibleHere as error:
+        pytest.skip(f"SKIPPED, NOT PROVED: {error}")
+
+
+@pytest.fixture(scope="session")
+def image(golden: Image) -> Iterator[Path]:
     """The root folder of this checkout's image, read-only."""
     with mounted(golden.layers) as root:
         yield root

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from tests.image.tools import ROOT
 from tests.lab.full.ec2 import Image
 from tests.lab.full.image import MANIFEST
+from tests.lab.programs import ROOT
 from tests.lab.region import REGION
 
 

@@ -7,8 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.full.conftest import FRESH
-from tests.image.tools import ROOT, need, run
+from tests.image.full.conftest import FRESH
 from tests.lab.errors import LabError
 from tests.lab.full import hardened, image
 from tests.lab.full.base import BASES, PLAIN, cache
@@ -18,7 +17,8 @@ from tests.lab.full.proxy import Proxy
 from tests.lab.full.region import FullRegion
 from tests.lab.group import Group
 from tests.lab.isolation import download
-from tests.scenarios.story import every_write_kept
+from tests.lab.programs import ROOT, need, run
+from tests.lab.story import every_write_kept
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(3600)]
 METRICS = 7000

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 
 from packer.provision.bill_of_materials import packages
-from tests.cache import CACHE
-from tests.image.tools import PACKER, ROOT, inside
+from tests.lab.cache import CACHE
 from tests.lab.full.ec2 import Image
 from tests.lab.full.image import MANIFEST
 from tests.lab.isolation import download
+from tests.lab.programs import PACKER, ROOT, inside
 
 BILL = "usr/share/zkboot/image.cdx.json"
 VALIDATE = """

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.image.tools import PACKER, need, run
 from tests.lab.full.ec2 import Image
+from tests.lab.programs import PACKER, need, run
 
 # The checks end at the package archive, to which this network has no route. This machine's nft prints the rules for the base.
 IN_THE_BASE = """

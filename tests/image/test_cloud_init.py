@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from tests.cloudinit.examples import SMALL, every_key, odd
-from tests.image.tools import PACKER, inside, run
+from tests.image.cloudinit.examples import SMALL, every_key, odd
+from tests.lab.programs import PACKER, inside, run
 from tests.lab.user_data import user_data
 
 CHECK = 'printf %s "$1" >/tmp/user-data; cloud-init schema --config-file /tmp/user-data'

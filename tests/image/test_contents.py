@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.image.tools import PACKER, ROOT, inside, run
+from tests.lab.programs import PACKER, ROOT, inside, run
 
 ZOOKEEPER = 480  # user and group id; fixed, because a data volume outlives an image
 # Path: mode, owner.

@@ -15,8 +15,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.image.tools import PACKER, ROOT, need, run
 from tests.lab.isolation import download
+from tests.lab.programs import PACKER, ROOT, need, run
 
 PROVISION = PACKER / "provision"
 STEPS = sorted(PROVISION.glob("[0-9]*.sh"))

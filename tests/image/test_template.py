@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.image.tools import PACKER, ROOT, need, run
+from tests.lab.programs import PACKER, ROOT, need, run
 
 SUBNET, IMAGE = "subnet-0123456789abcdef0", "ami-0123456789abcdef0"
 KEY = "arn:aws:kms:eu-central-1:123456789012:key/12345678-1234-1234-1234-123456789012"

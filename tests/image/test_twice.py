@@ -7,9 +7,9 @@ import pytest
 
 from tests.image.compare import differences
 from tests.image.conftest import mounted
-from tests.image.tools import need
 from tests.lab.full import base
 from tests.lab.full.image import build, source_of
+from tests.lab.programs import need
 
 
 @pytest.mark.long

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.image.tools import PACKER, inside, run
+from tests.lab.programs import PACKER, inside, run
 from zkboot.settings import sizing
 
 HIGHEST_EXPOSURE = 3.0

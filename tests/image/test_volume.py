@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.image.tools import PACKER, need, run
 from tests.lab.errors import NotPossibleHere
 from tests.lab.full import loop
+from tests.lab.programs import PACKER, need, run
 
 PLAYED = {
     "zkboot": """

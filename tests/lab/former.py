@@ -4,7 +4,7 @@ import hashlib
 import shutil
 from pathlib import Path
 
-from tests.cache import CACHE
+from tests.lab.cache import CACHE
 from tests.lab.errors import NotPossibleHere
 from tests.lab.isolation import download
 from tests.lab.settings import zookeeper_home

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
 
-from tests.cache import CACHE
+from tests.lab.cache import CACHE
 from zkboot.settings.keys import Zookeeper
 
 POM = Path(__file__).parents[2] / "packer/zookeeper/pom.xml"

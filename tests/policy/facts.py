@@ -7,7 +7,7 @@ mistake.
 from functools import cached_property
 from itertools import combinations
 
-from tests.patching import unlock
+from tests.lab.patching import unlock
 from zkboot.model import (
     Archive,
     Change,

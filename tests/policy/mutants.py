@@ -15,7 +15,7 @@ from itertools import islice
 from typing import Any, NamedTuple
 from unittest.mock import patch
 
-from tests.patching import everywhere
+from tests.lab.patching import everywhere
 from tests.policy.facts import Facts
 from tests.policy.invariants import breaks, by_action
 from tests.policy.proof import INVARIANTS, TOTAL

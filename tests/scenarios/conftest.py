@@ -8,7 +8,7 @@ import pytest
 
 from tests.lab.group import Group
 from tests.lab.region import Region
-from tests.scenarios.stage import Stage
+from tests.lab.stage import Stage
 
 
 @pytest.fixture(scope="package", autouse=True)

@@ -2,8 +2,6 @@
 
 import os
 import shutil
-import socket
-import ssl
 import subprocess
 import sys
 from collections.abc import Callable
@@ -11,8 +9,7 @@ from datetime import timedelta
 
 import pytest
 from cryptography import x509
-from cryptography.exceptions import InvalidSignature
-from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives import hashes
 from kazoo.exceptions import KazooException
 from kazoo.handlers.threading import KazooTimeoutError
 
@@ -21,13 +18,11 @@ from tests.lab.group import Group
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.machines import Machine
 from tests.lab.region import REGION, Region
-from tests.scenarios.story import LONG, every_write_kept, have_it_look, serves_again
-from tests.scenarios.test_tls import client_file, with_certificates
+from tests.lab.story import LONG, every_write_kept, have_it_look, serves_again
+from tests.lab.tls import authorities, client_file, parameter, presents, with_certificates
 from zkboot.tls import parameters
 from zkboot.tls.authority import Authority
 from zkboot.tls.parameters import MEMBERS, Authorities
-
-CLIENT_PORT, ELECTION_PORT = 2181, 3888
 
 
 @pytest.mark.slow
@@ -93,15 +88,6 @@ def renew(region: Region) -> str:
     return subprocess.run(command, env=kept | credentials, capture_output=True, text=True, check=True, timeout=LONG).stdout
 
 
-def authorities(zk: Group) -> Authorities:
-    name = parameters.names(zk.plan.cluster)[0]
-    return parameters.of_text(parameter(zk, name), zk.plan.cluster, name)
-
-
-def parameter(zk: Group, name: str) -> str:
-    return str(zk.region.client("ssm").get_parameter(Name=name, WithDecryption=True)["Parameter"]["Value"])
-
-
 def time_passes(zk: Group, hours: float) -> None:
     """Make the authorities older by so many hours, with the same keys. The clock of the servers cannot be changed."""
     at, client_at = parameters.names(zk.plan.cluster)
@@ -139,27 +125,6 @@ def everybody(zk: Group, condition: Callable[[Machine], bool], what: str) -> Non
 def trusts(machine: Machine) -> int:
     """Return how many authorities the server trusts for members."""
     return len(x509.load_pem_x509_certificates((machine.root / "etc/zookeeper/tls/members.pem").read_bytes()))
-
-
-def presents(machine: Machine, signer: Authority) -> bool:
-    """Return whether the running server shows the certificate on its disk to clients and members, and the signer has made it.
-
-    A server that does not answer, for example during an election, shows none.
-    """
-    file = machine.root / "etc/zookeeper/tls/node.pem"
-    certificate = x509.load_pem_x509_certificate(file.read_bytes())
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # whatever it shows is compared
-    context.load_cert_chain(file)
-    shown = set()
-    try:
-        for port in (CLIENT_PORT, ELECTION_PORT):
-            with socket.create_connection((machine.address, port), 5) as plain, context.wrap_socket(plain) as connection:
-                shown.add(connection.getpeercert(binary_form=True))
-        certificate.verify_directly_issued_by(signer.certificate)
-    except (InvalidSignature, OSError):
-        return False
-    return shown == {certificate.public_bytes(serialization.Encoding.DER)}
 
 
 def gets_in(zk: Group, shows: str, trusts: str) -> bool:

@@ -12,8 +12,8 @@ import pytest
 from tests.lab.faults import Fault
 from tests.lab.group import Group
 from tests.lab.region import Region
-from tests.scenarios.story import LONG, created_once, every_write_kept, hear, launched, record, says, serves_again
-from tests.scenarios.survivors import ensemble_of, written
+from tests.lab.story import LONG, created_once, every_write_kept, hear, launched, record, says, serves_again
+from tests.lab.survivors import ensemble_of, written
 
 CREATION = (
     "autoscaling:CompleteLifecycleAction",

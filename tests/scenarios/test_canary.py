@@ -2,11 +2,11 @@
 
 import pytest
 
-from tests.aws_check.operating import BAD
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.scenarios.story import every_write_kept, hear, newest, replace_all
+from tests.lab.story import every_write_kept, hear, newest, replace_all
+from tests.tools.aws_check.operating import BAD
 
 
 def first_with_a_bad_setting(zk: Group) -> Machine:

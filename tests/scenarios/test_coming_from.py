@@ -10,10 +10,10 @@ import pytest
 from kazoo.security import make_acl, make_digest_acl
 
 from tests.lab import ensemble
+from tests.lab.layouts import ANSIBLE, CONFLUENT, DEBIAN, PUPPET, USER, attach, await_all, old_ensemble, shared_folder
 from tests.lab.region import Region
 from tests.lab.settings import SMALL_JVM, zookeeper_home
-from tests.migrate.layouts import ANSIBLE, CONFLUENT, DEBIAN, PUPPET, USER, attach, await_all, old_ensemble, shared_folder
-from tests.scenarios.story import LONG, created_once, every_write_kept
+from tests.lab.story import LONG, created_once, every_write_kept
 from zkboot.migrate.needs import JAAS, SASL
 from zkboot.tls import authority
 from zkboot.zookeeper.zoo_cfg import super_digest

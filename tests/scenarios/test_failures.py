@@ -4,39 +4,15 @@ import subprocess
 
 import pytest
 
+from tests.lab import stories
 from tests.lab.group import DEADLINE, Group
-from tests.scenarios.story import (
-    LONG,
-    created_once,
-    every_write_kept,
-    have_it_look,
-    holder,
-    launched,
-    newest,
-    record,
-    says,
-    servers_of,
-)
-from tests.scenarios.survivors import archived
-from tests.sim.members import damage_logs
+from tests.lab.sim.members import damage_logs
+from tests.lab.story import LONG, created_once, every_write_kept, have_it_look, launched, newest, record, says, servers_of
+from tests.lab.survivors import archived
 
 
 def test_leader_killed(zk: Group) -> None:
-    """The killed server restarts only after another leader was elected.
-
-    On a slow machine, it could otherwise be elected again.
-    """
-    leader = zk.leader()
-    with every_write_kept(zk) as ledger:
-        with ledger.event("leader killed"):
-            leader.freeze_zkboot()
-            leader.kill_server()
-            zk.wait_until(lambda: "leader" in zk.modes().values(), "another one leads")
-            ledger.wait_writing()
-            assert leader.answer() is None
-            leader.thaw_zkboot()
-        zk.wait_serving(3)
-    zk.wait_until(lambda: zk.modes()[leader.instance_id] == "follower", "it follows the new leader")
+    stories.leader_killed(zk)
 
 
 def test_a_healthy_member_asks_aws_nothing(zk: Group) -> None:
@@ -100,19 +76,7 @@ def test_the_leader_hangs_while_its_machine_lives(zk: Group) -> None:
 
 @pytest.mark.parametrize("reused", [True, pytest.param(False, marks=pytest.mark.long)], ids=["address-reused", "another-address"])
 def test_an_instance_is_terminated_and_replaced(zk: Group, reused: bool) -> None:
-    generation = record(zk)["generation"]
-    dead = zk.leader()
-    zk.region.autoscaling.reused = dead.address if reused else ""
-    dead_id = holder(zk, dead)
-    with every_write_kept(zk):
-        new = launched(zk)
-        zk.region.lose(dead)
-        replacement = zk.wait_until(new, "a replacement is launched")[0]
-        zk.wait_serving(3)
-        zk.wait_until(lambda: not zk.region.lifecycle(dead), "Auto Scaling no longer waits for its termination hook")
-    assert (replacement.address == dead.address) is reused
-    assert replacement.said(rf"joined as server \d, replacing {dead_id} \({dead.instance_id} is terminated\)")
-    created_once(zk, generation)
+    stories.an_instance_is_terminated_and_replaced(zk, reused)
 
 
 @pytest.mark.slow

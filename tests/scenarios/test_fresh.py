@@ -3,7 +3,7 @@
 import pytest
 
 from tests.lab.region import Region
-from tests.scenarios.story import Orders, created_once, every_write_kept, hear, looked_again, record, reports
+from tests.lab.story import Orders, created_once, every_write_kept, hear, looked_again, record, reports
 
 
 @pytest.mark.long  # every other story begins with this one

@@ -6,12 +6,11 @@ machines with less data, one by one, while writes are acknowledged.
 
 import pytest
 
-from tests.apps.lab import applications_stay_correct
-from tests.crash.damage import damage
+from tests.lab import stories
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.scenarios.story import (
+from tests.lab.story import (
     LONG,
     created_once,
     every_write_kept,
@@ -24,22 +23,13 @@ from tests.scenarios.story import (
     return_disk,
     says,
 )
-from tests.scenarios.survivors import RESEEDS, all_reported, archived, end, ensemble_of, only_on, replaced, reseed_told
+from tests.lab.survivors import RESEEDS, archived, end, ensemble_of, only_on, replaced, reseed_told
+from tests.tools.apps.lab import applications_stay_correct
+from tests.tools.crash.damage import damage
 
 
 def test_a_majority_is_terminated(zk: Group) -> None:
-    survivor, *gone = zk.living
-    generation = record(zk)["generation"]
-    zk.wait_until(lambda: all_reported(zk, zk.living), "each has reported its data")
-    with every_write_kept(zk) as ledger, ledger.event("majority terminated"):
-        only_on(ledger, zk.region, gone)
-        with says(zk.region, RESEEDS, survivor):
-            end(zk.region, gone)
-        ledger.wait_writing(LONG)
-        replaced(zk, 3, generation + 1)
-    told = reseed_told(survivor, zk.region)
-    assert told.others.keys() == {machine.instance_id for machine in gone}, "the sentence names who is lost"
-    assert all(how.startswith("is terminated, last reported 0x") for how in told.others.values()), told
+    stories.a_majority_is_terminated(zk)
 
 
 @pytest.mark.slow

@@ -13,12 +13,12 @@ import pytest
 from kazoo.client import KazooClient
 from kazoo.protocol.states import KazooState
 
-from tests.apps.lab import NAME, hosted, records
-from tests.gray.watched import Lines, Watched
 from tests.lab.group import Group
 from tests.lab.region import Region
 from tests.lab.settings import zookeeper_home
-from tests.scenarios.story import LONG, every_write_kept, replace_all
+from tests.lab.story import LONG, every_write_kept, replace_all
+from tests.lab.watched import Lines, Watched
+from tests.tools.apps.lab import NAME, hosted, records
 
 CHANGE = "route53:ChangeResourceRecordSets"
 

@@ -3,8 +3,8 @@
 import pytest
 
 from tests.lab.region import Region
-from tests.scenarios.story import LONG
-from tests.scenarios.survivors import end, ensemble_of, replaced
+from tests.lab.story import LONG
+from tests.lab.survivors import end, ensemble_of, replaced
 
 RARELY = {"timing": {"recover_interval": 3600}}
 

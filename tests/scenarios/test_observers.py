@@ -3,22 +3,8 @@
 import pytest
 
 from tests.lab import ensemble
-from tests.lab.group import Group
 from tests.lab.region import Region
-from tests.scenarios.story import LONG, created_once, every_write_kept, launched, record
-
-
-def wait_whole(zk: Group, far: Group, voters: int, observers: int) -> None:
-    """Wait until both groups have so many instances in service, and exactly those of `zk` vote."""
-
-    def whole() -> bool:
-        if not (zk.in_service(voters) and far.in_service(observers)) or "" in {*zk.modes().values(), *far.modes().values()}:
-            return False
-        roles = {member.address: member.role for member in zk.members()}
-        wanted = {machine.address: "participant" for machine in zk.living}
-        return roles == wanted | {machine.address: "observer" for machine in far.living}
-
-    zk.wait_until(whole, f"{voters} voters and {observers} observers serve", LONG)
+from tests.lab.story import LONG, created_once, every_write_kept, launched, record, wait_whole
 
 
 @pytest.mark.slow

@@ -10,7 +10,7 @@ from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
 from tests.lab.settings import PATIENT
-from tests.scenarios.story import (
+from tests.lab.story import (
     LONG,
     created_once,
     delete_record,
@@ -24,8 +24,7 @@ from tests.scenarios.story import (
     record,
     says,
 )
-
-CONFIRM = ("--confirm", "zk")
+from tests.scenarios.by_hand import CONFIRM, adopt, stop_server
 
 
 def test_without_the_clusters_name_or_over_a_live_ensemble_nothing_is_done(zk: Group) -> None:
@@ -145,17 +144,6 @@ def test_an_ensemble_that_others_built_is_adopted_one_member_after_the_other(reg
     with every_write_kept(zk):
         follower.reboot()
         zk.wait_serving(3)
-
-
-def stop_server(zk: Group, machine: Machine) -> None:
-    machine.kill_server()
-    zk.wait_until(lambda: not machine.server_pid, "its server is stopped")
-
-
-def adopt(zk: Group, machine: Machine) -> None:
-    other = next(m for m in zk.living if m is not machine)
-    done = machine.zkboot("adopt", "--through", other.address, *CONFIRM, timeout=LONG)
-    assert done.returncode == 0, done.stdout
 
 
 def test_a_record_does_not_follow_to_another_group_while_the_members_of_its_own_live(zk: Group) -> None:

@@ -7,12 +7,13 @@ from contextlib import contextmanager
 
 import pytest
 
-from tests.crash.damage import damage
 from tests.lab.errors import NotPossibleHere
 from tests.lab.group import Group
 from tests.lab.network import Namespaces
-from tests.scenarios.stage import Stage
-from tests.scenarios.story import LONG, created_once, every_write_kept, launched, record
+from tests.lab.stage import Stage
+from tests.lab.stories import the_leader_is_cut_off
+from tests.lab.story import LONG, launched
+from tests.tools.crash.damage import damage
 
 EVERY_PROTOCOL = 3  # ETH_P_ALL: packet(7)
 AWS = socket.inet_aton(f"{Namespaces.PREFIX}.0.2")
@@ -61,20 +62,6 @@ def heard() -> Iterator[list[bytes]]:
 @pytest.mark.slow
 def test_a_leader_is_cut_off(apart: tuple[Group, list[bytes]]) -> None:
     the_leader_is_cut_off(apart[0])
-
-
-def the_leader_is_cut_off(zk: Group) -> None:
-    """The others go on without the leader. It follows them when the network is connected again."""
-    generation = record(zk)["generation"]
-    leader = zk.leader()
-    others = [machine for machine in zk.living if machine is not leader]
-    with every_write_kept(zk) as ledger:
-        with ledger.event("the leader is cut off"), zk.region.partition([leader], others):
-            zk.wait_until(lambda: "leader" in {zk.modes()[m.instance_id] for m in others}, "another one leads")
-            ledger.wait_writing()
-            zk.wait_until(lambda: leader.answer() is None, "alone, it no longer serves")
-        zk.wait_serving(3)
-    created_once(zk, generation)
 
 
 @pytest.mark.slow

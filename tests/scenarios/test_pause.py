@@ -3,7 +3,7 @@
 import json
 
 from tests.lab.group import Group
-from tests.scenarios.story import every_write_kept
+from tests.lab.story import every_write_kept
 
 
 def test_a_server_that_ends_during_a_pause_stays_stopped_until_the_cluster_is_resumed(zk: Group) -> None:

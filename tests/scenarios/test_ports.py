@@ -4,7 +4,7 @@ from typing import Any
 
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.scenarios.story import created_once, every_write_kept, launched
+from tests.lab.story import created_once, every_write_kept, launched
 
 PORTS = {"client_port": 12181, "quorum_port": 12888, "election_port": 13888}
 

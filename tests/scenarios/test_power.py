@@ -6,11 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab import ensemble
+from tests.lab import ensemble, stories
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import BUCKET, Region
-from tests.scenarios.story import (
+from tests.lab.sim.members import tear_logs
+from tests.lab.story import (
     LONG,
     created_once,
     every_write_kept,
@@ -21,29 +22,14 @@ from tests.scenarios.story import (
     record,
     reports,
     says,
-    serves_again,
 )
-from tests.scenarios.survivors import archived
-from tests.sim.members import tear_logs
+from tests.lab.survivors import archived
 from zkboot.model import Configuration
 from zkboot.zookeeper import configuration, pending, txnlog
 
 
 def test_two_of_three_lose_power_and_return(zk: Group) -> None:
-    """Some other tools end with an empty ensemble after this failure."""
-    staying, *gone = zk.living
-    before = zk.tree_count()
-    with every_write_kept(zk) as ledger:
-        with ledger.event("two of three lose power"):
-            for machine in gone:
-                machine.power_cut()
-            looked_again(zk.region, staying)
-            for machine in gone:
-                machine.power_on()
-            ledger.wait_writing()
-        zk.wait_serving(3)
-    created_once(zk, record(zk)["generation"])
-    assert zk.tree_count() > before
+    stories.two_of_three_lose_power_and_return(zk)
 
 
 @pytest.mark.long  # all lose power in the stories of the record and of promises too
@@ -61,7 +47,7 @@ def test_all_lose_power_and_return(zk: Group, order: tuple[int, int, int]) -> No
     created_once(zk, generation)
 
 
-@pytest.mark.long  # tests/crash tears a log too
+@pytest.mark.long  # tests/tools/crash tears a log too
 def test_all_lose_power_after_a_full_disk_tore_their_logs(zk: Group) -> None:
     """No server can load the torn logs. After the repair they hold every write, and no member counts as lost."""
     generation = record(zk)["generation"]
@@ -100,12 +86,7 @@ def test_a_torn_log_may_lack_the_end_of_an_epoch(zk: Group) -> None:
 
 
 def test_aws_is_away_while_a_member_reboots(zk: Group) -> None:
-    follower = zk.followers()[0]
-    before = follower.server_pid
-    with every_write_kept(zk), zk.region.aws_outage():
-        follower.reboot()
-        serves_again(zk, follower, before)
-    zk.wait_serving(3)
+    stories.aws_is_away_while_a_member_reboots(zk)
 
 
 @pytest.mark.long
@@ -192,7 +173,7 @@ def test_two_wiped_members_start_before_the_third(zk: Group) -> None:
 def take_back_growth(machine: Machine, first: Machine) -> None:
     """Restore the configuration from before the others joined the first member, and leave their joining as a proposal.
 
-    `tests/integration/test_zk_power.py` shows that a power cut can do this.
+    `tests/servers/test_zk_power.py` shows that a power cut can do this.
     """
     folder = machine.settings["node"]["conf_dir"]
     now = configuration.committed(folder)

@@ -8,7 +8,7 @@ import pytest
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.scenarios.story import (
+from tests.lab.story import (
     created_once,
     delete_record,
     every_write_kept,

@@ -15,16 +15,15 @@ from botocore.exceptions import ClientError
 from kazoo.exceptions import KazooException
 from kazoo.security import make_acl
 
-from tests.lab import ensemble, vault
+from tests.lab import ensemble, laptop, vault
 from tests.lab.group import BUCKET, Group
 from tests.lab.iam import ADMIN
 from tests.lab.region import REGION, Region
+from tests.lab.restores import CONFIRM, back_up, lose_all_disks
+from tests.lab.story import LONG, hear, record
+from tests.lab.streamed import stored
 from tests.lab.vault import THERE, VAULT
-from tests.remote import laptop
-from tests.scenarios.restores import CONFIRM, back_up, lose_all_disks
-from tests.scenarios.story import LONG, hear, record
-from tests.scenarios.test_restore_elsewhere import ADOPTED, COPIES, lost, with_copies
-from tests.stream.test_lost import stored
+from tests.scenarios.copies import ADOPTED, COPIES, lost, with_copies
 from zkboot.stream import segments
 
 pytestmark = pytest.mark.long

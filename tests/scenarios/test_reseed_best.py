@@ -9,8 +9,8 @@ from tests.lab import ensemble
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.scenarios.story import LONG, Orders, every_write_kept, hear, launched, record
-from tests.scenarios.survivors import archived, end, ensemble_of, only_on, quiet_writes_kept, replaced, reseed_told, reseeded
+from tests.lab.story import LONG, Orders, every_write_kept, hear, launched, record
+from tests.lab.survivors import archived, end, ensemble_of, only_on, quiet_writes_kept, replaced, reseed_told, reseeded
 
 NOBODY_ELSES = "/on-one-disk-alone"
 

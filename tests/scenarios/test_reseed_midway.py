@@ -8,8 +8,8 @@ from tests.lab.group import Group
 from tests.lab.ledger import Ledger
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.scenarios.story import LONG, Orders, every_write_kept, hear, launched, nobody_serves, record
-from tests.scenarios.survivors import acknowledged_by, end, ensemble_of, replaced, reseed_told
+from tests.lab.story import LONG, Orders, every_write_kept, hear, launched, nobody_serves, record
+from tests.lab.survivors import acknowledged_by, end, ensemble_of, replaced, reseed_told
 
 PROPOSED = "zoo.cfg.dynamic.next"
 

@@ -12,8 +12,8 @@ from tests.lab.group import Group
 from tests.lab.ledger import Ledger
 from tests.lab.machines import Machine
 from tests.lab.region import BUCKET, Region
-from tests.scenarios.story import LONG, every_write_kept, hear, looked_again, nobody_serves, record, reports
-from tests.scenarios.survivors import (
+from tests.lab.story import LONG, every_write_kept, hear, looked_again, nobody_serves, record, reports
+from tests.lab.survivors import (
     all_reported,
     archived,
     awaits,

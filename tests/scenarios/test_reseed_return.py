@@ -10,9 +10,9 @@ from tests.lab.errors import NotPossibleHere
 from tests.lab.machines import Machine
 from tests.lab.network import Namespaces
 from tests.lab.region import Region
-from tests.scenarios.stage import Stage
-from tests.scenarios.story import LONG, created_once, every_write_kept, hear, launched, looked_again, record, says
-from tests.scenarios.survivors import archived, awaits, end, ensemble_of, first_stopped, only_on, replaced, reseed_told, reseeded
+from tests.lab.stage import Stage
+from tests.lab.story import LONG, created_once, every_write_kept, hear, launched, looked_again, record, says
+from tests.lab.survivors import archived, awaits, end, ensemble_of, first_stopped, only_on, replaced, reseed_told, reseeded
 
 NOT_STARTED = r"stays stopped until the cluster record can be read: its disk is of generation 1, which was replaced"
 

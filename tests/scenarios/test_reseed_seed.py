@@ -11,8 +11,8 @@ import pytest
 from tests.lab.ledger import Ledger
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.scenarios.story import LONG, every_write_kept, hear, record
-from tests.scenarios.survivors import (
+from tests.lab.story import LONG, every_write_kept, hear, record
+from tests.lab.survivors import (
     RESEEDS,
     acknowledged_by,
     end,

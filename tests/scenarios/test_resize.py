@@ -2,10 +2,12 @@
 
 import pytest
 
+from tests.lab import stories
 from tests.lab.group import Group
 from tests.lab.region import Region
 from tests.lab.settings import NO_AUTO_RESTORE
-from tests.scenarios.story import LONG, Orders, created_once, every_write_kept, hear, launched, looked_again, record
+from tests.lab.stories import wait_roles
+from tests.lab.story import LONG, Orders, created_once, every_write_kept, hear, looked_again, record
 
 SEVEN = {"ensemble": {"max_voters": 7}}
 
@@ -21,34 +23,9 @@ def voting(zk: Group) -> set[str]:
     return {voter.address for voter in zk.voters()}
 
 
-def roles(zk: Group) -> list[str]:
-    return sorted(member.role for member in zk.members())
-
-
-def wait_roles(zk: Group, voters: int, observers: int) -> None:
-    wanted = ["observer"] * observers + ["participant"] * voters
-    zk.wait_until(lambda: roles(zk) == wanted, f"{voters} voters and {observers} observers", LONG)
-
-
 @pytest.mark.slow
 def test_three_to_five_and_two_of_five_terminated_at_once_and_back_to_three(zk: Group) -> None:
-    with every_write_kept(zk) as ledger:
-        with ledger.event("3 to 5"):
-            zk.scale(5)
-            zk.wait_serving(5)
-        wait_roles(zk, 5, 0)
-        with ledger.event("two of five terminated"):
-            new = launched(zk, 2)
-            for machine in (zk.leader(), zk.followers()[0]):
-                zk.region.lose(machine)
-            zk.wait_until(new, "two replacements are launched")
-            zk.wait_serving(5, LONG)
-        wait_roles(zk, 5, 0)
-        with ledger.event("5 to 3"):
-            zk.scale(3)
-            zk.wait_serving(3, LONG)
-        wait_roles(zk, 3, 0)
-    created_once(zk, record(zk)["generation"])
+    stories.three_to_five_and_two_of_five_terminated_at_once_and_back_to_three(zk)
 
 
 def test_a_spare_is_promoted_for_a_dead_voter(zk: Group) -> None:

@@ -5,11 +5,10 @@ from kazoo.exceptions import NoAuthError
 from kazoo.security import make_digest_acl
 
 from tests.lab import ensemble
+from tests.lab.laptop import LOG_GROUP, Agents, account, shipped_metrics, zkboot
 from tests.lab.machines import Machine
-from tests.remote.laptop import LOG_GROUP, Agents, account, shipped_metrics, zkboot
-from tests.scenarios.story import LONG, every_write_kept, record
-from tests.scenarios.test_tls import password
-from tests.tls.test_clients import CONFIRM, done
+from tests.lab.story import LONG, every_write_kept, record
+from tests.lab.tls import CONFIRM, done, password
 
 WAIT = ("status", "--wait", "--timeout", "5m")
 

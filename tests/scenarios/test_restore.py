@@ -9,15 +9,15 @@ import time
 
 import pytest
 
-from tests.apps.lab import applications_stay_correct
-from tests.backup.bucket import ARCHIVE, MANIFEST, VERIFIED, prefix, remove, spoil
+from tests.lab.backups import ARCHIVE, MANIFEST, VERIFIED, prefix, remove, spoil
 from tests.lab.errors import NotPossibleHere
 from tests.lab.group import Group
 from tests.lab.region import Region
+from tests.lab.restores import CONFIRM, backed_up, given_up, put
 from tests.lab.settings import NO_STREAM
-from tests.scenarios.restores import CONFIRM, backed_up, given_up, put
-from tests.scenarios.story import LONG, created_once, every_write_kept, nobody_serves, record
-from tests.scenarios.survivors import archived, ensemble_of, written
+from tests.lab.story import LONG, created_once, every_write_kept, nobody_serves, record
+from tests.lab.survivors import archived, ensemble_of, written
+from tests.tools.apps.lab import applications_stay_correct
 
 
 def test_a_backup_replaces_what_serves_and_applications_stay_correct(zk: Group) -> None:

@@ -4,58 +4,27 @@ This happens in another region from the second bucket, or after everything excep
 """
 
 import inspect
-import json
 import re
 import signal
 from typing import Any
 
 import pytest
 
-from tests.backup.bucket import newest, prefix
 from tests.lab import ensemble
+from tests.lab.backups import newest, prefix
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.scenarios.restores import CONFIRM, backed_up, given_up
-from tests.scenarios.story import LONG, created_once, delete_record, every_write_kept, hear, record
-from tests.scenarios.survivors import ensemble_of, written
-from tests.stream.test_lost import stored
+from tests.lab.restores import CONFIRM, backed_up, given_up
+from tests.lab.story import LONG, created_once, delete_record, every_write_kept, hear, record
+from tests.lab.streamed import stored
+from tests.lab.survivors import ensemble_of, written
+from tests.scenarios.copies import ADOPTED, COPIES, THERE, lost, with_copies
 from zkboot.backup.manifest import VERIFIED
 from zkboot.restore import first_record
-from zkboot.stream.segments import prefix_of
 from zkboot.zookeeper.rewind import EPOCH_MARGIN
 
-COPIES, THERE = "zkboot-lab-copies", "us-west-2"
-COPIED = {"copy_bucket": COPIES, "copy_region": THERE}
-ADOPTED = ("--adopt-cluster-id", *CONFIRM)
 LOST = r"halted: cluster zk has no record, .*`zkboot restore --adopt-cluster-id` on one node: it continues from the newest backup"
-
-
-def with_copies(region: Region) -> Group:
-    """Create a serving group of three whose backups are copied to a bucket in another region."""
-    region.client("s3", THERE).create_bucket(Bucket=COPIES, CreateBucketConfiguration={"LocationConstraint": THERE})
-    zk = region.group(3, settings={"backup": COPIED})
-    region.client("iam").put_role_policy(
-        RoleName=f"zkboot-{zk.plan.key}", PolicyName="copies", PolicyDocument=json.dumps(may_copy(prefix(zk)))
-    )
-    zk.wait_serving(3, LONG)
-    return zk
-
-
-def may_copy(to: str) -> dict[str, Any]:
-    """Return the policy that Terraform attaches if the settings name a second bucket."""
-    there = f"arn:aws:s3:::{COPIES}"
-    objects = ["s3:GetObject", "s3:GetObjectVersion", "s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload"]
-    listing = ["s3:ListBucket", "s3:ListBucketVersions", "s3:ListBucketMultipartUploads"]
-    allowed = [(objects, [f"{there}/{to}*", f"{there}/{prefix_of(to)}*"]), (listing, there)]
-    return {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": a, "Resource": r} for a, r in allowed]}
-
-
-def lost(zk: Group) -> None:
-    """Terminate every instance. None is launched again."""
-    zk.region.no_capacity("a", "b", "c")
-    for machine in zk.living:
-        zk.region.lose(machine)
 
 
 def elsewhere(region: Region, **options: Any) -> Group:

@@ -4,8 +4,8 @@ import json
 
 from tests.lab import ensemble
 from tests.lab.group import Group
-from tests.scenarios.restores import CONFIRM, back_up
-from tests.scenarios.story import every_write_kept
+from tests.lab.restores import CONFIRM, back_up
+from tests.lab.story import every_write_kept
 
 
 def test_a_deleted_znode_comes_back_while_a_client_writes(zk: Group) -> None:

@@ -6,15 +6,15 @@ from typing import Any
 
 import pytest
 
-from tests.apps.lab import applications_stay_correct
-from tests.backup.bucket import ARCHIVE, names, newest
+from tests.lab.backups import ARCHIVE, names, newest
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
+from tests.lab.restores import CONFIRM, back_up, backed_up, given_up, lose_all_disks
 from tests.lab.settings import NO_AUTO_RESTORE
-from tests.scenarios.restores import CONFIRM, back_up, backed_up, given_up, lose_all_disks
-from tests.scenarios.story import LONG, created_once, every_write_kept, hear, record
-from tests.scenarios.survivors import archived, ensemble_of, written
+from tests.lab.story import LONG, created_once, every_write_kept, hear, record
+from tests.lab.survivors import archived, ensemble_of, written
+from tests.tools.apps.lab import applications_stay_correct
 
 SLOW_MIB = 12  # a slow bucket sends an eighth of a MiB a second
 

@@ -1,6 +1,6 @@
 """The seed is frozen or lost at each step of its creation while the others wait. In the end, they are an ensemble in every case.
 
-A joining node is also lost at each step. tests/crash has the kills and power cuts.
+A joining node is also lost at each step. tests/tools/crash has the kills and power cuts.
 """
 
 from collections.abc import Callable, Iterable
@@ -13,16 +13,7 @@ from tests.lab.group import Group
 from tests.lab.ledger import Ledger
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.scenarios.story import (
-    LONG,
-    Orders,
-    calls,
-    created_once,
-    every_write_kept,
-    launched,
-    record,
-    whole_turns_since,
-)
+from tests.lab.story import LONG, Orders, calls, created_once, every_write_kept, launched, record, whole_turns_since
 
 # The steps of a seed, from an empty machine to the end of its launch hook.
 CREATION = (

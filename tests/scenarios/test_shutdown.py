@@ -8,11 +8,11 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.apps.lab import applications_stay_correct
 from tests.lab.autoscaling import LONGEST_WAIT
 from tests.lab.group import Group
-from tests.scenarios.restores import back_up
-from tests.scenarios.story import LONG, created_once, every_write_kept, record
+from tests.lab.restores import back_up
+from tests.lab.story import LONG, created_once, every_write_kept, record
+from tests.tools.apps.lab import applications_stay_correct
 
 RUNS = 50
 WRITERS = 4  # each writes as fast as the ensemble answers
@@ -52,7 +52,7 @@ CASES = [
 ]
 
 
-@pytest.mark.parametrize("ending", CASES)  # in CI, the demo and tests/sequences shut down all and a majority
+@pytest.mark.parametrize("ending", CASES)  # in CI, the demo and tests/tools/sequences shut down all and a majority
 def test_nothing_is_lost(zk: Group, ending: Callable[[Group], None]) -> None:
     generation = record(zk)["generation"]
     back_up(zk, zk.leader())

@@ -16,45 +16,21 @@ from tests.lab import ensemble
 from tests.lab.group import Group
 from tests.lab.machines import CHECKOUT, Machine
 from tests.lab.region import Region
+from tests.lab.restores import CONFIRM, backed_up, given_up
 from tests.lab.settings import PATIENT, WITH_TLS, merged, zookeeper_home
-from tests.scenarios.restores import CONFIRM, backed_up, given_up
-from tests.scenarios.story import LONG, created_once, every_write_kept, forget_zkboot, hear, launched, record, replace_all
-from tests.scenarios.survivors import written
-from tests.scenarios.test_operator import adopt, stop_server
+from tests.lab.story import LONG, created_once, every_write_kept, forget_zkboot, hear, launched, record, replace_all
+from tests.lab.survivors import written
+from tests.lab.tls import client_file, has_switched, levels, password, with_certificates
+from tests.scenarios.by_hand import adopt, stop_server
 from zkboot.errors import ZkbootError
 from zkboot.model import Level
 from zkboot.tls import authority, parameters
-from zkboot.tls.levels import WANTED_LEVEL
 from zkboot.tls.parameters import MEMBERS
 from zkboot.zookeeper import membership
 
 ETHERTYPE_IP = 0x0800
 SO_RCVBUFFORCE = 33  # socket(7); Python has no name for it
 QUORUM_PORT = 2888
-
-
-def levels(zk: Group) -> list[int]:
-    """Return the TLS level of each living member, from the record."""
-    living = {machine.instance_id for machine in zk.living}
-    return [claim.get("tls", 0) for claim in record(zk)["members"].values() if claim["instance_id"] in living]
-
-
-def client_file(zk: Group) -> str:
-    """Write the clients' certificate file, which every client has, into the region's folder."""
-    value = zk.region.client("ssm").get_parameter(Name=f"/zkboot/{zk.plan.cluster}/client", WithDecryption=True)
-    path = zk.region.path / "client.pem"
-    path.write_text(value["Parameter"]["Value"])
-    return str(path)
-
-
-def with_certificates(region: Region, tls: str = "required") -> Group:
-    """Create a serving ensemble whose clients show their certificate."""
-    zk = region.group(3, settings=merged(PATIENT, {"zookeeper": {"tls": tls}}))
-    region.wait_until(lambda: [machine for machine in zk.living if machine.answer()], "a server answers")
-    file = client_file(zk)
-    zk.client_options = {"use_ssl": True, "ca": file, "certfile": file, "keyfile": file}
-    zk.wait_serving(3)
-    return zk
 
 
 @pytest.mark.long
@@ -94,10 +70,6 @@ def switch(zk: Group, wish: str) -> None:
     zk.refresh()
     zk.wait_until(lambda: zk.last_refresh()["Status"] == "Successful", "the refresh is over", LONG)
     zk.wait_until(lambda: has_switched(zk, wish), f"all serve with tls = {wish}", LONG)
-
-
-def has_switched(zk: Group, wish: str) -> bool:
-    return levels(zk) == [WANTED_LEVEL[wish]] * 3 and "restart" not in record(zk) and all(zk.modes().values())
 
 
 def is_heard(zk: Group) -> bool:
@@ -242,12 +214,6 @@ def let_in(member: Machine, pem: str) -> bool:
                 return connection.recv(1) == b""
         except OSError:
             return False
-
-
-def password(zk: Group) -> str:
-    """Return the super user's password."""
-    found = zk.region.client("ssm").get_parameter(Name=f"/zkboot/{zk.plan.cluster}/super", WithDecryption=True)
-    return str(found["Parameter"]["Value"])
 
 
 def zk_cli(member: Machine, command: str, typed: Sequence[str] = ()) -> str:

@@ -4,13 +4,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.servers import DEADLINE, machines
 from tests.lab.ensemble import ask, client
 from tests.lab.errors import NotPossibleHere
 from tests.lab.former import VERSION, former_home
 from tests.lab.group import Group
 from tests.lab.region import Region
-from tests.scenarios.story import every_write_kept, replace_all
+from tests.lab.servers import DEADLINE, machines
+from tests.lab.story import every_write_kept, replace_all
 from zkboot.model import Mode
 from zkboot.zookeeper.server import NodeServer
 

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from _pytest.mark import ParameterSet
 
-from tests.sim import members
-from tests.sim.agreement import SCENARIOS, Scenario
+from tests.lab.sim import members
+from tests.lab.sim.agreement import SCENARIOS, Scenario
 
 
 def cases() -> list[ParameterSet]:

@@ -2,10 +2,10 @@
 
 import pytest
 
-from tests.sim import commits, races, switches
-from tests.sim.clauses import CLAUSES, TWO, Clause, Played, play
-from tests.sim.node import Node
-from tests.sim.switches import Switch
+from tests.lab.sim import commits, races, switches
+from tests.lab.sim.clauses import CLAUSES, TWO, Clause, Played, play
+from tests.lab.sim.node import Node
+from tests.lab.sim.switches import Switch
 
 
 def shows(played: Played, clause: Clause) -> bool:

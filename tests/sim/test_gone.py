@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.sim.director import Director
-from tests.sim.simulation import Simulation
+from tests.lab.sim.director import Director
+from tests.lab.sim.simulation import Simulation
 from zkboot.record import store as records
 
 FORGOTTEN = 160.0  # long after EC2 has forgotten a terminated instance here

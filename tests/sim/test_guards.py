@@ -7,18 +7,13 @@ from which the server could not start.
 import math
 from unittest.mock import patch
 
-from tests.sim import adopting
-from tests.sim.director import Director
-from tests.sim.files import Files
-from tests.sim.node import Node
+from tests.lab.sim import adopting
+from tests.lab.sim.director import Director
+from tests.lab.sim.files import Files
+from tests.lab.sim.node import Node
+from tests.sim.shared import leader_last, to_the_last_one
 from zkboot.migrate import adopt
 from zkboot.record import store as records
-
-
-def leader_last(nodes: list[Node], directed: Director) -> list[Node]:
-    leader = directed.sim.leader()
-    assert leader is not None
-    return sorted(nodes, key=lambda n: n.id == leader.name)
 
 
 def test_a_person_on_a_node_that_is_cut_off_does_not_replace_those_who_serve(directed: Director) -> None:
@@ -154,16 +149,6 @@ def test_a_reseed_that_the_halt_names_is_accepted_where_the_data_lies_in_an_arch
     sim.type_in(kept, "reseed")
     directed.wait(lambda: directed.serves(kept), "it goes on from its archive")
     directed.ends_well()
-
-
-def to_the_last_one(directed: Director) -> Node:
-    """Scale a group of three to one, and return the last member. It has all data."""
-    directed.grow(3)
-    directed.sim.fleet.frozen = False
-    directed.sim.scale(1)
-    directed.wait(directed.sim.settled, "one is left", 120)
-    (last,) = directed.sim.living()
-    return last
 
 
 def test_a_member_stays_when_those_it_left_have_lost_their_disks_since_it_looked(directed: Director) -> None:

@@ -2,10 +2,9 @@
 
 import pytest
 
-from tests.sim.director import Director
-from tests.sim.ensemble import Process
-from tests.sim.node import Link, Node
-from tests.sim.test_guards import leader_last
+from tests.lab.sim.director import Director
+from tests.lab.sim.node import Link, Node
+from tests.sim.shared import leader_last, server
 from zkboot import model
 from zkboot.errors import Denied
 from zkboot.loop import pause
@@ -20,12 +19,6 @@ def nodes(directed: Director) -> list[Node]:
     sim = directed.sim
     sim.settings = sim.settings._replace(ensemble=sim.settings.ensemble._replace(replace_after=60.0))
     return leader_last(directed.grow(3), directed)
-
-
-def server(node: Node) -> Process:
-    found = node.process()
-    assert found is not None
-    return found
 
 
 @pytest.mark.parametrize("gray", ["stuck", "unflushed", "deaf"])

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.sim.director import Director
-from tests.sim.node import Link
+from tests.lab.sim.director import Director
+from tests.lab.sim.node import Link
 from zkboot.loop import hooks
 from zkboot.world import HookWait
 

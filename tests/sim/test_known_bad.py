@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.sim.known_bad import BAD, MOST, Bad, first_loss
+from tests.lab.sim.known_bad import BAD, MOST, Bad, first_loss
 
 
 @pytest.mark.parametrize("bad", BAD, ids=lambda b: b.words)

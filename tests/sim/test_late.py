@@ -2,9 +2,9 @@
 
 from contextlib import suppress
 
-from tests.sim.director import Director
-from tests.sim.ensemble import Lost
-from tests.sim.test_guards import leader_last
+from tests.lab.sim.director import Director
+from tests.lab.sim.ensemble import Lost
+from tests.sim.shared import leader_last
 from zkboot.model import Change, Holds, Role
 from zkboot.operator import commands
 from zkboot.record import store as records

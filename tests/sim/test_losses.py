@@ -4,9 +4,9 @@ from functools import partial
 
 import pytest
 
-from tests.sim.director import Director
-from tests.sim.files import REWOUND, NodeDisk
-from tests.sim.node import Node
+from tests.lab.sim.director import Director
+from tests.lab.sim.files import REWOUND, NodeDisk
+from tests.lab.sim.node import Node
 from zkboot.loop.turn import plan
 from zkboot.model import Backup, Configuration, Holds
 from zkboot.policy import losses

@@ -4,10 +4,10 @@ from collections.abc import Iterable
 
 import pytest
 
-from tests.sim import adopting
-from tests.sim.director import Director, Hold
-from tests.sim.node import Link, Node
-from tests.sim.test_guards import leader_last
+from tests.lab.sim import adopting
+from tests.lab.sim.director import Director, Hold
+from tests.lab.sim.node import Link, Node
+from tests.sim.shared import leader_last
 from zkboot.model import Role
 from zkboot.world import Peer
 

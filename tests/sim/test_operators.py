@@ -4,11 +4,11 @@ import copy
 
 import pytest
 
-from tests.sim.director import Director
-from tests.sim.files import ON_VOLUME, Files
-from tests.sim.node import Node
-from tests.sim.simulation import Simulation
-from tests.sim.test_guards import leader_last, to_the_last_one
+from tests.lab.sim.director import Director
+from tests.lab.sim.files import ON_VOLUME, Files
+from tests.lab.sim.node import Node
+from tests.lab.sim.simulation import Simulation
+from tests.sim.shared import leader_last, to_the_last_one
 from zkboot.model import Holds
 from zkboot.operator import commands
 from zkboot.record import documents

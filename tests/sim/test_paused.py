@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.sim.aws import Bucket
-from tests.sim.director import Director
-from tests.sim.test_guards import leader_last
+from tests.lab.sim.aws import Bucket
+from tests.lab.sim.director import Director
+from tests.sim.shared import leader_last
 from zkboot.loop import pause
 from zkboot.loop.turn import say_nothing
 from zkboot.operator import commands

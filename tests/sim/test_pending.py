@@ -8,10 +8,10 @@ from contextlib import suppress
 
 import pytest
 
-from tests.sim import commits
-from tests.sim.director import Director
-from tests.sim.ensemble import Lost
-from tests.sim.node import Node
+from tests.lab.sim import commits
+from tests.lab.sim.director import Director
+from tests.lab.sim.ensemble import Lost
+from tests.lab.sim.node import Node
 from zkboot.model import Change, Server
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.sim.director import Director
+from tests.lab.sim.director import Director
 from zkboot.loop import pause, repeat
 from zkboot.loop.turn import plan, say_nothing, turn
 from zkboot.model import Action, Holds

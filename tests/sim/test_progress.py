@@ -10,11 +10,11 @@ from itertools import combinations
 
 import pytest
 
-from tests.sim import adopting
-from tests.sim.backups import allow
-from tests.sim.simulation import Simulation
-from tests.sim.stories import create, members, wipe
-from tests.sim.sweep import FAULTS, ends_well
+from tests.lab.sim import adopting
+from tests.lab.sim.backups import allow
+from tests.lab.sim.simulation import Simulation
+from tests.lab.sim.stories import create, members, wipe
+from tests.lab.sim.sweep import FAULTS, ends_well
 from zkboot.model import State
 from zkboot.policy.terms import target
 

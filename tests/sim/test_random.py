@@ -6,7 +6,7 @@ from multiprocessing import active_children
 
 import pytest
 
-from tests.sim import soak
+from tests.tools import soak
 
 # The seeds are fixed, so these schedules never change. `make soak` plays new ones.
 SCHEDULES = (range(1_000), pytest.param(range(1_000, 3_000), marks=pytest.mark.slow))

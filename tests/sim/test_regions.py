@@ -8,11 +8,11 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.sim import stories, streams
-from tests.sim.backups import NodeBackups, allow
-from tests.sim.director import Director
-from tests.sim.files import REWOUND, written
-from tests.sim.simulation import Simulation
+from tests.lab.sim import stories, streams
+from tests.lab.sim.backups import NodeBackups, allow
+from tests.lab.sim.director import Director
+from tests.lab.sim.files import REWOUND, written
+from tests.lab.sim.simulation import Simulation
 
 THEIRS = 1_000_000  # the numbers of the second region's writes begin here
 SENDS = 12.0  # seconds in which the members send some of their writes

@@ -2,11 +2,9 @@
 
 import pytest
 
-from tests.sim.director import Director
-from tests.sim.node import Link, Node
-from tests.sim.test_guards import leader_last
-from tests.sim.test_health import server
-from tests.sim.test_tls import levels, replace_oldest
+from tests.lab.sim.director import Director
+from tests.lab.sim.node import Link, Node
+from tests.sim.shared import leader_last, levels, replace_oldest, server
 from zkboot.errors import ZkbootError
 from zkboot.loop import pause
 from zkboot.operator import restart

@@ -1,6 +1,6 @@
 """Directed schedules in which an instance gets a new root disk, and must use only the content of its data volume."""
 
-from tests.sim.director import Director
+from tests.lab.sim.director import Director
 from zkboot.model import Holds
 
 

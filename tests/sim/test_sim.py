@@ -6,13 +6,14 @@ import sys
 
 import pytest
 
-from tests.sim import schedule, soak, switches
-from tests.sim.faults import Faults
-from tests.sim.known_bad import BAD, first_loss
-from tests.sim.node import Node
-from tests.sim.simulation import Simulation
-from tests.sim.stories import STORIES, create
-from tests.sim.sweep import ends_well
+from tests.lab.sim import schedule, switches
+from tests.lab.sim.faults import Faults
+from tests.lab.sim.known_bad import BAD, first_loss
+from tests.lab.sim.node import Node
+from tests.lab.sim.simulation import Simulation
+from tests.lab.sim.stories import STORIES, create
+from tests.lab.sim.sweep import ends_well
+from tests.tools import soak
 from zkboot.errors import UnknownFact
 
 
@@ -134,7 +135,7 @@ def test_a_seed_tells_the_same_story_in_any_process() -> None:
     """Neither earlier schedules in the same process nor its hash seed change the result."""
 
     def replayed(seed: int, hashed_by: str) -> list[str]:
-        command = (sys.executable, "-m", "tests.sim", "--seed", str(seed))
+        command = (sys.executable, "-m", "tests.lab.sim", "--seed", str(seed))
         told = subprocess.run(
             command, env=os.environ | {"PYTHONHASHSEED": hashed_by}, capture_output=True, text=True, check=True, cwd=soak.ROOT
         )

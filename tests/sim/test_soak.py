@@ -10,21 +10,21 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.servers import wait_for
-from tests.report.code import statements
-from tests.sim import soak
+from tests.lab.servers import wait_for
+from tests.tools import soak
+from tests.tools.report.code import statements
 
 IMPORTED = """
 import sys
-from tests.sim import soak
+from tests.tools import soak
 before = set(sys.modules)
 soak.play(0)
-print(sorted(name for name in set(sys.modules) - before if name.startswith(("zkboot", "tests.sim"))))
+print(sorted(name for name in set(sys.modules) - before if name.startswith(("zkboot", "tests.lab.sim"))))
 """
 
 
 def soaking(state: Path, count: int) -> list[str]:
-    return [sys.executable, "-m", "tests.sim.soak", "--state", str(state), "--count", str(count), "--jobs", "2"]
+    return [sys.executable, "-m", "tests.tools.soak", "--state", str(state), "--count", str(count), "--jobs", "2"]
 
 
 def children(pid: int) -> set[int]:

@@ -5,11 +5,11 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.sim import streams
-from tests.sim.backups import NodeBackups
-from tests.sim.director import Director
-from tests.sim.files import written
-from tests.sim.node import Node
+from tests.lab.sim import streams
+from tests.lab.sim.backups import NodeBackups
+from tests.lab.sim.director import Director
+from tests.lab.sim.files import written
+from tests.lab.sim.node import Node
 from zkboot.errors import UnknownFact
 
 SENDS = 30.0  # seconds: each member has sent something by then

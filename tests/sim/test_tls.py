@@ -1,8 +1,9 @@
 """Members that change to TLS, step by step, in the simulated world. The ledger checks that they always understand each other."""
 
-from tests.sim.director import Director, Hold
-from tests.sim.simulation import Simulation
-from tests.sim.stories import create
+from tests.lab.sim.director import Director, Hold
+from tests.lab.sim.simulation import Simulation
+from tests.lab.sim.stories import create
+from tests.sim.shared import levels, replace_oldest
 from zkboot.record import store as records
 
 
@@ -58,14 +59,3 @@ def boots_without_aws(directed: Director, hold: Hold) -> None:
     directed.release(hold)
     hold.node.aws = False
     directed.sim.boot(hold.node)
-
-
-def replace_oldest(sim: Simulation) -> None:
-    sim.fleet.terminate(min(sim.living(), key=lambda node: node.id).machine)
-    sim.settle()
-
-
-def levels(sim: Simulation) -> dict[str, int]:
-    """Return the TLS level of each living member, from the record."""
-    assert sim.ledger.record is not None
-    return {c.instance_id: c.tls for c in sim.ledger.record.members.values() if not sim.nodes[c.instance_id].gone}

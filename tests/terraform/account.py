@@ -25,7 +25,7 @@ from tests.lab import deploying
 from tests.lab.corrections import corrected
 from tests.lab.gateway import CONTROL, Gateway
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
-from tests.terraform.module import CHECKOUT, NEEDED, REATTACH, Stack
+from tests.lab.terraform import CHECKOUT, NEEDED, REATTACH, Stack
 
 REGION = "us-west-2"  # it has four zones
 SURROUNDINGS = (Path(__file__).parent / "surroundings/main.tf").read_text()

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.terraform.module import NoTerraform, Stack, copied
+from tests.lab.terraform import NoTerraform, Stack, copied
 
 PLAN = """
 mock_provider "aws" {

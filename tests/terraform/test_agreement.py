@@ -19,11 +19,11 @@ import pytest
 import yaml
 
 from tests.lab import region
+from tests.lab.alarms import alarms
 from tests.lab.full.apply import SCALE
 from tests.lab.iam import ACCOUNT, PARTITION
 from tests.lab.region import REGION
-from tests.terraform.alarms import alarms
-from tests.terraform.module import CHECKOUT, MODULE, OBJECTS, as_text, blocks, local_values, read, resources
+from tests.lab.terraform import CHECKOUT, MODULE, OBJECTS, as_text, blocks, local_values, read, resources
 from zkboot.aws.imds import GROUP_TAG, OBSERVERS
 from zkboot.monitoring import metrics
 from zkboot.record import store

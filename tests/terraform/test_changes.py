@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
+from tests.lab.terraform import Stack
 from tests.terraform.account import Account, Edit, opened
-from tests.terraform.module import Stack
 
 RELEASE = "8c7f8a9"  # 0.7.0
 GROUP = "zkboot-orders"

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.terraform.alarms import alarms
+from tests.lab.alarms import alarms
 from zkboot.host import image
 from zkboot.monitoring import figures, metrics
 from zkboot.settings.keys import Aws, Node, Settings

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.terraform.module import EXAMPLES, MODULE, OBJECTS, Stack, as_text, blocks, local_values, read, resources
+from tests.lab.terraform import EXAMPLES, MODULE, OBJECTS, Stack, as_text, blocks, local_values, read, resources
 
 TESTS = sorted(path.name for path in MODULE.glob("tests/*.tftest.hcl"))
-APPLIED = "new-vpc"  # tests/full/test_apply.py applies this example
+APPLIED = "new-vpc"  # tests/image/full/test_apply.py applies this example
 BESIDE = [path for path in EXAMPLES if path.name != "pipeline"]  # test_pipeline.py has the example with a git URL
 
 

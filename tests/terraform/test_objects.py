@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.terraform.module import MODULE, OBJECTS, Stack, blocks, read
+from tests.lab.terraform import MODULE, OBJECTS, Stack, blocks, read
 
 TYPED = {name: body for block in read(OBJECTS / "variables.tf")["variable"] for name, body in block.items()}
 OFF_BY_NULL = {"alarms", "instance_refresh"}

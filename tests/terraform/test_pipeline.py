@@ -12,8 +12,8 @@ import pytest
 
 from tests.lab import deploying
 from tests.lab.full.apply import PROVIDER
+from tests.lab.terraform import MODULE, NEEDED, Stack
 from tests.terraform.account import FOREIGN, REGION, Account, opened
-from tests.terraform.module import MODULE, NEEDED, Stack
 
 EXAMPLE = MODULE / "examples/pipeline"
 URL = "https://git.example.com/zkboot.git"

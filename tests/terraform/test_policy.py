@@ -10,7 +10,7 @@ import pytest
 from botocore.exceptions import ClientError
 from moto.iam.models import iam_backends
 
-from tests.integration.aws import BUCKET, CLUSTER, REGION, Node, node
+from tests.lab.aws import BUCKET, CLUSTER, REGION, Node, node
 from tests.lab.iam import ACCOUNT, PARTITION
 from tests.lab.region import POLICY
 from zkboot.aws import session

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.terraform.module import Stack
+from tests.lab.terraform import Stack
 from zkboot.settings import problems
 from zkboot.settings.keys import Aws, Settings, Zookeeper
 

@@ -12,10 +12,10 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from tests import settings_cases as cases
+from tests.lab import settings_cases as cases
 from tests.lab.settings import merged
+from tests.lab.terraform import CHECKOUT, MODULE, Stack, local_values
 from tests.lab.user_data import zkboot_toml
-from tests.terraform.module import CHECKOUT, MODULE, Stack, local_values
 from zkboot.errors import SettingsError
 from zkboot.settings import loading
 from zkboot.settings.keys import KEYS

@@ -13,7 +13,8 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.unit.zk_data import record, write_log, write_snapshot
+from tests.lab.zk_data import record, write_log, write_snapshot
+from tests.unit.backups import NAME, manifest_of
 from zkboot.backup import archive, compressed, survey
 from zkboot.backup import manifest as manifests
 from zkboot.backup.archive import Checksums
@@ -23,7 +24,6 @@ from zkboot.errors import Damaged, NewerSchema, UnknownFact
 from zkboot.zookeeper import txnlog
 
 LARGEST = 2 << 20
-NAME = "20261122T104700Z"
 
 
 @pytest.fixture
@@ -50,12 +50,6 @@ def send(found: survey.Survey) -> tuple[Manifest, bytes]:
     sent: list[bytes] = []
     made = archive.write(found, 1.7e9, LARGEST, sent.append)
     return manifest_of(made._asdict()), b"".join(sent)
-
-
-def manifest_of(made: dict[str, object]) -> Manifest:
-    about = {"cluster": "a", "cluster_id": "c", "generation": 1, "server_id": 1, "instance_id": "i-1", "mode": "hot"}
-    more = {"had_quorum": True, "epoch": 1, "seconds": 1.0, "zkboot": "1", "zookeeper": "3.9.5"}
-    return Manifest(name=NAME, extended_types=False, **about, **more, **made)  # type: ignore[arg-type]
 
 
 def check(manifest: Manifest, body: bytes, library: Inflater = zlib) -> dict[str, bytes]:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.test_backup_schedule import quorum
+from tests.unit.backups import quorum
 from zkboot.upkeep.cold import refusal
 
 

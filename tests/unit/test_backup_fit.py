@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.test_backup_archive import manifest_of
+from tests.unit.backups import manifest_of
 from zkboot.backup.sequence import expect_fit, extended_types
 from zkboot.errors import Unfit
 from zkboot.settings.keys import Aws, Settings, Zookeeper

@@ -5,12 +5,13 @@ from typing import Any
 
 import pytest
 
+from tests.unit.backups import quorum
 from zkboot.backup import catalogue
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import instant_of, name_of
 from zkboot.backup.store import Listing
 from zkboot.errors import UnknownFact, UsageError
-from zkboot.model import Configuration, Quorum, Role, Server
+from zkboot.model import Quorum
 from zkboot.settings.keys import Aws, Settings
 from zkboot.upkeep import lease, schedule, tasks
 from zkboot.world import HookWait, Stored
@@ -18,12 +19,6 @@ from zkboot.world import HookWait, Stored
 DAY = 86_400.0
 NAME = "20261122T104700Z"
 BEGAN = instant_of(NAME)
-
-
-def quorum(leader: int, observers: tuple[int, ...] = (), silent: tuple[int, ...] = ()) -> Quorum:
-    ids = (1, 2, 3, *observers)
-    servers = tuple(Server(i, f"10.0.0.{i}", Role.OBSERVER if i in observers else Role.PARTICIPANT) for i in ids)
-    return Quorum(leader, 1, Configuration(1, servers), frozenset(ids) - frozenset(silent), frozenset(), True)
 
 
 def listed(date: float, *objects: str, **modified: float) -> catalogue.Catalogue:

@@ -5,7 +5,7 @@ import select
 import signal
 from pathlib import Path
 
-from tests.unit.test_zk_service import program
+from tests.unit.programs import program
 from zkboot.restore import scratch
 from zkboot.settings import sizing
 from zkboot.settings.keys import Aws, Node, Settings

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.test_backup_archive import manifest_of
+from tests.unit.backups import manifest_of
 from zkboot.backup import age_file, catalogue
 from zkboot.backup.manifest import ARCHIVE, CURRENT, DRILLED, MANIFEST, VERIFIED, File, instant_of, to_json
 from zkboot.backup.store import Listing

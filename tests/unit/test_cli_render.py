@@ -2,7 +2,7 @@
 
 import json
 
-from tests.cli.situation import DATA, FIGURES, IDENTITY, INSTANCES, MEMBERS, REASON, RECORD, SERVING, TURN
+from tests.lab.situation import DATA, FIGURES, IDENTITY, INSTANCES, MEMBERS, REASON, RECORD, SERVING, TURN
 from zkboot.cli import output
 from zkboot.cli.status import Next, Status
 from zkboot.loop.turn import Turn

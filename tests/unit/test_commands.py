@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.cli.situation import DATA, IDENTITY, INSTANCES, RECORD, SERVING, TURN
+from tests.lab.situation import DATA, IDENTITY, INSTANCES, RECORD, SERVING, TURN
 from zkboot.errors import Damaged, Ended, Stale, UnknownFact
 from zkboot.host.clock import NodeClock
 from zkboot.loop.observe import Seen

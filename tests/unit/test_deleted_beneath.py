@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.cli.situation import IDENTITY
+from tests.lab.situation import IDENTITY
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import damaged_if_deleted
 from zkboot.model import Data, Disk, DiskState, Mode

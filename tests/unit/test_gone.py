@@ -1,6 +1,6 @@
 """The reports that may be deleted. A report must stay if it could be needed after the quorum is lost."""
 
-from tests.cli.situation import CONFIGURATION, DATA, IDENTITY, RECORD, SERVING
+from tests.lab.situation import CONFIGURATION, DATA, IDENTITY, RECORD, SERVING
 from zkboot.model import Configuration, Holds, Identity, Report
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.reports import is_of_no_use

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.zk_data import LOG_HEADER, record, write_log, write_snapshot
+from tests.lab.zk_data import LOG_HEADER, record, write_log, write_snapshot
 from zkboot import files
 from zkboot.errors import Damaged, NoRoom, UsageError, ZkbootError
 from zkboot.migrate import inputs, loading

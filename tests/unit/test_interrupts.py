@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.demo import interrupts
+from tests.lab import interrupts
 
 
 @pytest.fixture(autouse=True)

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.cli.situation import CONFIGURATION, SERVING
+from tests.lab.situation import CONFIGURATION, SERVING
 from zkboot.loop import quick_check
 from zkboot.loop.memory import Notes
 from zkboot.loop.turn import allow_quick_checks

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.image.tools import PACKER, ROOT, need, run
+from tests.lab.programs import PACKER, ROOT, need, run
 
 MAKEFILE = (ROOT / "Makefile").read_text()
 # Each target with each switch that `make help` names for it.
@@ -47,7 +47,7 @@ def test_a_switch_is_on_or_off_or_refused(target: str, name: str) -> None:
 
 @pytest.mark.parametrize("target", ["ami", "aws-check", "aws-clean"])
 def test_with_lab_nothing_acts_on_an_account(target: str) -> None:
-    acts = re.compile(r"tests\.aws_check|packer/build")
+    acts = re.compile(r"tests\.tools\.aws_check|packer/build")
     assert acts.search(planned(target, "YES=1").stdout)
     assert not acts.search(planned(target, "YES=1", "LAB=1").stdout)
 
@@ -95,8 +95,9 @@ def test_a_mac_knows_the_tarball_that_it_has(mac: dict[str, str], tmp_path: Path
 
 
 def test_the_check_needs_nothing_of_the_lab_which_needs_linux() -> None:
-    loaded = run(sys.executable, "-c", "import sys, tests.aws_check.check; print(*sys.modules)", cwd=ROOT).stdout.split()
-    assert "tests.aws_check.check" in loaded and "tests.lab" not in loaded
+    loaded = run(sys.executable, "-c", "import sys, tests.tools.aws_check.check; print(*sys.modules)", cwd=ROOT).stdout.split()
+    assert "tests.tools.aws_check.check" in loaded
+    assert {name for name in loaded if name.startswith("tests.lab.")} == {"tests.lab.interrupts", "tests.lab.narrator"}
 
 
 def test_a_locked_apt_is_waited_for(tmp_path: Path) -> None:

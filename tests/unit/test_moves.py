@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.stream.bucket import BACKUPS, STREAMS, Bucket
+from tests.lab.stream import BACKUPS, STREAMS, Bucket
 from zkboot.backup import moved
 from zkboot.errors import UnknownFact
 from zkboot.model import Configuration, Data, Holds, Identity, Report, Server

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from tests.chaos.cells import MOMENTS, every_cell
-from tests.crash.play import Case, Outcome
-from tests.crash.scene import Order
-from tests.report import played
-from tests.report.code import digest
+from tests.tools.chaos.cells import MOMENTS, every_cell
+from tests.tools.crash.play import Case, Outcome
+from tests.tools.crash.scene import Order
+from tests.tools.report import played
+from tests.tools.report.code import digest
 
 JOIN, REPLACE = (Case(story, (Order("before", "claim", "kill"),)) for story in ("join", "replace"))
 OF_EARLIER_CODE = "results of earlier code, whose cases are played again: {}\n"

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab.settings import zookeeper_home
-from tests.settings_cases import DEFAULT_PROPERTIES, FLAGS_BESIDE_EXTRA, FLAGS_BESIDE_HEAP, HARMFUL_PROPERTIES
+from tests.lab.settings_cases import DEFAULT_PROPERTIES, FLAGS_BESIDE_EXTRA, FLAGS_BESIDE_HEAP, HARMFUL_PROPERTIES
 from zkboot.errors import SettingsError
 from zkboot.settings import loading, properties, sizing
 from zkboot.settings.keys import KEYS, Aws, Node, Settings, Zookeeper
@@ -20,7 +20,7 @@ NOT_A_SERVERS = re.compile(
     r"client\.secure|clientCnxnSocket|clientPortAddress|configuration|controllerPort|disableAutoWatchReset|request\.timeout"
     r"|sasl\.client.*|server\.principal|version"
 )
-# Settings that only the server needs. The server gets the TLS settings through its certificates: tests/tls.
+# Settings that only the server needs. The server gets the TLS settings through its certificates: tests/servers/tls.
 TOLD = {name for name in KEYS if name.startswith("zookeeper.")} | {"node.data_dir", "node.data_log_dir"}
 TOLD -= {"zookeeper.tls", "zookeeper.tls_names"}
 

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.zk_data import LOG_HEADER, own, record, text, tree, write_snapshot, znode
+from tests.lab.zk_data import LOG_HEADER, own, record, text, tree, write_snapshot, znode
 from zkboot.backup import survey
 from zkboot.errors import Damaged
 from zkboot.restore import difference, top

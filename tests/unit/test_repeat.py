@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.cli.situation import SERVING
+from tests.lab.situation import SERVING
 from zkboot.errors import UnknownFact
 from zkboot.host import systemd
 from zkboot.loop import repeat, rest

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.settings_cases import IMPOSSIBLE, NOT_FOR_ZOO_CFG, WITH_SECRETS, WRONG_BACKUPS
+from tests.lab.settings_cases import IMPOSSIBLE, NOT_FOR_ZOO_CFG, WITH_SECRETS, WRONG_BACKUPS
 from zkboot.errors import SettingsError
 from zkboot.model import Limits, Ports
 from zkboot.settings import aws_keys, loading

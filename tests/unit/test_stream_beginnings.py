@@ -4,9 +4,9 @@ import time
 
 import pytest
 
-from tests.stream.bucket import BACKUPS, STREAMS
-from tests.unit.test_backup_archive import manifest_of
-from tests.unit.test_stream_history import NOTHING, SETTINGS, Cluster, Written
+from tests.lab.stream import BACKUPS, STREAMS
+from tests.unit.backups import manifest_of
+from tests.unit.streams import NOTHING, SETTINGS, Cluster, Written
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import ARCHIVE, MANIFEST
 from zkboot.backup.source import source_of

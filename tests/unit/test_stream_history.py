@@ -1,137 +1,21 @@
 """The history that the reader finds in a stream of overlapping segments, over lost leaders and restores to earlier moments."""
 
-import random
-import struct
 import time
-from typing import NamedTuple
 
 import pytest
 
-from tests.stream.bucket import BACKUPS, STREAMS, Bucket
-from tests.unit.test_backup_archive import manifest_of
+from tests.lab.stream import BACKUPS, STREAMS
+from tests.unit.streams import BEGAN, SETTINGS, Cluster, Written, backed_up_twice
 from zkboot.backup import catalogue, retention
 from zkboot.backup import manifest as manifests
-from zkboot.backup.manifest import ARCHIVE, DIFFERS, MANIFEST, VERIFIED, File
+from zkboot.backup.manifest import DIFFERS, MANIFEST, VERIFIED
 from zkboot.backup.repository import Repository
 from zkboot.errors import UsageError
-from zkboot.model import Identity
 from zkboot.restore import moment
 from zkboot.restore.unpack import NodeBackups
 from zkboot.restore.whole import moment_of
-from zkboot.settings.keys import Aws, Backup, Settings
 from zkboot.stream import keep, segments
 from zkboot.upkeep import copies, schedule
-from zkboot.zookeeper import formats
-
-BEGAN = 1_700_000_000  # seconds
-SETTINGS = Settings("test", Aws(bucket="b"), backup=Backup(prefix=BACKUPS, bucket="b"))
-NOTHING = {
-    "first": 1,
-    "largest": 1,
-    "size": 0,
-    "sha256": "0" * 64,
-    "pieces": (),
-    "files": (File("version-2/snapshot.1", 1, "0" * 64),),
-}
-
-
-class Written(NamedTuple):
-    """A transaction, and when it was written, in seconds."""
-
-    zxid: int
-    instant: int
-
-
-class State(NamedTuple):
-    """What was there before a transaction: by the transactions, and by the clock.
-
-    They differ after a restore: what it had given up was there until the new generation wrote.
-    """
-
-    one: Written
-    history: list[Written]
-    until_then: list[Written]
-
-
-class Cluster:
-    """A cluster's life, one transaction each ten seconds, and what it puts into the bucket."""
-
-    def __init__(self, seed: int) -> None:
-        self.random = random.Random(seed)
-        self.bucket = Bucket()
-        self.now, self.generation, self.epoch = BEGAN, 1, 1
-        self.history: list[Written] = []
-        self.states: list[State] = []
-        self.written = self.history  # the history when something was written last
-        self.log: list[Written] = []  # what the servers have logged and not sent yet
-        self.after = 0
-
-    def write(self, count: int) -> None:
-        for _ in range(count):
-            self.now += 10
-            last = self.history[-1].zxid if self.history else 0
-            zxid = last + 1 if last >> 32 == self.epoch else (self.epoch << 32) + 1
-            one = Written(zxid, self.now)
-            self.states.append(State(one, self.history, self.written))
-            self.history = self.written = [*self.history, one]
-            self.log.append(one)
-
-    def ship(self) -> None:
-        """Three servers send the same transactions, each in segments of its own. All together nothing is missing."""
-        for server in (1, 2, 3):
-            begin = 0
-            while begin < len(self.log):
-                end = min(begin + self.random.randint(1, 6), len(self.log))
-                after = self.log[begin - 1].zxid if begin else self.after
-                self.put(server, after, self.log[begin:end])
-                begin = end
-        self.after, self.log = self.log[-1].zxid if self.log else self.after, []
-
-    def put(self, server: int, after: int, found: list[Written], ending: str = "") -> None:
-        key = segments.key_of(STREAMS, Identity("c", self.generation), after, found[-1].zxid if found else after, server)
-        self.bucket.put(key + ending, segments.pack(map(record, found)))
-
-    def back_up(self) -> None:
-        self.put_backup(self.now + 1, self.generation, self.history[-1].zxid)
-
-    def put_backup(self, began: float, generation: int, last: int) -> None:
-        name = manifests.name_of(began)
-        made = manifest_of({**NOTHING, "last": last})._replace(name=name, generation=generation)
-        self.bucket.put(f"{BACKUPS}{name}{ARCHIVE}", b"")
-        self.bucket.put(f"{BACKUPS}{name}{MANIFEST}", manifests.to_json(made))
-
-    def lose_leader(self) -> None:
-        """The next leader has not got the last proposals of the former one, which sent them at its shutdown."""
-        self.ship()
-        last = self.history[-1].zxid
-        if last >> 32 == self.epoch and self.random.random() < 0.5:
-            dead = [Written(last + 1 + number, self.now + 1) for number in range(self.random.randint(1, 9))]
-            self.put(1, last, dead, segments.REST)
-        self.epoch += 1
-        self.write(1)  # this shows that the proposals were not committed
-
-    def restore(self) -> None:
-        """Go back to an earlier moment, as a new generation, which then has no backup of its own."""
-        self.ship()
-        kept = self.random.randint(self.backed_up, len(self.history))
-        self.history = self.history[:kept]
-        self.generation, self.epoch = self.generation + 1, self.epoch + 65_536
-        if self.random.random() < 0.5:  # the seed sends what its log has from before
-            self.after, self.log = 0, list(self.history)
-        else:
-            self.after = self.history[-1].zxid
-        self.put(1, self.history[-1].zxid, [])
-
-    @property
-    def backed_up(self) -> int:
-        """How many transactions each later history has at least."""
-        return next(number for number, one in enumerate(self.history, 1) if one.instant + 1 >= self.first_backup)
-
-    first_backup = 0
-
-
-def record(one: Written) -> bytes:
-    return formats.pack_record(struct.pack(">qiqqi", 7, 1, one.zxid, one.instant * 1000, 1) + b"x")
 
 
 def life(seed: int) -> Cluster:
@@ -262,20 +146,6 @@ def test_what_was_not_sent_yet_is_named_before_the_first_segment_too() -> None:
     last = cluster.history[-1].zxid
     assert found_at(cluster, moment.point_of(hex(last + 1))) == ([last], "")
     assert "after 0x100000005 yet" in found_at(cluster, moment.point_of(hex(last + 2)))[1]
-
-
-def backed_up_twice() -> tuple[Cluster, str, str]:
-    """Return a cluster with two verified backups and a whole stream, and the names of the backups."""
-    cluster = Cluster(1)
-    for _ in range(2):
-        cluster.write(5)
-        cluster.back_up()
-    cluster.write(5)
-    cluster.ship()
-    first, second = (entry.name for entry in catalogue.read(cluster.bucket, BACKUPS).entries)
-    for name in (first, second):
-        cluster.bucket.put(f"{BACKUPS}{name}{VERIFIED}", b"")
-    return cluster, first, second
 
 
 def test_a_backup_gives_no_write_from_after_the_time_whatever_its_name_says() -> None:

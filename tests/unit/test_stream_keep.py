@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.stream.bucket import STREAMS, Bucket
-from tests.unit import zk_data
+from tests.lab import zk_data
+from tests.lab.stream import STREAMS, Bucket
 from zkboot.backup.catalogue import Entry
 from zkboot.backup.manifest import Manifest, name_of
 from zkboot.backup.retention import DAY

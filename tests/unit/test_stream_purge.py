@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit import zk_data
+from tests.lab import zk_data
 from zkboot.backup import survey
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.stream import purge, sent

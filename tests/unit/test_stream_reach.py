@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.test_backup_archive import manifest_of
+from tests.unit.backups import manifest_of
 from zkboot.backup import age_file
 from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, File, instant_of, name_of, to_json
 from zkboot.backup.store import Listing

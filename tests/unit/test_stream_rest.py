@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.stream.bucket import BACKUPS, STREAMS
-from tests.unit import zk_data
-from tests.unit.test_stream_history import SETTINGS, backed_up_twice
+from tests.lab import zk_data
+from tests.lab.stream import BACKUPS, STREAMS
+from tests.unit.streams import SETTINGS, backed_up_twice
 from zkboot.model import Identity
 from zkboot.restore.unpack import NodeBackups
 from zkboot.settings.keys import Node

@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from tests.unit import zk_data
+from tests.lab import zk_data
 from zkboot.errors import Damaged
 from zkboot.model import Identity
 from zkboot.stream import segments

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from pathlib import Path
 
-from tests.unit.zk_data import write_log, write_snapshot
+from tests.lab.zk_data import write_log, write_snapshot
 from zkboot.stream.tail import Tail
 
 E1, E2, E3 = (epoch << 32 for epoch in (1, 2, 3))

@@ -5,7 +5,7 @@ import struct
 
 import pytest
 
-from tests.unit import zk_data
+from tests.lab import zk_data
 from zkboot.restore import top
 from zkboot.zookeeper import blocks
 from zkboot.zookeeper.transactions import DELETE, SET_DATA

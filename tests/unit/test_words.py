@@ -1,6 +1,6 @@
 """The lines of servers. A new server listens on the ports in the settings, and a present member keeps its ports."""
 
-from tests.cli.situation import CONFIGURATION, SERVERS, SERVING
+from tests.lab.situation import CONFIGURATION, SERVERS, SERVING
 from zkboot.model import Limits, Ports, Role, Server
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.configurations import with_me_as_observer

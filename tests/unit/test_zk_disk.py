@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.unit.zk_data import write_epochs, write_log, write_snapshot
+from tests.lab.zk_data import write_epochs, write_log, write_snapshot
 from zkboot import files
 from zkboot.errors import NewerSchema, UnknownFact, ZkbootError
 from zkboot.model import Configuration, Data, Disk, DiskState, Holds, Identity, Report, Role, Server

@@ -12,7 +12,18 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.unit.zk_data import LOG_HEADER, own, record, text, tree, write_epochs, write_log, write_snapshot, znode
+from tests.lab.zk_data import (
+    LOG_HEADER,
+    UNLOADABLE,
+    WHOLE,
+    record,
+    text,
+    tree,
+    write_epochs,
+    write_log,
+    write_snapshot,
+    znode,
+)
 from zkboot.backup import survey
 from zkboot.errors import Damaged, UnknownFact
 from zkboot.settings import sizing
@@ -144,15 +155,6 @@ def test_no_cut_snapshot_passes_but_where_an_older_version_ends(tmp_path: Path) 
         else:
             with pytest.raises(Damaged):
                 formats.read_snapshot(str(path))
-
-
-WHOLE = own(b"data")
-UNLOADABLE = {
-    "the znode /a/b without its parent": tree(*WHOLE, znode("/a/b")),
-    "the znode /zookeeper/x/y without its parent": tree(*WHOLE[:4], znode("/zookeeper/x/y"), WHOLE[4]),
-    r"the length \d+ is wrong": tree(*WHOLE)[:-50],
-    "neither a znode nor the end of the tree": tree(*WHOLE)[:-5] + text(""),
-}
 
 
 @pytest.mark.parametrize("words", UNLOADABLE)

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.zk_data import LOG_HEADER, record, write_snapshot
+from tests.lab.zk_data import LOG_HEADER, record, write_snapshot
 from zkboot.errors import UnknownFact
 from zkboot.zookeeper import contents, formats, txnlog
 

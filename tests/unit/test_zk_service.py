@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.programs import program
 from zkboot.errors import UnknownFact
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.zookeeper import service
@@ -24,11 +25,6 @@ def server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[service.
     made = service.Supervised(settings._replace(node=settings.node._replace(zookeeper_home=str(tmp_path), **folders)))
     yield made
     made.stop()
-
-
-def program(path: Path, text: str) -> None:
-    path.write_text(f"#!/bin/sh\n{text}\n")
-    path.chmod(0o755)
 
 
 def test_a_server_that_is_being_started_is_not_taken_for_a_stopped_one(

@@ -1,4 +1,4 @@
-"""Logs that a full disk has torn, made by a model of how ZooKeeper writes. `tests/integration/test_zk_torn.py` has real logs."""
+"""Logs that a full disk has torn, made by a model of how ZooKeeper writes. `tests/servers/test_zk_torn.py` has real logs."""
 
 import os
 from pathlib import Path
@@ -7,7 +7,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.unit.zk_data import LOG_HEADER, record, write_log
+from tests.lab.zk_data import LOG_HEADER, record, write_log
 from zkboot.zookeeper import txnlog
 
 LARGEST = 100_000

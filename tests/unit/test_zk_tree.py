@@ -3,7 +3,7 @@
 import struct
 from pathlib import Path
 
-from tests.unit.zk_data import LOG_HEADER, own, record, text, tree, write_snapshot, znode
+from tests.lab.zk_data import LOG_HEADER, own, record, text, tree, write_snapshot, znode
 from zkboot.zookeeper import transactions
 from zkboot.zookeeper.tree import of_files
 

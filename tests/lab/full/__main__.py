@@ -27,7 +27,9 @@ def main() -> int:
     run.add_argument("--keep", action="store_true", help="leave it running at the end, until Ctrl-C or `down`")
     run.add_argument("--only", default="", help="these stories alone, by name, with commas (none: an ensemble and nothing else)")
     build = commands.add_parser("image", help="build the image unless it is cached")
-    check = commands.add_parser("check", help="make aws-check in the lab; all further arguments are those of tests.aws_check")
+    check = commands.add_parser(
+        "check", help="make aws-check in the lab; all further arguments are those of tests.tools.aws_check"
+    )
     check.add_argument("--ami", choices=["ready"], help="take the lab's image of this checkout; without it, the check builds one")
     for command in (run, build, check):
         command.add_argument("--base", choices=BASES, default="debian", help="what the image is built from (debian)")
@@ -58,7 +60,7 @@ def main() -> int:
 
 
 def run(options: argparse.Namespace) -> int:
-    from tests.demo import interrupts
+    from tests.lab import interrupts
 
     set_up()
     interrupts.catch()
@@ -80,7 +82,7 @@ def image(options: argparse.Namespace) -> int:
 
 
 def check(options: argparse.Namespace) -> int:
-    from tests.demo import interrupts
+    from tests.lab import interrupts
 
     set_up()
     interrupts.catch()

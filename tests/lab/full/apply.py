@@ -22,7 +22,7 @@ from tests.lab.group import Group, GroupPlan
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.region import REGION
 from tests.lab.settings import FASTER, merged
-from tests.terraform.module import NoTerraform, Stack, copied
+from tests.lab.terraform import NoTerraform, Stack, copied
 from zkboot.aws.imds import OBSERVERS
 
 EXAMPLE = "examples/new-vpc"

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.cache import CACHE
+from tests.lab.cache import CACHE
 from tests.lab.errors import NotPossibleHere
 from tests.lab.full import apt
 from tests.lab.full.architectures import X86, Architecture

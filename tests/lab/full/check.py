@@ -17,7 +17,7 @@ from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.machines import CHECKOUT
 from tests.lab.region import REGION
 from tests.lab.settings import FASTER, merged
-from tests.terraform.module import NoTerraform, copied
+from tests.lab.terraform import NoTerraform, copied
 
 NO_REGISTRY = 'provider_installation {{\n  filesystem_mirror {{\n    path = "{}"\n  }}\n}}\n'
 
@@ -67,7 +67,7 @@ def check(arguments: Sequence[str], ready: bool = False, chosen: base.Base = bas
 
 def play(region: FullRegion, arguments: Sequence[str]) -> int:
     """Run the check in this region, and return its exit code."""
-    command = [sys.executable, "-m", "tests.aws_check", "--yes", *arguments]
+    command = [sys.executable, "-m", "tests.tools.aws_check", "--yes", *arguments]
     process = subprocess.Popen(command, cwd=CHECKOUT, env=environment(region))
     try:
         return process.wait()

@@ -3,9 +3,9 @@
 from collections.abc import Callable
 from typing import NamedTuple
 
+from tests.lab import stories
 from tests.lab.group import Group
-from tests.scenarios import test_failures, test_lost_majority, test_partition, test_power, test_resize
-from tests.scenarios.story import LONG, created_once, every_write_kept, record
+from tests.lab.story import LONG, created_once, every_write_kept, record
 from zkboot.errors import DONE
 
 
@@ -32,20 +32,20 @@ def all_are_terminated(zk: Group) -> None:
 
 
 STORIES = (
-    Story("kill", "The leader's server is killed", test_failures.test_leader_killed),
-    Story("reboot", "A member reboots while AWS is away", test_power.test_aws_is_away_while_a_member_reboots),
-    Story("power", "Two of three lose power, and return", test_power.test_two_of_three_lose_power_and_return),
-    Story("partition", "The leader is cut off from the others", test_partition.the_leader_is_cut_off),
+    Story("kill", "The leader's server is killed", stories.leader_killed),
+    Story("reboot", "A member reboots while AWS is away", stories.aws_is_away_while_a_member_reboots),
+    Story("power", "Two of three lose power, and return", stories.two_of_three_lose_power_and_return),
+    Story("partition", "The leader is cut off from the others", stories.the_leader_is_cut_off),
     Story(
         "terminate",
         "An instance is terminated, and replaced",
-        lambda zk: test_failures.test_an_instance_is_terminated_and_replaced(zk, reused=False),
+        lambda zk: stories.an_instance_is_terminated_and_replaced(zk, reused=False),
     ),
     Story(
         "scale",
         "Three to five, two of five terminated at once, and back to three",
-        test_resize.test_three_to_five_and_two_of_five_terminated_at_once_and_back_to_three,
+        stories.three_to_five_and_two_of_five_terminated_at_once_and_back_to_three,
     ),
-    Story("majority", "A majority is terminated at once", test_lost_majority.test_a_majority_is_terminated),
+    Story("majority", "A majority is terminated at once", stories.a_majority_is_terminated),
     Story("all", "All instances are terminated at once", all_are_terminated),
 )

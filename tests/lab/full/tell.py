@@ -8,9 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
-from tests.demo import interrupts
-from tests.demo.narrator import SHORT, Narrator
-from tests.demo.witness import Witness
+from tests.lab import interrupts
 from tests.lab.errors import LabError, NotPossibleHere
 from tests.lab.full import image
 from tests.lab.full.apply import SCALE, STACK, Applied
@@ -19,8 +17,10 @@ from tests.lab.full.region import FullRegion
 from tests.lab.full.stories import STORIES, Story
 from tests.lab.group import Group
 from tests.lab.machines import CHECKOUT
+from tests.lab.narrator import SHORT, Narrator
 from tests.lab.settings import FASTER
-from tests.scenarios.story import created_once, every_write_kept
+from tests.lab.story import created_once, every_write_kept
+from tests.lab.witness import Witness
 
 PYTHON = sys.executable.removeprefix(f"{CHECKOUT}/")
 LOOK_EVERY = 0.3  # seconds

@@ -1,0 +1,55 @@
+"""The stage of booted instances: one region and one ensemble of three, which all tests here share."""
+
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.lab.errors import NotPossibleHere
+from tests.lab.full.apply import Applied
+from tests.lab.full.ec2 import Image
+from tests.lab.full.region import FullRegion
+from tests.lab.group import Group
+
+FRESH = 240.0  # seconds
+
+
+@pytest.fixture(scope="package")
+def full_region(golden: Image) -> Iterator[FullRegion]:
+    with FullRegion(golden) as region:
+        yield region
+
+
+@pytest.fixture(scope="package")
+def ensemble(full_region: FullRegion) -> Group:
+    # test_boot.py reads each line of their boots, so no server may be set up again because the machine is busy.
+    settings = {"zookeeper": {"metrics_port": 700}, "timing": {"start_limit": 60}}
+    group = full_region.group(3, settings=settings)
+    group.wait_serving(3, FRESH)
+    group.wait_until(lambda: all(machine.said("finished at") for machine in group.living), "cloud-init has ended", FRESH)
+    return group
+
+
+@pytest.fixture
+def zk(ensemble: Group) -> Group:
+    """An ensemble of three that serves. The story must leave it healthy."""
+    ensemble.wait_serving(3, FRESH)
+    return ensemble
+
+
+@pytest.fixture
+def stack(full_region: FullRegion, tmp_path: Path) -> Callable[[str], Applied]:
+    """Return a function that prepares the stack of a cluster without applying it.
+
+    Each test uses another cluster name, because `destroy` leaves some objects behind.
+    """
+
+    def copied(cluster: str) -> Applied:
+        try:
+            applied = Applied(full_region, tmp_path, cluster)
+        except NotPossibleHere as error:
+            pytest.skip(f"SKIPPED, NOT PROVED: {error}")
+        applied.change(dns=None, session_manager=False)  # `make lab` plays the example with both
+        return applied
+
+    return copied

@@ -1,0 +1,110 @@
+"""cloud-init's log on booted instances, and how systemd and cloud-init report a failed boot."""
+
+import re
+from typing import Any
+
+from tests.image.cloudinit.members import end_of, three_from_nothing
+from tests.image.cloudinit.story import hold_to, log_of, says
+from tests.image.full.units import RECOVER, TIMER, shown, stop_turns
+from tests.lab.full.machine import FullMachine
+from tests.lab.full.region import FullRegion
+from tests.lab.group import Group
+from tests.lab.settings import FASTER
+from zkboot.host import timers
+
+BOOT = 240.0  # seconds
+
+
+def test_three_from_nothing(ensemble: Group) -> None:
+    first = list(ensemble.machines.values())[:3]
+    for machine in first:
+        end_of(machine, ensemble)
+    if set(first) <= set(ensemble.living):
+        three_from_nothing(ensemble)
+
+
+def test_recovery_has_the_interval_of_the_settings(zk: Group) -> None:
+    for machine in zk.living:
+        assert isinstance(machine, FullMachine)
+        interval = f"OnUnitActiveUSec={FASTER['timing']['recover_interval']}s"
+        assert timing_of_recovery(machine) == {"ActiveState=active", "UnitFileState=enabled", interval}
+
+
+def test_the_commands_run_again_change_nothing(zk: Group) -> None:
+    machine = zk.followers()[0]
+    assert isinstance(machine, FullMachine)
+    pid, members = machine.server_pid, zk.members()
+    # Otherwise the command would wait for a turn of the timer, and its output would say so.
+    stop_turns(zk, machine)
+    done = machine.run("sh", "/var/lib/cloud/instance/scripts/runcmd", timeout=300)
+    assert done.returncode == 0, done.stdout
+    assert [line.split(" ", 1)[1].split(":")[0].split(",")[0] for line in done.stdout.splitlines()] == [
+        "healthy",
+        "serving as follower",
+    ]
+    assert (machine.server_pid, zk.members()) == (pid, members)
+
+
+def test_a_reboot_in_the_middle_of_the_first_boot(full_region: FullRegion) -> None:
+    """cloud-init runs the user data's commands only once. Recovery does the steps that they had not reached."""
+    group, machine = alone(full_region, "cut", {"aws": {"proxy": "http://10.77.0.2:9"}})
+    waits = "the proxy http://10.77.0.2:9 does not answer: Connection refused; start the proxy, let this node"
+    full_region.wait_until(lambda: waits in "".join(log_of(machine)), "its first boot waits for the proxy", BOOT)
+    machine.power_cut()
+    machine.power_on()
+    full_region.wait_until(lambda: machine.init and "=active" in shown(machine, TIMER, "ActiveState"), "recovery is on", BOOT)
+    machine.run("sed", "--in-place", "/^proxy = /d", "/etc/zkboot/zkboot.toml")
+    machine.run("systemctl", "restart", RECOVER)  # a running turn still has the former settings
+    serves_turn_by_turn(group, machine)
+    assert "=enabled" in shown(machine, timers.STREAM, "UnitFileState"), "its transactions are sent"
+    group.scale(0)
+
+
+def test_a_boot_with_a_wrong_setting_and_what_happens_once_it_is_mended(full_region: FullRegion) -> None:
+    # The timer has the image's interval, because no other interval could be read.
+    settings = {"zookeeper": {"tick_time": "300"}, "timing": {"recover_interval": 60}}
+    group, machine = alone(full_region, "wrong", settings)
+    full_region.wait_until(lambda: "names each problem" in "".join(log_of(machine)[-1:]), "its boot has ended", BOOT)
+    hold_to(
+        machine,
+        says(r'/etc/zkboot/zkboot\.toml:\d+: zookeeper\.tick_time: must be a whole number, not "300"'),
+        says(
+            r"no server is started: the settings cannot be used; `zkboot config` names each problem\. "
+            r"Recovery checks every minute whether the settings are corrected"
+        ),
+    )
+    full_region.wait_until(lambda: "status: error" in machine.run("cloud-init", "status").stdout, "cloud-init says so", BOOT)
+    assert not machine.server_pid and not full_region.objects("control/wrong/")
+    assert machine.run("stat", "--format=%a %U", "/etc/zkboot/zkboot.toml").stdout == "600 root\n"
+    assert timing_of_recovery(machine) == {"ActiveState=active", "UnitFileState=enabled", "OnUnitActiveUSec=1min"}
+    machine.run("sed", "--in-place", 's/"300"/300/', "/etc/zkboot/zkboot.toml")
+    serves_turn_by_turn(group, machine)
+    group.scale(0)
+
+
+def alone(region: FullRegion, name: str, settings: dict[str, Any]) -> tuple[Group, FullMachine]:
+    """Launch a group of one with these settings."""
+    group = region.group(1, name=name, settings=settings)
+    region.wait_until(lambda: group.living, "an instance is launched", BOOT)
+    (machine,) = group.living
+    assert isinstance(machine, FullMachine)
+    return group, machine
+
+
+def serves_turn_by_turn(group: Group, machine: FullMachine) -> None:
+    """Run turns until the machine serves.
+
+    The timer does the same, but waits minutes between turns here, and creating a cluster takes some turns.
+    """
+
+    def after_a_turn() -> bool:
+        machine.run("systemctl", "start", RECOVER)
+        return group.in_service(1) and group.serving(1)
+
+    group.wait_until(after_a_turn, f"{machine} serves and is in service", BOOT)
+
+
+def timing_of_recovery(machine: FullMachine) -> set[str]:
+    """Return whether the timer runs now and after the next boot, and how often it starts recovery."""
+    told = machine.run("systemctl", "show", "--property=ActiveState,UnitFileState,TimersMonotonic", TIMER).stdout
+    return set(re.findall(r"ActiveState=\w+|UnitFileState=\w+|OnUnitActiveUSec=\w+", told))

@@ -1,0 +1,27 @@
+"""The stories of tests/scenarios, played with booted instances instead of processes."""
+
+import pytest
+
+from tests.lab.full.stories import STORIES, Story
+from tests.lab.group import Group
+from tests.lab.story import created_once
+
+SHORT = ("reboot", "partition", "all")  # the stories that `make test-slow` plays
+
+
+def test_fresh(zk: Group) -> None:
+    created_once(zk)
+    assert not zk.region.gateway.refused, "the policy that Terraform attaches is enough"
+    for machine in zk.living:
+        status = machine.run("cloud-init", "status").stdout
+        assert "status: done" in status, status
+        assert "0 loaded units" in machine.run("systemctl", "--failed").stdout
+
+
+@pytest.mark.parametrize(
+    "story",
+    [story if story.name in SHORT else pytest.param(story, marks=pytest.mark.long) for story in STORIES],
+    ids=lambda s: s.name,
+)
+def test_story(zk: Group, story: Story) -> None:
+    story.tell(zk)

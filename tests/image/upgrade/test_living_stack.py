@@ -1,0 +1,117 @@
+"""A living stack of 0.7.0, with that version's module and image, is upgraded and taken back as docs/operations.md says."""
+
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from unittest.mock import patch
+
+import pytest
+
+from tests.image.applying import FRESH, fewest_in_service, serving
+from tests.lab import terraform as module
+from tests.lab.ensemble import client
+from tests.lab.full import image
+from tests.lab.full.apply import Applied
+from tests.lab.full.ec2 import Image
+from tests.lab.full.region import FullRegion
+from tests.lab.group import Group
+from tests.lab.machines import CHECKOUT
+from tests.lab.region import REGION
+from tests.lab.story import LONG, every_write_kept, record
+from zkboot.errors import DONE
+from zkboot.settings.keys import Timing, Zookeeper
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(3600)]
+FORMER = "8c7f8a9"  # docs/compatibility.md
+CLUSTER, NAME, ZONE = "upgraded", "zk.upgraded.internal", "Z0123456789ABCDEFGHIJ"
+WAIT = ("status", "--wait", "--timeout", "20m")
+
+
+def unpack(folder: Path) -> None:
+    archive = subprocess.run(["git", "-C", str(CHECKOUT), "archive", FORMER], capture_output=True, check=False)
+    if archive.returncode:
+        pytest.skip(f"SKIPPED, NOT PROVED: this checkout does not have the commit {FORMER}")
+    subprocess.run(["tar", "-x", "-C", str(folder)], input=archive.stdout, check=True)
+    (folder / ".venv").symlink_to(sys.prefix)
+
+
+@pytest.fixture
+def applied(golden: Image, tmp_path: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Applied]:
+    """The example of 0.7.0 with a DNS name, not applied yet."""
+    unpack(former := tmp_path_factory.mktemp("former"))
+    with patch.object(image, "CHECKOUT", former):
+        old = image.ensure(print)
+    with FullRegion(old) as region:
+        with patch.object(module, "CHECKOUT", former):
+            stack = Applied(region, tmp_path, CLUSTER)
+        vpc = {"VPCRegion": REGION, "VPCId": region.client("ec2").describe_vpcs()["Vpcs"][0]["VpcId"]}
+        with patch("moto.route53.models.create_route53_zone_id", return_value=ZONE):  # moto's ids lack the Z
+            region.client("route53").create_hosted_zone(Name=NAME.partition(".")[2], CallerReference=NAME, VPC=vpc)
+        stack.change(
+            dns={"name": NAME, "zone_id": ZONE},
+            instance_refresh={"checkpoint_percentages": []},
+            settings={"zookeeper": {"tick_time": Zookeeper().tick_time}, "timing": {"start_limit": Timing().start_limit}},
+        )
+        yield stack
+
+
+def on_member(zk: Group, *words: str) -> str:
+    """Repeat a command until it succeeds: a timer's own may hold the lock."""
+    member = zk.followers()[0]
+    return zk.wait_until(lambda: (done := member.zkboot(*words)).returncode == DONE and done.stdout, " ".join(words), LONG)
+
+
+def named(zk: Group) -> set[str]:
+    sets = zk.region.client("route53").list_resource_record_sets(HostedZoneId=ZONE)["ResourceRecordSets"]
+    return {value["Value"] for one in sets if one["Type"] == "A" for value in one["ResourceRecords"]}
+
+
+def replace_image(applied: Applied, ami: str) -> None:
+    """Apply the image under writes. The leader is killed while both versions vote."""
+    zk, region = applied.group, applied.region
+    old, told = set(zk.living), len(region.story)
+    on_member(zk, "backup")
+    applied.change(ami={"id": ami})
+    with every_write_kept(zk) as ledger:
+        assert ", 0 destroyed" in applied.apply()
+        zk.wait_until(lambda: old - set(zk.living), "the first member is replaced", 2 * FRESH)
+        zk.leader().kill_server()
+        print(applied.zkboot(*WAIT))
+        assert [region.image_of(machine) for machine in zk.living] == [ami] * 3
+    print(ledger.report)
+    assert fewest_in_service(region.story[told:], 3) == 3 and record(zk)["generation"] == 1
+    zk.wait_until(
+        lambda: named(zk) == {machine.address for machine in zk.living}, "all DNS records lead to the new members", LONG
+    )
+
+
+def test_upgrade_under_writes_and_back(applied: Applied, golden: Image, tmp_path: Path) -> None:
+    zk, region = serving(applied), applied.region
+    old = region.image_of(zk.leader())
+    print(applied.zkboot(*WAIT))
+
+    for file in tmp_path.glob("terraform/*.tf"):
+        file.unlink()
+    for name in module.NEEDED:  # the example is the user's own configuration, and stays
+        left_out = shutil.ignore_patterns("examples", ".terraform*", "*.tfstate*", "*.tfvars")
+        shutil.copytree(CHECKOUT / name, tmp_path / name, dirs_exist_ok=True, ignore=left_out)
+    applied.get_modules()
+    replace_image(applied, region.register(golden))
+    assert applied.plan() == {}
+
+    stopped = zk.followers()[0]  # it leaves a last report and the rest of its log, which 0.7.0 does not know
+    stopped.shut_down()
+    stopped.power_on()
+    zk.wait_serving(3, FRESH)
+    replace_image(applied, old)
+
+    with client(zk.leader().address) as session:
+        session.create("/last")
+    zk.wait_until(lambda: "created" in on_member(zk, "history", "/last"), "0.7.0 reads the stream of both versions", LONG)
+    on_member(zk, "verify", "--latest", "--drill")
+    assert not region.gateway.refused
+
+    applied.uninstall()
+    assert not zk.living and "verified" in applied.zkboot("backups", "--set", f"aws.bucket={zk.plan.bucket}")

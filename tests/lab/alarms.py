@@ -1,0 +1,168 @@
+"""The stack's alarms as Terraform defines them, and how CloudWatch reads a log event and evaluates an alarm.
+
+The rules are from the User Guide: "Embedded metric format specification", and "Using Amazon CloudWatch alarms" with its part on
+missing data.
+"""
+
+import math
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from tests.lab.terraform import OBJECTS, blocks, local_values, resources
+
+Document = Mapping[str, Any]
+
+COMPARISONS = {"LessThanThreshold": float.__lt__, "GreaterThanThreshold": float.__gt__}
+STATISTICS = {"Maximum": max, "Minimum": min}
+ONE = re.compile(
+    r'(?P<name>[\w-]+) = \{metric = "(?P<metric>\w+)", statistic = "(?P<statistic>\w+)", comparison = "(?P<comparison>\w+)", '
+    r"threshold = (?P<threshold>[\w.]+), minutes = (?P<minutes>\d+)"
+    r'(?P<bearable>, missing = "notBreaching")?'
+)
+MEASURED = {
+    "desired": "GroupDesiredCapacity",
+    "serving": "GroupInServiceInstances",
+    "pending": "GroupPendingInstances",
+    "terminating": "GroupTerminatingInstances",
+}
+RESOURCE = {
+    "namespace": "${local.namespace}",
+    "metric_name": "${each.value.metric}",
+    "statistic": "${each.value.statistic}",
+    "comparison_operator": "${each.value.comparison}",
+    "threshold": "${each.value.threshold}",
+    "evaluation_periods": "${local.breaches[each.key] + local.gaps[each.key]}",
+    "datapoints_to_alarm": "${local.breaches[each.key]}",
+    "dimensions": {"Cluster": "${local.cluster}"},
+    "period": "${local.period}",
+    "treat_missing_data": '${try(each.value.missing, "breaching")}',
+}
+PERIOD = "${60 * ceil(local.recover_interval / 60)}"
+
+
+class Alarm(NamedTuple):
+    """An alarm for the whole cluster.
+
+    It rings if `periods` of its last `periods + gaps` periods breach the threshold. A period without a value breaches too, unless
+    the alarm is `bearable`.
+    """
+
+    name: str
+    metric: str
+    statistic: str
+    comparison: str
+    threshold: float
+    period: int
+    periods: int
+    bearable: bool = False
+
+    @property
+    def minutes(self) -> int:
+        return self.period * self.periods
+
+    @property
+    def gaps(self) -> int:
+        worst = (self.statistic == "Maximum") == (self.comparison == "GreaterThanThreshold")
+        return min(5, math.ceil(self.periods / 2)) if worst else 0
+
+    def rings(self, cluster: str, minutes: Sequence[Iterable[Document]]) -> bool:
+        """Return whether the alarm rings after these minutes. Each minute has its events, and the last minute is now."""
+        assert len(minutes) >= self.minutes
+        ends = range(len(minutes), self.period - 1, -self.period)[: self.periods + self.gaps]
+        return sum(self._breaches(cluster, minutes[end - self.period : end]) for end in ends) >= self.periods
+
+    def _breaches(self, cluster: str, minutes: Sequence[Iterable[Document]]) -> bool:
+        found = [value for minute in minutes for document in minute for value in values(document, cluster, self.metric)]
+        if not found:
+            return not self.bearable
+        return COMPARISONS[self.comparison](float(STATISTICS[self.statistic](found)), self.threshold)
+
+
+class Figures(NamedTuple):
+    """The group's own figures in one minute: the desired capacity, and the number of instances in each state."""
+
+    desired: int
+    serving: int
+    pending: int
+    terminating: int
+
+
+class BootFailed(NamedTuple):
+    minutes: int
+
+    def rings(self, figures: Sequence[Figures | None]) -> bool:
+        assert len(figures) >= self.minutes
+        return all(figure is None or self._breaches(figure) for figure in figures[-self.minutes :])
+
+    def _breaches(self, figure: Figures) -> bool:
+        return figure.desired - figure.serving + (0 if figure.terminating > 0 else figure.pending) > 0
+
+
+def boot_failed(timeout: float) -> BootFailed:
+    """Return the alarm for a boot that may take `timeout` seconds."""
+    resource = resources()["aws_cloudwatch_metric_alarm.boot_failed"]
+    (query,) = resource["metric_query"]
+    (dynamic,) = (block["metric_query"] for block in resource["dynamic"])
+    written = (query["expression"], resource["comparison_operator"], resource["threshold"], resource["treat_missing_data"])
+    expression = "desired - serving + IF(terminating > 0, 0, pending)"
+    assert written == (expression, "GreaterThanThreshold", 0, "breaching"), "the alarm has changed its form"
+    assert dynamic["for_each"] == MEASURED
+    assert resource["evaluation_periods"] == "${ceil(local.bootstrap_timeout / 60)}"
+    return BootFailed(math.ceil(timeout / 60))
+
+
+def alarms(interval: float = 60) -> dict[str, Alarm]:
+    """Return the alarms by name, with the default variables, for an ensemble of three with this recover interval in seconds."""
+    resource = resources()["aws_cloudwatch_metric_alarm.ensemble"]
+    assert {key: resource[key] for key in RESOURCE} == RESOURCE, "the alarms have changed their form"
+    assert local_values()["period"] == PERIOD
+    period = math.ceil(interval / 60)
+    text = local_values()["alarms"]
+    found = [
+        Alarm(
+            *(match["name"], match["metric"], match["statistic"], match["comparison"], threshold(match)),
+            period=period,
+            periods=max(2, math.ceil(int(match["minutes"]) / period)),
+            bearable=bool(match["bearable"]),
+        )
+        for match in ONE.finditer(text)
+    ]
+    assert len(found) == text.count("metric = ")
+    return {alarm.name: alarm for alarm in [*found, no_tolerance(period)]}
+
+
+def no_tolerance(period: int) -> Alarm:
+    resource = resources()["aws_cloudwatch_metric_alarm.no_tolerance"]
+    told, tolerance, desired = resource["metric_query"]
+    assert told["expression"] == "IF(desired < 3, 1, tolerance)", "the alarm has changed its form"
+    assert desired["metric"][0]["metric_name"] == "GroupDesiredCapacity"
+    assert resource["evaluation_periods"] == "${max(2, ceil(60 * 10 / local.period))}"
+    (metric,) = tolerance["metric"]
+    return Alarm(
+        *("no-tolerance", metric["metric_name"], metric["stat"], resource["comparison_operator"], resource["threshold"]),
+        period=period,
+        periods=max(2, math.ceil(10 / period)),
+    )
+
+
+def threshold(match: re.Match[str]) -> float:
+    words = match["threshold"]
+    if not words.startswith("module.objects.alarms."):
+        return float(words)
+    written = dict(blocks("variable", OBJECTS))["alarms"]["type"]
+    (default,) = re.findall(rf"{words.rpartition('.')[2]}\W+optional\(number, (\d+)\)", written)
+    return float(default)
+
+
+def values(document: Document, cluster: str, metric: str) -> Iterator[float]:
+    """Yield the values that CloudWatch reads from an event for the dimension Cluster alone."""
+    for directive in document["_aws"]["CloudWatchMetrics"]:
+        named = metric in [told["Name"] for told in directive["Metrics"]]
+        if (
+            named
+            and directive["Namespace"] == "zkboot"
+            and ["Cluster"] in directive["Dimensions"]
+            and document["Cluster"] == cluster
+        ):
+            yield document[metric]

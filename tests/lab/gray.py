@@ -1,0 +1,98 @@
+"""Makes a test's real server half dead: one of its threads stands still or crawls, or its election port closes.
+
+The thread is held as a debugger holds it (ptrace(2)), so the server needs no option. A fault ends with its block or server.
+"""
+
+import ctypes
+import os
+import socket
+import threading
+from collections.abc import Iterator
+from concurrent.futures import Future
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from tests.lab.processes import stat
+from tests.lab.stream import records
+from zkboot.zookeeper import formats
+
+# The beginnings of the names of ZooKeeper's threads
+REQUESTS_OF_A_LEADER, REQUESTS_OF_A_FOLLOWER = "ProcessThread", "FollowerRequest"
+COMMITS, FSYNC = "CommitProcessor", "SyncThread"
+
+SYSCALL, SEIZE, INTERRUPT, MARK_SYSCALLS = 24, 0x4206, 0x4207, 1  # of ptrace(2)
+THREADS_TOO = 0x40000000  # __WALL of waitpid(2)
+PIDFD_OPEN, PIDFD_GETFD = 434, 438  # system calls
+LIBC = ctypes.CDLL(None, use_errno=True)
+
+
+@contextmanager
+def stuck(pid: int, name: str, seconds: float | None = None) -> Iterator[None]:
+    """The thread stands still. With `seconds`, each of its system calls takes that long instead. Raises PermissionError."""
+    held, over = Future[None](), threading.Event()
+    holder = threading.Thread(target=_hold, args=(_thread_of(pid, name), seconds, held, over), daemon=True)
+    holder.start()
+    try:
+        held.result()
+        yield
+    finally:
+        over.set()
+        holder.join()
+
+
+def _thread_of(pid: int, name: str) -> int:
+    for task in Path(f"/proc/{pid}/task").iterdir():
+        with suppress(OSError):  # it has ended
+            if (task / "comm").read_text().startswith(name):
+                return int(task.name)
+    raise LookupError(f"process {pid} has no thread {name}")
+
+
+def _hold(thread: int, seconds: float | None, held: Future[None], over: threading.Event) -> None:
+    """Stop it in a system call: stopped in Java's code, it would soon stop the whole JVM. It goes on when this one ends."""
+    if LIBC.ptrace(SEIZE, thread, 0, MARK_SYSCALLS):
+        held.set_exception(PermissionError(f"ptrace: {os.strerror(ctypes.get_errno())}"))
+        return
+    while stat(thread)[0] == "R":  # at work it may hold a lock, and all threads that need it would stand still too
+        over.wait(0.001)
+    LIBC.ptrace(INTERRUPT, thread, 0, 0)
+    held.set_result(None)
+    while not over.wait(0.005):
+        changed, status = os.waitpid(thread, THREADS_TOO | os.WNOHANG)
+        if not changed:
+            continue
+        if not os.WIFSTOPPED(status):
+            return
+        if not os.WSTOPSIG(status) & 0x80:  # the first stop, or a signal for the JVM
+            LIBC.ptrace(SYSCALL, thread, 0, 0 if status >> 16 else os.WSTOPSIG(status))
+        elif seconds is not None:
+            over.wait(seconds / 2)  # it stops before and after each call
+            LIBC.ptrace(SYSCALL, thread, 0, 0)
+
+
+def falsify(data: Path, truth: bytes) -> None:
+    """In a stopped server's log, the write of these bytes gets other ones, and a right checksum."""
+    true = next(one.payload for one in records(data) if truth in one.payload)
+    false = true.replace(truth, truth.upper())
+    for log in data.glob("version-2/log.*"):
+        log.write_bytes(log.read_bytes().replace(formats.pack_record(true), formats.pack_record(false)))
+
+
+@contextmanager
+def deaf(pid: int, port: int = 3888) -> Iterator[None]:
+    """The server no longer listens on its election port. The connections that it has stay."""
+    with stuck(pid, "ListenerHandler"):
+        process = LIBC.syscall(PIDFD_OPEN, pid, 0)
+        for number in os.listdir(f"/proc/{pid}/fd"):
+            if (copy := LIBC.syscall(PIDFD_GETFD, process, int(number), 0)) < 0:
+                continue
+            try:
+                one = socket.socket(fileno=copy)
+            except OSError:  # a file
+                os.close(copy)
+                continue
+            with one:
+                if one.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN) and one.getsockname()[1] == port:
+                    one.shutdown(socket.SHUT_RDWR)
+        os.close(process)
+        yield

@@ -1,0 +1,64 @@
+"""Helpers for stories that restore a backup: which znodes the backup holds, and how all data is lost."""
+
+import random
+
+from tests.lab import ensemble
+from tests.lab.backups import newest
+from tests.lab.group import Group
+from tests.lab.machines import Machine
+from tests.lab.story import LONG, every_write_kept
+from tests.lab.survivors import written
+
+CONFIRM = ("--confirm", "zk")
+
+
+def backed_up(zk: Group, more: int = 0) -> tuple[str, set[str]]:
+    """Write znodes and back them up.
+
+    Returns the backup's name and the znodes in it. `more` adds so many MiB that do not compress.
+    """
+    with every_write_kept(zk):
+        pass
+    with ensemble.client(zk.leader().address, **zk.client_options) as session:
+        for number in range(2 * more):
+            session.create("/more-", random.Random(number).randbytes(1 << 19), sequence=True)
+    there = written(zk)
+    back_up(zk, zk.living[0])
+    return newest(zk), there
+
+
+def back_up(zk: Group, machine: Machine) -> None:
+    """Make sure that the newest backup holds all data.
+
+    It is made now, or is still current. The timer's own backup may run at the same time. If the other servers answer too
+    late, the backup counts as one without a quorum, and is made again.
+    """
+
+    def made() -> bool:
+        done = machine.zkboot("backup", timeout=LONG)
+        zk.region.tell(f"{machine.instance_id}: zkboot backup: {done.stdout}")
+        return done.returncode == 0 and "other nodes may have newer data" not in done.stdout
+
+    zk.wait_until(made, "a backup holds all data", LONG)
+
+
+def given_up(zk: Group, held: set[str]) -> set[str]:
+    """Write znodes after the backup, and return them. The backup does not hold them."""
+    with every_write_kept(zk):
+        pass
+    later = written(zk) - held
+    assert later
+    return later
+
+
+def put(zk: Group, key: str, body: bytes) -> None:
+    zk.region.client("s3").put_object(Bucket=zk.plan.bucket, Key=key, Body=body)
+
+
+def lose_all_disks(zk: Group) -> None:
+    for machine in zk.living:
+        machine.power_cut()
+    for machine in zk.living:
+        machine.wipe_disk()
+    for machine in zk.living:
+        machine.power_on()

@@ -1,0 +1,272 @@
+"""The backups of a simulated region, and each node's access to them.
+
+zkboot's own code finds out what the bucket has. Two backups of three are verified. Simplified: each is undamaged until the
+schedule damages it. A download takes no time, except if the schedule delays it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from random import Random
+from typing import TYPE_CHECKING, NamedTuple
+
+from tests.lab.sim import streams
+from tests.lab.sim.files import Generation, Kept, Transaction, written
+from zkboot.backup import manifest as manifests
+from zkboot.backup.manifest import ARCHIVE, DAMAGED, MANIFEST, VERIFIED, File, Manifest
+from zkboot.backup.source import source_of
+from zkboot.backup.store import Listing, Upload
+from zkboot.errors import Damaged, UnknownFact
+from zkboot.model import Archive, Backup, Identity, Origin
+from zkboot.restore import unpack
+
+if TYPE_CHECKING:
+    from tests.lab.sim.node import Node
+    from tests.lab.sim.simulation import Simulation
+
+NO_SHA = "0" * 64
+
+
+class Objects:
+    """The bucket of the backups and the stream (zkboot.backup.store.Store)."""
+
+    def __init__(self, now: Callable[[], float]) -> None:
+        self._now = now
+        self._objects: dict[str, tuple[bytes, float]] = {}
+        self.changes = 0
+
+    def list(self, prefix: str, after: str = "") -> Listing:
+        found = {key: at for key, (_, at) in sorted(self._objects.items()) if key.startswith(prefix) and key > after}
+        return Listing(found, float(int(self._now())))
+
+    def get(self, key: str) -> bytes | None:
+        return self._objects[key][0] if key in self._objects else None
+
+    def put(self, key: str, body: bytes) -> None:
+        self._objects[key] = body, float(int(self._now()))
+        self.changes += 1
+
+    def delete(self, key: str) -> None:
+        raise NotImplementedError
+
+    def delete_all(self, keys: Sequence[str]) -> None:
+        raise NotImplementedError
+
+    def read(self, key: str) -> Iterator[bytes]:
+        raise NotImplementedError
+
+    def upload(self, key: str, size: int) -> Upload:
+        raise NotImplementedError
+
+    def abort_unfinished(self, key: str) -> int:
+        return 0
+
+
+class Copied(NamedTuple):
+    """One backup: its description and its content."""
+
+    about: Backup
+    log: list[Transaction]
+
+    @property
+    def writes(self) -> set[int]:
+        return written(self.log)
+
+
+class Backups:
+    """All backups that were made, oldest first, and the stream after them."""
+
+    def __init__(self, sim: Simulation) -> None:
+        self.made: list[Copied] = []
+        self.damaged: set[str] = set()  # backups with damaged data
+        self.found: set[str] = set()  # damaged backups whose damage was found
+        self.objects = Objects(lambda: sim.now)
+        self.stream = streams.Truth()
+        self._sim = sim
+        self._newest: dict[str, tuple[int, float, Backup | None]] = {}
+
+    @property
+    def prefix(self) -> str:
+        return str(self._sim.settings.backup.prefix)
+
+    def make(self, node: Node) -> None:
+        """Back up that node's data."""
+        files, generation = node.files, node.files.generation
+        assert files.log is not None and generation is not None
+        began, names = int(self._sim.now), {copied.about.name for copied in self.made}
+        name = next(name for second in range(len(names) + 1) if (name := manifests.name_of(began + second)) not in names)
+        made = Manifest(
+            name=name,
+            cluster=self._sim.settings.cluster,
+            cluster_id=generation.identity.cluster_id,
+            generation=generation.identity.generation,
+            server_id=generation.server_id,
+            instance_id=node.id,
+            mode="hot",
+            had_quorum=True,
+            epoch=files.current_epoch,
+            first=0,
+            last=files.zxid,
+            seconds=0.0,
+            size=0,
+            largest=0,
+            extended_types=False,
+            sha256=NO_SHA,
+            pieces=(),
+            files=(File("version-2/snapshot.0", 0, NO_SHA),),
+            zkboot="",
+            zookeeper="",
+        )
+        parts = [(ARCHIVE, b""), (MANIFEST, manifests.to_json(made)), (VERIFIED, b"{}")]
+        for ending, body in parts[:2] if len(self.made) % 3 == 2 else parts:
+            self.objects.put(f"{self.prefix}{name}{ending}", body)
+        self.made.append(Copied(unpack.of_manifest(made, 0.0), list(files.log)))
+        node.tell(f"backup {name} is made, up to {files.zxid:#x}")
+
+    def newest(self, cluster_id: str, find: Callable[[str], Backup | None]) -> Backup | None:
+        """Ask zkboot's own code, once for each state of the bucket."""
+        changes, then, found = self._newest.get(cluster_id, (-1, 0.0, None))
+        now = float(int(self._sim.now))
+        if changes != self.objects.changes:
+            changes, then, found = self.objects.changes, now, find(cluster_id)
+            assert changes == self.objects.changes, "looking for the newest backup wrote into the bucket"
+            self._newest[cluster_id] = self.objects.changes, then, found
+        return found._replace(age=found.age + now - then) if found and found.age is not None else found
+
+    def newest_whole(self) -> Copied | None:
+        return next((copied for copied in reversed(self.made) if copied.about.name not in self.damaged), None)
+
+    def whole(self) -> list[Copied]:
+        return [copied for copied in self.made if copied.about.name not in self.damaged]
+
+    def writes(self) -> set[int]:
+        """Return all writes in undamaged backups."""
+        return set[int]().union(*(copied.writes for copied in self.whole()))
+
+    def like(self, source: str, asked: float) -> set[int]:
+        """Return the writes that the bucket had for a restore, when the node asked for the newest state at that time.
+
+        These are the writes of the chosen backup and of each undamaged backup of the same generation, and what the stream adds.
+        """
+        chosen = self.named(source)
+        same = (copied.writes for copied in self.whole() if copied.about.identity == chosen.about.identity)
+        return chosen.writes.union(*same) | written(self.stream.reach([copied.log for copied in self.whole()], asked))
+
+    def streamed(self) -> set[int]:
+        """Return the writes that the stream can bring back now."""
+        return written(self.stream.reach([copied.log for copied in self.whole()], self._sim.now))
+
+    def named(self, source: str) -> Copied:
+        return next(copied for copied in self.made if copied.about.name == source_of(source).name)
+
+    def at(self, source: str) -> set[int]:
+        """Return the writes that were there at this moment."""
+        last = source_of(source).last
+        return self.named(source).writes if last is None else written(self.stream.upto(last))
+
+
+def allow(sim: Simulation) -> None:
+    """Let zkboot restore a backup by itself if it is at most one day old."""
+    sim.settings = sim.settings._replace(ensemble=sim.settings.ensemble._replace(auto_restore=86_400.0))
+
+
+def keep(sim: Simulation, random: Random) -> None:
+    """Back up the leader from time to time. One in five of these backups turns out to be damaged when it is restored."""
+    allow(sim)
+
+    def due() -> None:
+        leader = sim.leader()
+        node = sim.nodes.get(leader.name) if leader is not None else None
+        if node is not None and node.files.log and node.files.loadable and node.files.generation:
+            sim.backups.make(node)
+            if random.random() < 0.2:
+                sim.backups.damaged.add(sim.backups.made[-1].about.name)
+        sim.after(random.expovariate(1 / 20), due)
+
+    sim.after(random.expovariate(1 / 20), due)
+
+
+class NodeBackups(unpack.NodeBackups):
+    """One node's access to the backups (BackupsApi)."""
+
+    def __init__(self, node: Node, asked: Callable[[str], None]) -> None:
+        super().__init__(node.sim.backups.objects, node.sim.settings, lambda tell: None)
+        self._node, self._asked = node, asked
+        self.asked_at = 0.0  # when it last asked for the newest state
+
+    @property
+    def _all(self) -> Backups:
+        return self._node.sim.backups
+
+    def traces(self) -> str:
+        self._asked("list backups")
+        return f"{len(self._all.made)} backups" if self._all.made else ""
+
+    def newest(self, cluster_id: str) -> Backup | None:
+        self._asked("list backups")
+        self.asked_at = self._node.sim.now
+        return self._all.newest(cluster_id, super().newest)
+
+    def reaching(self, cluster_id: str, zxid: int) -> Backup | None:
+        self._asked("list backups")
+        return super().reaching(cluster_id, zxid)
+
+    def begin(self, identity: Identity, origin: Origin, source: str) -> None:
+        self._asked("name history")
+        super().begin(identity, origin, source)
+
+    def send_rest(self, identity: Identity, server_id: int, zxid: int) -> None:
+        self._asked("send rest")
+        super().send_rest(identity, server_id, zxid)
+
+    def _logs(self) -> streams.Tail:
+        return streams.Tail(self._node)
+
+    def last(self, tell: Callable[[str], None], keep: Callable[[], None]) -> None:
+        self._asked("back up")
+        files, newest = self._node.files, self._all.newest_whole()
+        if not files.mounted or files.generation is None or files.log is None:
+            raise UnknownFact("there is nothing to back up")
+        if not files.loadable:
+            raise Damaged("log.1: checksum")
+        ours = newest is not None and newest.about.identity == files.generation.identity
+        if newest is None or not ours or (newest.about.epoch, newest.about.zxid) <= (files.current_epoch, files.zxid):
+            self._all.make(self._node)
+
+    def backup(self, source: str) -> Backup:
+        self._asked("read manifest")
+        return super().backup(source)
+
+    def unpack(
+        self,
+        source: str,
+        name: str,
+        identity: Identity,
+        server_id: int,
+        tell: Callable[[str], None],
+        keep: Callable[[], None],
+    ) -> None:
+        self._asked("download")
+        keep()
+        wanted, copied = source_of(source), self._all.named(source)
+        if wanted.name in self._all.damaged:
+            self._all.found.add(wanted.name)
+            self._all.objects.put(f"{wanted.backup}{DAMAGED}", b"{}")
+            raise Damaged(f"{wanted.name}, offset 7: wrong")
+        manifest, log = self._load(wanted), list(copied.log)
+        if wanted.last is not None:
+            stream = self._stream(wanted, manifest)
+            log += filter(None, map(streams.transaction_of, stream.records(stream.way(manifest.last, wanted.last) or ())))
+        found = super().backup(source)
+        self._node.point("unpack")
+        files = self._node.files
+        files.begun += 1
+        files.archives.append(
+            Kept(
+                Archive(name, found.identity, found.epoch, found.zxid),
+                log,
+                found.epoch,
+                Generation(identity, server_id, seeded=True, fenced=False),
+                None,
+            )
+        )

@@ -1,0 +1,199 @@
+"""Directed schedules: a node's turn is paused at a named point until the schedule resumes it. Faults happen in between."""
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any
+
+from tests.lab.sim import stories
+from tests.lab.sim.backups import allow
+from tests.lab.sim.ensemble import Process
+from tests.lab.sim.node import Node
+from tests.lab.sim.simulation import Simulation, Violation
+from zkboot.model import Holds, Mode, Record, Report
+from zkboot.record import store as records
+
+PATIENCE = 60.0
+
+
+class Missed(Exception):
+    """The schedule did not reach the intended situation, so it proves nothing."""
+
+
+class Hold:
+    """A pause of one node at its next point of that name."""
+
+    def __init__(self, node: Node, point: str) -> None:
+        self.node, self.point = node, point
+        self.there = False
+
+
+class Director:
+    """A simulation whose turns the schedule pauses and resumes. Only `grow` and `another` launch machines."""
+
+    def __init__(self, sim: Simulation) -> None:
+        self.sim = sim
+        self._holds: list[Hold] = []
+        self._volumes: dict[Node, dict[str, object]] = {}
+        sim.script = self._at
+
+    # --- time
+
+    def hold(self, node: Node, point: str) -> Hold:
+        """Pause the node at its next point whose name contains `point`."""
+        hold = Hold(node, point)
+        self._holds.append(hold)
+        return hold
+
+    def reach(self, node: Node, point: str, patience: float = PATIENCE) -> Hold:
+        """Pause the node at that point, and let time pass until the node has reached it."""
+        hold = self.hold(node, point)
+        self.wait(lambda: hold.there, f"{node.id} at `{point}`", patience)
+        return hold
+
+    def release(self, *holds: Hold) -> None:
+        for hold in holds:
+            if hold not in self._holds:
+                continue
+            self._holds.remove(hold)
+            if hold.there and hold.node.up and hold.node.fiber.busy:
+                self.sim.resume(hold.node)
+
+    def wait(self, until: Callable[[], Any], what: str, patience: float = PATIENCE) -> None:
+        """Let time pass until the condition is true. Raises Missed if it does not become true."""
+        if not until() and not self.sim.run(patience, lambda: bool(until())):
+            said = "\n    ".join(f"{n.id}: {n.said}" for n in self.sim.living())
+            raise Missed(f"never seen: {what}\n    {said}")
+
+    def run(self, seconds: float) -> None:
+        self.sim.run(seconds)
+
+    def calm(self) -> None:
+        """End all faults, and wait until all nodes are well. Violations are in the ledger."""
+        self.release(*self._holds)
+        self.sim.islands = {}
+        self.sim.fleet.frozen = False
+        for node in self.sim.living():
+            node.aws = True
+            self.sim.boot(node)
+        if self.sim.ledger.found:
+            return
+        with suppress(Violation):
+            self.sim.settle()
+
+    def ends_well(self) -> None:
+        """End all faults. Raises AssertionError with the events if there was a violation."""
+        self.calm()
+        assert not self.sim.ledger.found, "\n".join([*self.sim.story[-80:], *self.sim.ledger.found])
+
+    def _at(self, node: Node, point: str) -> None:
+        for hold in list(self._holds):
+            if hold.node is node and hold.point in point and not hold.there:
+                hold.there = True
+                node.tell(f"stands still at: {point}")
+                node.fiber.pause()
+
+    # --- the ensemble
+
+    def grow(self, size: int) -> list[Node]:
+        """Create a healthy group of that size, and return its nodes by instance id.
+
+        From here on the group does not replace instances.
+        """
+        stories.create(self.sim, size)
+        self.sim.fleet.frozen = True
+        return sorted(self.sim.living(), key=lambda n: n.id)
+
+    def creating(self, point: str) -> Hold:
+        """Launch three machines, and pause the one that creates the cluster at this point of the same turn."""
+        self.sim.fleet.desired = 3
+        self.wait(lambda: len(self.sim.nodes) == 3, "three machines")
+        holds = [self.hold(node, point) for node in self.sim.nodes.values()]
+        self.wait(lambda: any(hold.there for hold in holds), f"a seed at `{point}`")
+        (seed,) = (hold for hold in holds if hold.there)
+        self.release(*(hold for hold in holds if hold is not seed))
+        return seed
+
+    def another(self, desired: int) -> Node:
+        """Set the desired capacity, and return the next machine that is launched. No machine is launched after it."""
+        had = set(self.sim.nodes)
+        self.sim.fleet.desired, self.sim.fleet.frozen = desired, False
+        self.wait(lambda: len(self.sim.nodes) > len(had), "another machine")
+        self.sim.fleet.frozen = True
+        return next(node for key, node in self.sim.nodes.items() if key not in had)
+
+    def record(self) -> Record:
+        found = records.read(self.sim.bucket, "c")
+        assert found is not None
+        return found[0]
+
+    def report(self, node: Node) -> Report | None:
+        return records.read_report(self.sim.bucket, "c", node.id)
+
+    def reports(self, node: Node, holds: Holds) -> bool:
+        """Return whether the node's report says `holds`. A report of data must also have the record's present revision."""
+        report = self.report(node)
+        if report is None or report.holds is not holds:
+            return False
+        return holds is not Holds.DATA or report.revision == self.record().revision
+
+    def finds_too_few(self, node: Node) -> bool:
+        return node.said.startswith("waiting: too few voters remain")
+
+    def serves(self, *nodes: Node) -> bool:
+        """Return whether one of these nodes leads and can acknowledge writes."""
+        leader = self.sim.leader()
+        return leader is not None and leader.name in {n.id for n in nodes}
+
+    def follows(self, node: Node) -> bool:
+        process = node.process()
+        return process is not None and self.sim.ensemble.in_step(process)
+
+    def leads(self, node: Node) -> bool:
+        """Return whether the node's server reports that it leads, rightly or not."""
+        process = node.process()
+        return process is not None and self.sim.ensemble.mode(process) is Mode.LEADER
+
+    def back_up(self) -> None:
+        """Back up the leader's present data. From here on zkboot may restore a backup by itself."""
+        leader = self.sim.leader()
+        assert leader is not None
+        self.sim.backups.make(self.sim.nodes[leader.name])
+        allow(self.sim)
+
+    # --- faults
+
+    def cut_off_at_commit(self, *nodes: Node) -> None:
+        """Cut these nodes off from the others at the next change of the members.
+
+        This happens after a majority has acknowledged the change, right before the leader sends the commit.
+        """
+        ensemble = self.sim.ensemble
+
+        def cut(leader: Process) -> None:
+            ensemble.committing = lambda leader: None
+            self.sim.part(*nodes)
+
+        ensemble.committing = cut
+
+    def take_volumes(self, *nodes: Node) -> None:
+        """Restart the machines, each with an empty volume in place of its own."""
+        for node in nodes:
+            self.sim.power_off(node)
+            self._volumes[node] = node.take_volume()
+            self.sim.boot(node)
+
+    def give_back_volumes(self, *nodes: Node) -> None:
+        for node in nodes:
+            self.sim.power_off(node)
+            assert node.give_back_volume(self._volumes[node]), f"{node.id}: the new volume holds data"
+            self.sim.boot(node)
+
+    def wipe(self, *nodes: Node) -> None:
+        for node in nodes:
+            self.sim.power_off(node)
+            node.wipe()
+            self.sim.boot(node)
+
+    def terminate(self, *nodes: Node) -> None:
+        for node in nodes:
+            self.sim.fleet.terminate(node.machine)

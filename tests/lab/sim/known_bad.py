@@ -1,0 +1,117 @@
+"""Policies that are known to be bad, under random schedules. Each must soon lose acknowledged writes or make two ensembles.
+
+`python -m tests.lab.sim.known_bad` prints how many schedules each policy needed.
+"""
+
+import argparse
+from collections.abc import Iterable
+from typing import Any, NamedTuple
+
+from tests.lab.patching import everywhere
+from tests.lab.sim import planned, schedule, switches
+from tests.lab.sim.clauses import LOST, TWO
+from tests.lab.sim.files import NodeDisk
+from tests.lab.sim.switches import Switch
+from zkboot import actions
+from zkboot.actions.context import ActionContext
+from zkboot.loop import turn
+from zkboot.loop.memory import Notes
+from zkboot.loop.observe import Seen, observe
+from zkboot.model import Configuration, DiskState
+from zkboot.policy import configurations
+from zkboot.policy.terms import NO_QUORUM
+from zkboot.restore.unpack import NodeBackups
+from zkboot.settings.loading import Settings
+from zkboot.stream.replay import Part, Stream
+from zkboot.world import World
+
+MOST = 3_000
+
+
+class Bad(NamedTuple):
+    """A policy that is known to be bad.
+
+    `loss` is the violation that the policy must show. A turn that fails, or nodes that do not become well, do not count. The
+    policy first showed the loss in the schedule of the seed `seen`, so a test can skip the schedules before it.
+    """
+
+    words: str
+    switch: Switch
+    loss: str
+    seen: int
+
+
+class Loss(NamedTuple):
+    """The first loss: the number of schedules until it, and the finding."""
+
+    schedules: int
+    found: str
+
+
+UNWATCHED: Switch = [(planned, "READS", ("",)), (planned, "differences", lambda node, made: ())]
+REACHABLE: Any = Stream.reachable
+TO_TAKE_OVER: Any = configurations.configuration_to_take_over
+
+
+def wipes_when_alone(world: World, settings: Settings, notes: Notes) -> Seen:
+    """If a server has run for a while and seen no leader, start again with an empty disk."""
+    found = observe(world, settings, notes)
+    seen = found.observation
+    alone = seen.condition_ages.get(NO_QUORUM)
+    waited = min(alone.seconds, seen.server.age) if alone else 0.0
+    if seen.quorum is None and waited > seen.limits.staleness and seen.disk.state is DiskState.DATA:
+        world.server.stop()
+        assert isinstance(world.disk, NodeDisk)
+        world.disk.wipe()
+        found = Seen(seen._replace(disk=world.disk.read(), server=world.server.process()), found.etag)
+    return found
+
+
+def voters_that_answer(a: ActionContext, own: Configuration) -> Configuration | None:
+    """If there is no leader, start the server with only those members of its configuration that answer at this moment."""
+    if a.view.quorum is not None or a.view.is_own(own) is None:
+        return TO_TAKE_OVER(a, own)
+    there = a.world.server.ask(frozenset(s.address for s in own.servers))
+    return own._replace(servers=tuple(s for s in own.servers if there[s.address] or s.address == a.me.address))
+
+
+def to_the_end_of_an_epoch(self: Stream, parts: Iterable[Part]) -> list[Part]:
+    return REACHABLE(self, list(parts)[:1])
+
+
+BAD: tuple[Bad, ...] = (
+    Bad("wipes its disk when it sees no leader", [(turn, "observe", wipes_when_alone), *UNWATCHED], LOST, seen=300),
+    Bad("takes whoever does not answer for dead", switches.SILENT_IS_DEAD, TWO, seen=21),
+    Bad("knows no generation, nor a promise of one", switches.ANY_GENERATION + switches.NO_PROMISE, TWO, seen=44),
+    Bad("counts `empty` reports that are no longer true", switches.JOINED_UNREPORTED + switches.NO_PROMISE, LOST, seen=618),
+    Bad(
+        "counts the voters from who is present",
+        everywhere(actions, "configuration_to_take_over", voters_that_answer),
+        TWO,
+        seen=37,
+    ),
+    Bad("restores a backup without the stream", [(NodeBackups, "newest", NodeBackups._newest_alone)], LOST, seen=345),
+    Bad("reads the stream no further than a new epoch", [(Stream, "reachable", to_the_end_of_an_epoch)], LOST, seen=1947),
+)
+
+
+def first_loss(bad: Bad, begin: int = 0) -> Loss | None:
+    """Play schedules from the seed `begin` on, and return the first loss."""
+    with switches.off(bad.switch):
+        for seed in range(begin, begin + MOST):
+            if found := schedule.run(seed, loss=bad.loss).shown(bad.loss):
+                return Loss(seed + 1, found.splitlines()[0])
+    return None
+
+
+def main() -> int:
+    about = "After how many random schedules each bad policy loses something."
+    argparse.ArgumentParser(prog="python -m tests.lab.sim.known_bad", description=about).parse_args()
+    for bad in BAD:
+        loss = first_loss(bad)
+        print(f"{bad.words:<50} {f'after {loss.schedules}: {loss.found}' if loss else f'nothing in {MOST}'}", flush=True)
+    return 0
+
+
+if __name__ == "__main__":
+    raise SystemExit(main())

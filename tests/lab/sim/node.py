@@ -1,0 +1,328 @@
+"""One simulated node: its machine, and the seven protocols through which its zkboot sees the world.
+
+Each call is a point. There the schedule may let other turns go first, lose the answer, or kill the process. A write to the bucket
+may still arrive after its process was killed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+from tests.lab.sim.aws import Machine
+from tests.lab.sim.backups import NodeBackups
+from tests.lab.sim.engine import Fiber, Killed
+from tests.lab.sim.ensemble import EPOCH_BITS, Lost, Process, Refused, State
+from tests.lab.sim.files import Files, NodeDisk
+from tests.lab.sim.tls import NodeTls
+from zkboot import model
+from zkboot.errors import Stale, UnknownFact
+from zkboot.loop.turn import Turn
+from zkboot.model import Change, Comparison, Configuration, Identity, Me, Mode, Scope
+from zkboot.record import documents
+from zkboot.world import Listed, Peer, Stored, View, World
+
+if TYPE_CHECKING:
+    from tests.lab.sim.simulation import Simulation
+
+SCOPE = Scope("123456789012", "eu-central-1", "vpc-1", "group")
+
+
+class Node:
+    """The machine of one instance."""
+
+    def __init__(self, sim: Simulation, machine: Machine) -> None:
+        self.sim, self.machine = sim, machine
+        self.files = Files()
+        self.fiber = Fiber()
+        self.up = False
+        self.gone = False
+        self.aws = True
+        self.boots = 0
+        self.due = 0  # the number of the last requested wake; older requests are ignored
+        self.commanded = False  # an operator's command uses its turn
+        self.schema = documents.SCHEMA  # the newest schema of documents that its zkboot understands, and that it writes
+        self.skew = 0.0  # seconds by which its clock is wrong
+        self.wish = ""  # its setting zookeeper.tls
+        self.booted = 0.0
+        self.last: Turn | None = None
+        self.planned: Turn | None = None  # by the running turn
+        self.calls: list[str] | None = None  # the points of the running turn
+        self.last_at = 0.0
+        self.said = ""
+        self.kept_by_others: set[int] = set()  # writes that others held when the stopped node last checked before it left
+        self.pause = 0.0  # seconds until its next turn, while it repeats its sentence
+        self.at_step = lambda when, name: self.point(f"{when} {name}")
+        self.disk = NodeDisk(self.files, machine.address, self.point)
+        self.link = Link(self)
+        self.backups = NodeBackups(self, self.link.asked)
+        self.world = World(
+            self.link, self.link, self.link, self.link, self.disk, self.link, self.backups, NodeTls(self.files, self.point)
+        )
+
+    @property
+    def id(self) -> str:
+        return self.machine.id
+
+    @property
+    def address(self) -> str:
+        return self.machine.address
+
+    @property
+    def settings(self) -> Any:
+        settings = self.sim.settings
+        return settings._replace(zookeeper=settings.zookeeper._replace(tls=self.wish)) if self.wish else settings
+
+    def process(self) -> Process | None:
+        return self.sim.ensemble.processes.get(self.address)
+
+    def point(self, name: str) -> None:
+        """Let the schedule interfere with this node's turn."""
+        sim = self.sim
+        if sim.current is not self:
+            return
+        if self.calls is not None:
+            self.calls.append(name)
+        if sim.odds or sim.script:
+            sim.interfere(self, name)
+
+    def tell(self, text: str) -> None:
+        self.sim.tell(f"{self.id}: {text}")
+
+    # --- its data volume
+
+    def wipe(self) -> None:
+        self.tell("its data volume is wiped")
+        self.files.new_volume()
+
+    def take_volume(self) -> dict[str, object]:
+        self.tell("an empty volume is attached in place of its own")
+        return self.files.take_out()
+
+    def give_back_volume(self, held: dict[str, object]) -> bool:
+        back = self.files.put_back(held)
+        self.tell("its own volume is attached again" if back else "the new volume stays")
+        return back
+
+
+class Link:
+    """One node's Store, GroupApi, Metadata, ServerApi and Clock."""
+
+    def __init__(self, node: Node) -> None:
+        self.node, self._sim = node, node.sim
+
+    def asked(self, name: str) -> None:
+        node = self.node
+        node.point(name)
+        if not node.aws:
+            raise UnknownFact(f"{name}: timeout")
+        if self._sim.chance("throttle"):
+            raise UnknownFact(f"{name}: throttled")
+
+    def _answer(self, name: str) -> None:
+        """Pass the moment between an effect and its answer. The schedule may kill or pause the turn there, or lose the answer."""
+        self.node.point(f"{name} done")
+        if self._sim.chance("lost answer"):
+            self.node.tell(f"the answer of {name} is lost")
+            raise UnknownFact(f"{name}: the connection was lost")
+
+    # --- Store
+
+    def get(self, key: str, listed: Listed | None = None) -> Stored | None:
+        self.asked(f"get {key}")
+        return self._sim.bucket.get(key)
+
+    def put(self, key: str, body: bytes, match: str | None) -> str:
+        self.asked(f"put {key}")
+        if self._sim.chance("stale"):
+            self.node.tell(f"stands still before its write of {key}")
+            self._sim.hold(self.node, self._sim.random.choice((3.0, 12.0, 40.0)))
+        if self._sim.chance("late write"):
+            self._sim.land_later(self.node, key, body, match)
+            raise Killed
+        etag = self._sim.bucket.put(key, body, match)
+        self._answer(f"put {key}")
+        return etag
+
+    def list(self, prefix: str) -> tuple[Listed, ...]:
+        self.asked(f"list {prefix}")
+        return self._sim.bucket.list(prefix)
+
+    def delete(self, key: str) -> None:
+        self.asked(f"delete {key}")
+        self._sim.bucket.delete(key)
+        self._answer(f"delete {key}")
+
+    def secret(self, name: str) -> str | None:
+        self.asked(f"secret {name}")
+        return self._sim.bucket.secret(name)
+
+    def create_secret(self, name: str, value: str) -> bool:
+        self.asked(f"create secret {name}")
+        made = self._sim.bucket.create_secret(name, value)
+        self._answer(f"create secret {name}")
+        return made
+
+    # --- GroupApi
+
+    def describe(self, instance_ids: frozenset[str]) -> model.Group:
+        self.asked("describe")
+        return self._sim.fleet.describe(self.node.id, instance_ids)
+
+    def complete(self, hook: str, instance_id: str = "") -> bool:
+        self.asked(f"complete {hook}")
+        completed = self._sim.fleet.complete(instance_id or self.node.id, hook)
+        if completed:
+            self.node.tell(f"hook {hook} completed")
+        if self.node.gone:
+            raise Killed
+        self._answer(f"complete {hook}")
+        return completed
+
+    def abandon(self, hook: str, instance_id: str = "") -> bool:
+        self.asked(f"abandon {hook}")
+        abandoned = self._sim.fleet.abandon(instance_id or self.node.id)
+        if self.node.gone:
+            raise Killed
+        return abandoned
+
+    def set_unhealthy(self) -> None:
+        self.asked("set unhealthy")
+        self.node.machine.lifecycle = "Terminating:Wait"
+
+    def heartbeat(self, hook: str) -> None:
+        self.asked("heartbeat")
+
+    def wait(self, hook: str) -> None:
+        """Return at once: no hook times out in the simulation."""
+
+    def activity(self) -> str:
+        return ""
+
+    # --- Metadata
+
+    def me(self) -> Me:
+        return Me(self.node.id, self.node.address, self.node.machine.zone, SCOPE)
+
+    def terminating(self) -> bool:
+        self.node.point("taken")
+        return self.node.machine.lifecycle.startswith("Terminating")
+
+    # --- ServerApi
+
+    def process(self) -> model.Process:
+        self.node.point("process")
+        found = self.node.process()
+        if found is None:
+            return model.Process()
+        return model.Process(True, self._sim.now - found.started, self._sim.ensemble.mode(found))
+
+    def start(self) -> None:
+        self.node.point("server start")
+        self._sim.ensemble.start(self.node.id, self.node.address, self.node.files)
+        self._sim.ledger.started(self.node)
+
+    def stop(self) -> None:
+        self.node.point("server stop")
+        self._sim.ensemble.end(self.node.address, silent=False)
+
+    def ask(self, addresses: frozenset[str]) -> dict[str, Peer | None]:
+        self.node.point("ask")
+        if self.node.machine.lifecycle == "Terminating:Wait" and not self.node.process():
+            self.node.kept_by_others = self._sim.ledger.kept_without(self.node)
+        return {a: self._peer(a) for a in sorted(addresses)}
+
+    def _peer(self, address: str) -> Peer | None:
+        found = self._sim.ensemble.processes.get(address)
+        if found is None or found.state is State.STARTING or not self._sim.reach(self.node.address, address):
+            return None
+        mode = self._sim.ensemble.mode(found)
+        if mode is not Mode.LEADER:
+            return Peer(mode, found.files.zxid if mode is not Mode.NONE else 0)
+        followers = len(self._sim.ensemble.voting_followers(found))
+        begun = found.files.current_epoch << EPOCH_BITS  # a leader reports the start of its epoch before its first transaction
+        return Peer(mode, max(found.files.zxid, begun), followers, len(found.committed.voters))
+
+    def _serving(self, address: str) -> Process:
+        found = self._sim.ensemble.processes.get(address)
+        if found is None or not self._sim.reach(self.node.address, address) or self._sim.ensemble.mode(found) is Mode.NONE:
+            raise UnknownFact(f"{address}:2181 does not serve")
+        return found
+
+    def pulse(self, address: str) -> model.Pulse | None:
+        """Its transactions are left out of the logs."""
+        self.node.point("pulse")
+        found, ensemble = self._serving(address), self._sim.ensemble
+        leader = ensemble.leader_of(found)
+        works = leader is not None and ensemble.can_acknowledge(leader) and found.gray != "stuck"
+        found.pulses += 1
+        found.answered += works
+        found.flushed += found.gray != "unflushed"
+        zxid = max(found.served, found.files.current_epoch << EPOCH_BITS) + found.answered
+        seconds, mismatches = 0.001 if works and found.gray != "overloaded" else None, found.pulses * (found.gray == "differs")
+        return model.Pulse(seconds, ensemble.mode(found), zxid, found.answered, found.flushed, mismatches, found.gray == "deaf")
+
+    def view(self, address: str) -> View:
+        self.node.point("view")
+        found = self._serving(address)
+        leader = self._sim.ensemble.leader_of(found)
+        if leader is not None and (self._sim.ensemble.in_vain(leader) or "stuck" in (leader.gray, found.gray)):
+            raise UnknownFact(f"{address}:2181 gave no session within 15 s: it may be without a quorum")
+        return View(found.committed, self._sim.ensemble.identity(found))
+
+    def compare(self, address: str, leader: str) -> Comparison:
+        before = self.ask(frozenset({leader}))[leader]
+        self.view(address)
+        after = self.ask(frozenset({address}))[address]
+        if before is None or after is None:
+            raise UnknownFact("compare: no answer")
+        return Comparison("3.9.7", "3.9.7", after.behind(before), 0)
+
+    def reconfigure(self, address: str, password: str, change: Change, done: Callable[[], None] = lambda: None) -> Configuration:
+        self.node.point("reconfigure request")
+        found = self._serving(address)
+        dies = any(s.address == self.node.address for s in change.joining) and self._sim.chance("dies joining")
+        try:
+            self._sim.ensemble.reconfigure(found, change, set(self._sim.ensemble.processes) if dies else ())
+        except Refused as e:
+            raise Stale(str(e)) from e
+        except Lost as e:
+            if dies:
+                self._sim.fleet.terminate(self.node.machine)
+                raise Killed from e
+            raise UnknownFact("reconfigure: the connection was lost") from e
+        self._answer("reconfigure")
+        after = self._serving(address).committed
+        done()
+        return after
+
+    def prove(self, address: str, password: str, identity: Identity, former: Identity | None = None) -> None:
+        self.node.point("prove request")
+        leader = self._sim.ensemble.leader_of(self._serving(address))
+        if leader is None or not self._sim.ensemble.can_acknowledge(leader):
+            raise UnknownFact("prove: no answer in time")
+        if self._sim.ensemble.write(leader, identity) is None:
+            raise UnknownFact("prove: the connection was lost")
+        self._answer("prove")
+
+    def confirm(self, address: str, identity: Identity) -> None:
+        self.node.point("prove request")
+        leader = self._sim.ensemble.leader_of(self._serving(address))
+        if leader is None or not self._sim.ensemble.can_acknowledge(leader):
+            raise UnknownFact("confirm: no answer in time")
+        if (there := self._sim.ensemble.identity(leader)) != identity:
+            raise Stale(f"confirm: the ensemble is of {there}")
+
+    # --- Clock
+
+    def now(self) -> float:
+        return self._sim.now + self.node.skew
+
+    def monotonic(self) -> float:
+        return self._sim.now - self.node.booted
+
+    def boot_id(self) -> str:
+        return f"{self.node.id}/{self.node.boots}"
+
+    def sleep(self, seconds: float) -> None:
+        self._sim.hold(self.node, seconds)

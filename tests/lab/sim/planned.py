@@ -1,0 +1,78 @@
+"""What is checked in every simulated turn: looking writes nothing, and the turn does and says what `plan` said.
+
+The evidence is the list of the node's calls to the simulated world (`Node.calls`), not zkboot's own account of them.
+"""
+
+from collections.abc import Iterator
+
+from tests.lab.sim.node import Link, Node
+from zkboot.loop.memory import Notes
+from zkboot.loop.observe import Seen
+from zkboot.loop.turn import IDLE, Turn, observe_and_decide
+from zkboot.model import Action, Decision, DiskState
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.settings.loading import Settings
+from zkboot.world import World
+
+READS = ("get ", "list ", "secret ", "describe", "taken", "process", "ask", "pulse", "view", "disk read", "read manifest")
+RECORD = "put control/c/record.json"
+JOINS, SEEDS = {Action.JOIN, Action.REJOIN}, {Action.CREATE, Action.SEED}
+STOPS = {Action.STOP, Action.STOP_STUCK, Action.ROLL}
+# For each effect: the actions that always have it, and those that may have it.
+EFFECTS: dict[str, tuple[set[Action], set[Action]]] = {
+    "server start": ({Action.START, Action.RESTART, *JOINS}, SEEDS),
+    "server stop": (
+        {*STOPS, Action.RESTART, Action.LEAVE, Action.LET_GO, Action.RESEED, Action.RESTORE, *JOINS},
+        {Action.OBEY, Action.REPORT, *SEEDS},
+    ),
+    "rewind": (set(), {Action.SEED}),
+    "set unhealthy": ({Action.REPLACE}, set()),
+    "mend": ({Action.MEND}, set()),
+    "archive": ({Action.ARCHIVE}, {Action.SEED, *JOINS}),
+    "reconfigure request": ({Action.RECONFIGURE, Action.LEAVE}, set()),
+    "prove request": ({Action.PROVE}, {Action.REJOIN}),
+    RECORD: (
+        {Action.ROLL, Action.REPLACE, Action.ADOPT, Action.SET_CREATED, Action.RESEED, Action.RESTORE, *SEEDS},
+        {Action.WITHDRAW, *JOINS},
+    ),
+}
+
+
+def looking(world: World, settings: Settings, notes: Notes) -> tuple[Seen, Decision]:
+    """Stand in for the part that a turn shares with `plan`, and note what it has decided."""
+    assert isinstance(world.clock, Link)
+    node = world.clock.node
+    try:
+        found, decision = observe_and_decide(world, settings, notes)
+    finally:
+        written = [call for call in node.calls or () if not call.startswith(READS)]
+        assert not written, f"looking wrote: {written}"
+    node.planned = Turn(found.observation, decision, decision.reason)
+    return found, decision
+
+
+def differences(node: Node, made: Turn) -> Iterator[str]:
+    """Say how a turn has differed from its plan. A turn that fails may do less, but never more."""
+    if node.planned is None or node.planned.observation is None:
+        yield from ["it had no plan"] if made.observation else []
+        return
+    seen, plan, calls = node.planned.observation, node.planned.decision, set(node.calls or ())
+    stopped = made.decision.action is Action.HALT and plan.action is Action.SEED  # by the witness of another cluster
+    whole = made.observation is not None and not made.nothing_done and not stopped
+    expected = {effect: plan.action in always for effect, (always, maybe) in EFFECTS.items() if plan.action not in maybe}
+    expected["before mark over"] = plan.marks
+    if plan.report is not None or plan.action in (Action.WAIT, Action.HALT):
+        expected[f"put control/c/reports/{node.id}.json"] = plan.report is not None
+    if plan.hook or plan.action in IDLE:
+        expected["heartbeat"] = bool(plan.hook)
+    for effect, planned in expected.items():
+        if (effect in calls) != planned and (whole or not planned):
+            yield f"`{effect}` was {'left out' if planned else 'not planned'}"
+    if whole and made.decision != plan:
+        yield f"it decided {made.decision}"
+    if whole and plan.action not in (Action.CREATE, Action.OBEY) and not made.sentence.startswith(plan.reason):
+        yield f"it said: {made.sentence}"  # those two say how far they have come
+    if "archive" in calls and "archive" not in plan.reason:
+        view, state = ClusterView(seen), seen.disk.state
+        if state is DiskState.DAMAGED or (state is DiskState.DATA and (view.epoch_ahead or not view.of_generation)):
+            yield "it archived data without a word"  # else the disk has changed since

@@ -1,0 +1,180 @@
+"""Changes that make the real code faster in the simulation, or watch it, without changing its behaviour."""
+
+import json
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from functools import lru_cache, partial
+from typing import Any
+
+from tests.lab.patching import unlock
+from tests.lab.sim import planned
+from zkboot import parallel, policy
+from zkboot.loop import observe, repeat, turn
+from zkboot.model import Configuration, Data, Record, Report
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.record import documents
+from zkboot.record import store as records
+from zkboot.settings.loading import Settings
+from zkboot.world import Listed, Store, Stored
+
+KEPT = 1_000
+CHECKED = 64  # one in so many written documents is read as zkboot reads it, and compared with the remembered content
+
+
+def in_turn(function: Callable[[Any], Any], items: Iterable[Any], at_once: int) -> list[Any]:
+    """A replacement for `parallel.read` that reads one after the other, in the calling thread."""
+    return list(map(function, items))
+
+
+# --- documents: a second reader gets the content that was written or read before
+
+
+class Memory:
+    """The content of each document by its bytes, with the schema in which it was written."""
+
+    def __init__(self) -> None:
+        self._said: dict[bytes, tuple[int, Any]] = {}
+        self._count = 0
+
+    def keep(self, body: bytes, said: Any, read: Callable[[bytes, str], Any]) -> bytes:
+        """Remember `said`, which `read` makes of the body."""
+        self._count += 1
+        if self._count % CHECKED == 1:
+            assert read(body, "a document just written") == said
+        if len(self._said) > KEPT:
+            self._said.clear()
+        self._said[body] = documents.SCHEMA, said
+        return body
+
+    def says(self, body: bytes, key: str, read: Callable[[bytes, str], Any]) -> Any:
+        schema, said = self._said.get(body, (0, None))
+        return said if 0 < schema <= documents.SCHEMA else read(body, key)
+
+
+MEMORY = Memory()
+WRITE_RECORD, READ_RECORD = documents.record_to_json, documents.record_of_json
+WRITE_REPORT, READ_REPORT = documents.report_to_json, documents.report_of_json
+
+
+def write_record(record: Record) -> bytes:
+    members = dict(sorted(record.members.items(), key=lambda member: str(member[0])))
+    return MEMORY.keep(WRITE_RECORD(record), record._replace(members=members), READ_RECORD)
+
+
+def read_record(body: bytes, key: str) -> Any:
+    return MEMORY.says(body, key, READ_RECORD)
+
+
+def write_report(report: Report) -> bytes:
+    said = report._replace(etag="", modified=0.0, data=in_order(report.data) if report.data else None)
+    return MEMORY.keep(WRITE_REPORT(report), said, READ_REPORT)
+
+
+def read_report(body: bytes, key: str) -> Any:
+    return MEMORY.says(body, key, READ_REPORT)
+
+
+def in_order(data: Data) -> Data:
+    return data._replace(
+        committed=sorted_by_id(data.committed) if data.committed else None,
+        pending=sorted_by_id(data.pending) if data.pending else None,
+    )
+
+
+@lru_cache(KEPT)
+def sorted_by_id(configuration: Configuration) -> Configuration:
+    return configuration._replace(servers=tuple(sorted(configuration.servers)))
+
+
+@lru_cache(KEPT)
+def report_once(body: bytes, etag: str, modified: float, key: str, schema: int) -> Report:
+    return STORED_REPORT(Stored(body, etag, modified, 0.0), key)
+
+
+def stored_report(stored: Stored, key: str) -> Report:
+    return report_once(stored.body, stored.etag, stored.modified, key, documents.SCHEMA)
+
+
+def compact(document: dict[str, Any], schema: int) -> bytes:
+    """Encode a document without line breaks and spaces."""
+    return ENCODE({"schema": schema, **document}).encode()
+
+
+def etags(listed: tuple[Listed, ...]) -> dict[str, str]:
+    return {entry.key.rpartition("/")[2].removesuffix(".json"): entry.etag for entry in listed}
+
+
+def report_etags(store: Store, cluster: str) -> dict[str, str]:
+    """Return the same answer for the same listing."""
+    return ETAGS(store.list(f"control/{cluster}/reports/"))
+
+
+ENCODE = json.JSONEncoder(sort_keys=True, check_circular=False, separators=(",", ":")).encode
+STORED_REPORT = records._report
+
+
+class Last:
+    """A function that remembers its last argument and result."""
+
+    def __init__(self, make: Callable[[Any], Any]) -> None:
+        self._make, self._of, self._made = make, None, None
+
+    def __call__(self, of: Any) -> Any:
+        if self._of is not of:
+            self._of, self._made = of, self._make(of)
+        return self._made
+
+    def __get__(self, instance: Any, owner: Any) -> Any:
+        return partial(self, instance)
+
+
+WORDS, ETAGS = Last(ClusterView), Last(etags)
+PATCHES: tuple[tuple[object, str, Any], ...] = (
+    (turn, "observe_and_decide", planned.looking),
+    (parallel, "read", in_turn),
+    (records, "_report", stored_report),
+    (records, "report_etags", report_etags),
+    (Settings, "limits", Last(Settings.limits)),
+    (observe, "ClusterView", WORDS),
+    (policy, "ClusterView", WORDS),
+    (turn, "ClusterView", WORDS),
+    (repeat, "ClusterView", WORDS),
+    (documents, "_dump", compact),
+    (documents, "record_to_json", write_record),
+    (documents, "record_of_json", read_record),
+    (documents, "report_to_json", write_report),
+    (documents, "report_of_json", read_report),
+)
+unlock(ClusterView)
+
+
+class Patches:
+    """The changes above. They are applied once, for all simulations that run at the same time."""
+
+    def __init__(self) -> None:
+        self._users = 0
+        self._before: list[tuple[object, str, Any]] = []
+
+    def lay_on(self) -> None:
+        self._users += 1
+        for target, name, new in PATCHES if self._users == 1 else ():
+            self._before.append((target, name, vars(target)[name]))
+            setattr(target, name, new)
+
+    def take_off(self) -> None:
+        self._users -= 1
+        while self._before and not self._users:
+            setattr(*self._before.pop())
+
+
+patches = Patches()
+
+
+@contextmanager
+def quick() -> Iterator[None]:
+    """Apply the changes once for many simulations, one after the other."""
+    patches.lay_on()
+    try:
+        yield
+    finally:
+        patches.take_off()

@@ -1,0 +1,216 @@
+"""One random schedule.
+
+A group of some size meets faults for a while. Then comes a quiet time in which all nodes must recover by themselves.
+"""
+
+import random
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from tests.lab.sim import backups, streams
+from tests.lab.sim.engine import Odds
+from tests.lab.sim.faults import Faults
+from tests.lab.sim.simulation import Simulation
+
+BEGUN = 40.0  # longest time in seconds before the first fault, unless it happens at once
+TICK = 0.5  # seconds; half of it costs a quarter more time and finds no more
+QUIET = 420.0  # seconds of quiet until all nodes must be well
+ODDS = {
+    "pause": (0.0, 0.01, 0.05),
+    "kill": (0.0, 0.0, 0.01),
+    "power": (0.0, 0.0, 0.003),
+    "throttle": (0.0, 0.0, 0.02),
+    "lost answer": (0.0, 0.02, 0.1),
+    "late write": (0.0, 0.0, 0.02),
+    "stale": (0.0, 0.0, 0.2),
+    "dies joining": (0.0, 0.0, 0.2),
+    "cut at commit": (0.0, 0.0, 0.2),
+    "lost rename": (0.0, 0.0, 0.8),
+}
+MOST_FAULTS = 8
+BACKED_UP = 3  # one in so many schedules has backups, and each other of these has a stream too
+CHANGES_TLS = 4  # in one of so many schedules, the operator changes the setting zookeeper.tls at any time
+NEW_IMAGES = 7  # in one of so many schedules, the image changes again and again, so that there are canaries
+ORDERLY = 5  # in one of so many schedules, EC2 shuts instances down in order before it stops or terminates them
+GRAY = 11  # in one of so many schedules, servers get half dead, and members soon ask for their replacement
+RESTARTS = 13  # in one of so many schedules, a rolling restart begins before each fault
+FORGETFUL = 0.3  # the share of schedules in which EC2 soon forgets terminated instances
+PARTS = (
+    *(f"fault {number}" for number in range(MOST_FAULTS)),
+    *ODDS,
+    "restarts",
+    "dropped",
+    "slow",
+    "slow ends",
+    "unknown to EC2",
+    "forgetful EC2",
+    "reused addresses",
+    "two versions",
+    "late disks",
+    "backups",
+    "stream",
+    "tls",
+    "new images",
+    "orderly ends",
+    "gray",
+)
+
+
+class Outcome(NamedTuple):
+    """The result of a schedule."""
+
+    seed: int
+    found: tuple[str, ...]
+    halted: bool
+    seconds: float
+    acknowledged: int
+    excused: int
+    generations: int
+    story: tuple[str, ...]
+
+    def shown(self, loss: str) -> str:
+        """Return the first violation that contains this text, or "" if there is none."""
+        return next((text for text in self.found if loss in text), "")
+
+
+class Schedule:
+    """The schedule of a seed, without the `parts` that are left out."""
+
+    def __init__(self, sim: Simulation, seed: int, left_out: frozenset[str]) -> None:
+        self.sim, self.seed, self.left_out = sim, seed, left_out
+        self.faults = Faults(sim, seed)
+
+    def play(self) -> None:
+        # These strings are part of each seed. Other strings would give other schedules.
+        sim, choice = self.sim, random.Random(f"chaos {self.seed}").choice
+        sim.tick = TICK
+        sim.scale(choice((1, 2, 3, 3, 3, 5)))
+        odds = {what: choice(odds) for what, odds in ODDS.items()}
+        sim.odds = Odds(sim.random, {what: 0.0 if what in self.left_out else chance for what, chance in odds.items()})
+        dropped, slow, unknown, reused = choice((0.0, 0.0, 0.02, 0.1)), choice((0.0, 2.0, 8.0)), choice((0, 12)), choice((0, 1))
+        sim.ensemble.drop = 0.0 if "dropped" in self.left_out else dropped
+        sim.ensemble.slow = 0.0 if "slow" in self.left_out else slow
+        sim.fleet.choose = sim.random.choice
+        sim.fleet.reuse = bool(reused) and "reused addresses" not in self.left_out
+        if unknown and "unknown to EC2" not in self.left_out:
+            sim.fleet.delay = lambda: sim.random.random() * unknown
+        versions, late = choice((False, False, False, True)), choice((False, False, False, True))
+        self.faults.two_versions = versions and "two versions" not in self.left_out
+        self.faults.late_disks = late and "late disks" not in self.left_out
+        ends = choice((0.0, 0.0, 60.0))
+        if ends and "slow ends" not in self.left_out:
+            sim.fleet.shuts_down = lambda: sim.random.random() * ends
+        if random.Random(f"remembers {self.seed}").random() < FORGETFUL and "forgetful EC2" not in self.left_out:
+            sim.fleet.remembers = 8.0
+        sim.arrived = self.faults.mixed
+        if self.seed % BACKED_UP == 0 and "backups" not in self.left_out:
+            backups.keep(sim, random.Random(f"backups {self.seed}"))
+            if self.seed % 2 and "stream" not in self.left_out:
+                streams.send(sim, random.Random(f"stream {self.seed}"))
+        if self.seed % CHANGES_TLS == 0 and "tls" not in self.left_out:
+            self.faults.wishes = random.Random(f"tls {self.seed}")
+        sim.fleet.new_images = self.seed % NEW_IMAGES == 1 and "new images" not in self.left_out
+        if self.seed % ORDERLY == 4 and "orderly ends" not in self.left_out:
+            self.faults.orderly, sim.fleet.orderly = True, sim.shut_down
+        if self.seed % GRAY == 2 and "gray" not in self.left_out:
+            self.faults.gray = True
+            sim.settings = sim.settings._replace(ensemble=sim.settings.ensemble._replace(replace_after=15.0))
+        begun = choice(("nothing", "created", "whole", "whole"))
+        if begun == "created":
+            sim.run(BEGUN, sim.created)
+        elif begun == "whole":  # without faults until the group is whole, so that later findings come only from the faults
+            held, sim.odds = sim.odds, None
+            sim.run(BEGUN, sim.settled)
+            sim.odds = held
+        few = choice((False, True))  # only faults that take a quorum away, again and again
+        for number in range(choice((1, 2, 3, 4, 6, MOST_FAULTS))):
+            # Each fault has its own random numbers, so it stays the same when another fault is left out.
+            self.faults.random = random.Random(f"chaos {self.seed} {number}")
+            seconds = self.faults.random.expovariate(1 / self.faults.random.choice((0.5, 4, 15)))
+            if self.seed % RESTARTS == 8 and "restarts" not in self.left_out:
+                self.faults.rolling_restart(random.Random(f"restart {self.seed} {number}"))
+            if f"fault {number}" not in self.left_out:
+                self.faults.strike(few)
+            sim.run(seconds)
+
+    def quiet(self) -> None:
+        sim = self.sim
+        sim.tell("--- quiet from here")
+        sim.odds, sim.ensemble.drop = None, 0.0
+        sim.fleet.delay = sim.fleet.shuts_down = lambda: 0.0
+        sim.islands = {}
+        sim.fleet.new_images = False
+        sim.fleet.desired = sim.fleet.desired or 1
+        self.faults.timely()
+        sim.arrived = self.faults.newer
+        for node in sim.living():
+            node.aws = node.files.mounted = True
+            self.faults.newer(node)
+            sim.boot(node)
+        self.heed()
+
+    def heed(self) -> None:
+        """Do what zkboot's sentences ask of an operator.
+
+        Interrupt a command that takes long. Cancel, on any node, a command that no longer has an owner. Let the group grow if a
+        member waits for this.
+        """
+        for node in self.sim.living():
+            self.sim.interrupt(node)
+        record, up = self.sim.ledger.record, [n for n in self.sim.living() if n.up and not n.commanded]
+        if record is not None and record.intent is not None and up:
+            self.faults.abort(up[-1])
+        if any("as soon as the group has grown to three" in node.said for node in up):
+            self.sim.scale(3)
+        self.sim.after(7.0, self.heed)
+
+
+def run(seed: int, left_out: frozenset[str] = frozenset(), loss: str = "") -> Outcome:
+    """Play one schedule to its end, or to the first violation that contains the text `loss`. Every violation contains ""."""
+    sim = Simulation(seed, max_voters=random.Random(seed).choice((3, 5, 5)))
+    played = Schedule(sim, seed, left_out)
+    sim.ledger.final = loss
+    try:
+        played.play()
+        if not sim.over:
+            played.quiet()
+        began = sim.now
+        sim.run(1)
+        settled = sim.run(QUIET, lambda: sim.settled() or sim.halted_rightly())
+        took, halted = sim.now - began, sim.halted_rightly()
+        if not settled and not sim.over:
+            said = "\n    ".join(f"{n.id} ({n.machine.lifecycle}): {n.said}" for n in sim.living())
+            sim.ledger.broken(f"not well after {QUIET:.0f} s of quiet:\n    {said}")
+        elif settled:
+            sim.ledger.check()
+        ledger = sim.ledger
+        return Outcome(
+            seed,
+            tuple(ledger.found),
+            halted,
+            took,
+            len(ledger.acknowledged),
+            len(ledger.excused),
+            ledger.record.generation if ledger.record else 0,
+            tuple(sim.story),
+        )
+    finally:
+        sim.close()
+
+
+def shrunk(seed: int, loss: str = "") -> Iterator[tuple[frozenset[str], Outcome]]:
+    """Yield smaller and smaller schedules that still show the violation, each with the parts that are left out.
+
+    A part is left out for good if the violation stays without it.
+    """
+    left_out: frozenset[str] = frozenset()
+    smaller = True
+    while smaller:
+        smaller = False
+        for part in PARTS:
+            if part in left_out:
+                continue
+            outcome = run(seed, left_out | {part}, loss)
+            if outcome.shown(loss):
+                left_out, smaller = left_out | {part}, True
+                yield left_out, outcome

@@ -1,0 +1,407 @@
+"""The simulated region: nodes that run turns, clients that write, and checks for violations."""
+
+import traceback
+from collections.abc import Callable, Mapping
+from functools import cache
+from typing import Any
+
+from tests.lab.sim import planned
+from tests.lab.sim.aws import Bucket, Fleet, Machine
+from tests.lab.sim.backups import Backups
+from tests.lab.sim.engine import Killed, Odds, Scheduler
+from tests.lab.sim.ensemble import Ensemble, Process, State
+from tests.lab.sim.ledger import Ledger
+from tests.lab.sim.node import Node
+from tests.lab.sim.quick import patches
+from zkboot import model, steps
+from zkboot.errors import Stale, ZkbootError
+from zkboot.loop import shutdown, turn
+from zkboot.model import Action, Mode
+from zkboot.operator import commands
+from zkboot.policy.terms import target
+from zkboot.record import documents
+from zkboot.settings import loading
+
+SPEED = {
+    "zookeeper.tick_time": "1000",
+    "timing.recover_interval": "10",
+    "timing.start_limit": "20",
+    "timing.consistency": "15",
+    "timing.report_interval": "5",
+    "timing.turn_pause": "1",
+    "timing.canary": "5",
+}
+REST = 6.0  # seconds between two turns of a healthy node
+SHUTDOWN = 3.0
+AFTER_A_CHANGE = 0.3
+PAUSES = {Action.HEALTHY: REST, Action.WAIT: 0.8, Action.HALT: 1.0}
+AGAIN, LONGEST = 2.0, 5.0  # a node that repeats itself waits so many times longer each time; most seconds
+PATIENCE = 240.0  # seconds in which a group must become well again
+STALE_SHARE = 0.95  # a server's staleness, as a share of zkboot's limit
+
+
+@cache
+def loaded(given: tuple[tuple[str, str], ...]) -> Any:
+    """Load the settings once for each set of values, with the values that the policy derives from them."""
+    return loading.load("/dev/null", dict(given))
+
+
+class Violation(Exception):
+    """A rule that must always hold was broken."""
+
+
+class Simulation(Scheduler):
+    """The whole simulation. `odds` are the chances of events at a point or a call, by the names in `schedule.ODDS`."""
+
+    def __init__(self, seed: int, max_voters: int = 5, given: Mapping[str, str] | None = None) -> None:
+        super().__init__(seed)
+        patches.lay_on()
+        self.odds: Odds | None = None  # chances of events at a call
+        self.tick = 0.25  # seconds between two updates of all servers and the group
+        names = {"cluster": "c", "aws.bucket": "bucket", "aws.group": "group", "ensemble.max_voters": str(max_voters)}
+        names["ensemble.auto_restore"] = "0"  # see `backups.allow`
+        self.settings: Any = loaded(tuple((names | SPEED | dict(given or {})).items()))
+        self.bucket = Bucket(lambda: self.now)
+        self.fleet = Fleet(lambda: self.now, self._launched, self._ended)
+        self.ensemble = Ensemble(self, self.settings.staleness * STALE_SHARE, self.reach)
+        self.ensemble.tell, self.ensemble.committing = self.tell, self._committing
+        self.nodes: dict[str, Node] = {}
+        self.arrived: Callable[[Node], None] = lambda node: None
+        self.islands: dict[str, int] = {}  # address -> island; only addresses on the same island reach each other
+        self.current: Node | None = None
+        self.script: Callable[[Node, str], None] | None = None
+        self.backups = Backups(self)
+        self.ledger = Ledger(self)
+        self.bucket.wrote = self.ledger.wrote
+        self.fleet.let_go = lambda machine: self.ledger.let_go(self.nodes[machine.id])
+        self.after(0, self._tick)
+
+    # --- time
+
+    def _tick(self) -> None:
+        self.fleet.work()
+        self.ensemble.tick()
+        self.ledger.write()
+        self.after(self.tick, self._tick)
+
+    def _launched(self, machine: Machine) -> None:
+        self.nodes[machine.id] = node = Node(self, machine)
+        node.tell("launched")
+        self.arrived(node)
+        self.after(0.5 + self.random.random(), lambda: self.boot(node))
+
+    def _ended(self, machine: Machine) -> None:
+        node = self.nodes[machine.id]
+        node.tell("terminated")
+        node.gone = True
+        self.power_off(node)
+
+    def boot(self, node: Node) -> None:
+        if node.up or node.gone:
+            return
+        node.up, node.boots, node.booted = True, node.boots + 1, self.now
+        node.tell(f"boots ({node.boots})")
+        self.wake(node, 0.1)
+
+    def power_off(self, node: Node) -> None:
+        node.up = False
+        self.ensemble.end(node.address, silent=True)
+        if self.chance("lost rename") and node.files.forget_rename(self.now):
+            node.tell("its disk has the configuration of before")
+        if self.current is not node:
+            self._hand(node, node.fiber.kill)
+
+    # --- faults
+
+    def power_cut(self, node: Node, seconds: float, at: str = "") -> None:
+        """Cut the node's power. It boots again after `seconds`."""
+        node.tell(f"power cut{at}")
+        self.power_off(node)
+        self.after(seconds, lambda: self.boot(node))
+
+    def shut_down(self, machine: Machine) -> float:
+        """Shut the machine down in order, soon. Return the seconds after which its power is cut in any case."""
+        node = self.nodes[machine.id]
+        boots = node.boots
+
+        def last() -> str:
+            try:
+                return shutdown.shut_down(node.world, node.settings)
+            finally:
+                node.up = False
+
+        def begin() -> None:
+            if node.up and node.boots == boots:
+                self._hand(node, node.fiber.kill)
+                self.ensemble.end(node.address, silent=False)
+                self.command(node, "shutdown", last)
+
+        self.after(self.random.random(), begin)
+        return SHUTDOWN
+
+    def stop_instance(self, node: Node, seconds: float) -> None:
+        """Stop the instance in order. It is started again `seconds` after that."""
+
+        def go_on(before: str, state: str, then: Callable[[Node], None]) -> None:
+            if node.machine.state == before:
+                node.machine.state = state
+                then(node)
+
+        def stopped() -> None:
+            go_on("stopping", "stopped", self.power_off)
+            self.after(seconds, lambda: go_on("stopped", "running", self.boot))
+
+        go_on("running", "stopping", lambda node: self.after(self.shut_down(node.machine), stopped))
+
+    def part(self, *nodes: Node) -> None:
+        """Cut these nodes off from all others, but not from AWS."""
+        self.tell(f"--- cut off from the others: {', '.join(n.id for n in nodes)}")
+        self.islands = {n.address: 1 for n in nodes}
+
+    def scale(self, desired: int) -> None:
+        self.tell(f"--- desired capacity {desired}")
+        self.fleet.desired = desired
+
+    # --- turns
+
+    def wake(self, node: Node, seconds: float) -> None:
+        boots = node.boots
+        node.due += 1
+        due = node.due
+        self.after(seconds, lambda: self._begin(node, boots, due))
+
+    def _begin(self, node: Node, boots: int, due: int) -> None:
+        if node.up and node.boots == boots and node.due == due and not node.fiber.busy:
+            self._hand(node, lambda: node.fiber.begin(lambda: self._turn(node, boots)))
+
+    def _hand(self, node: Node, job: Any) -> None:
+        before, self.current = self.current, node
+        schema, documents.SCHEMA = documents.SCHEMA, node.schema
+        steps.hook = node.at_step
+        try:
+            job()
+        finally:
+            self.current, documents.SCHEMA = before, schema
+
+    def _turn(self, node: Node, boots: int) -> None:
+        began, node.planned, node.calls = self.now, None, []
+        try:
+            made = turn.turn(node.world, node.settings)
+            for difference in planned.differences(node, made):
+                self.ledger.broken(f"{node.id}: {difference}, but the plan was {node.planned and node.planned.decision}")
+        except Killed:
+            node.tell("zkboot is killed")
+            self.wake_again(node, boots, REST)
+            raise
+        except Exception:
+            self.ledger.broken(f"{node.id}: a turn raised: {traceback.format_exc()}")
+            self.wake_again(node, boots, REST)
+            return
+        finally:
+            node.calls = None
+        node.last, node.last_at = made, began
+        pause = PAUSES.get(made.decision.action, AFTER_A_CHANGE)
+        if made.sentence != node.said:
+            node.said, node.pause = made.sentence, pause
+            node.tell(f"[{made.decision.name}] {made.sentence}")
+        elif pause < LONGEST and not self.script:
+            pause = node.pause = min(node.pause * AGAIN, LONGEST)
+        self.wake_again(node, boots, pause)
+
+    def command(self, node: Node, name: str, effect: Callable[[], object]) -> None:
+        """Let an operator type this command on the node. The command waits if a turn runs."""
+        boots = node.boots
+        if not node.up:
+            return
+        if node.fiber.busy:
+            self.after(0.5, lambda: self.command(node, name, effect) if node.boots == boots else None)
+            return
+        self._hand(node, lambda: node.fiber.begin(lambda: self._command(node, boots, name, effect)))
+
+    def type_in(self, node: Node, command: str, live: bool = False, source: str = "") -> None:
+        """Type `reseed`, `restore SOURCE` or `create`. `live` adds --replace-live."""
+        self.command(node, command, lambda: commands.replace(node.world, node.settings, turn.say_nothing, command, live, source))
+
+    def _command(self, node: Node, boots: int, name: str, effect: Callable[[], object]) -> None:
+        node.tell(f"an operator types `{name}`")
+        node.commanded = True
+        try:
+            node.tell(f"`{name}`: {effect()}")
+        except ZkbootError as e:
+            node.tell(f"`{name}`: {e}")
+        except Killed:
+            node.tell(f"`{name}` is interrupted")
+            raise
+        finally:
+            node.commanded = False
+            self.wake_again(node, boots, AFTER_A_CHANGE)
+
+    def interrupt(self, node: Node) -> None:
+        """Interrupt the running command, as an operator who no longer waits."""
+        if node.commanded:
+            self._hand(node, node.fiber.kill)
+
+    def wake_again(self, node: Node, boots: int, seconds: float) -> None:
+        if node.up and node.boots == boots:
+            self.wake(node, seconds * (0.9 + 0.2 * self.random.random()))
+
+    # --- interference with turns
+
+    def chance(self, what: str) -> bool:
+        return self.odds is not None and self.odds.strike(what)
+
+    def interfere(self, node: Node, name: str) -> None:
+        """Let the node's turn continue at this point, pause it, or kill it."""
+        if self.script:
+            self.script(node, name)
+        strike = self.odds.strike if self.odds else None
+        if strike is None:
+            return
+        if strike("kill"):
+            node.tell(f"killed at: {name}")
+            raise Killed
+        if strike("power"):
+            self.power_cut(node, self.random.expovariate(1 / 8), f" at: {name}")
+            raise Killed
+        if strike("pause"):
+            seconds = self.random.choice((0.1, 0.1, 0.5, 0.5, 2.0, 2.0, 12.0, 40.0))
+            if seconds > 1:
+                node.tell(f"waits {seconds:.0f} s at: {name}")
+            self.hold(node, seconds)
+
+    def hold(self, node: Node, seconds: float) -> None:
+        """Pause the node's running turn for `seconds`."""
+        boots = node.boots
+        self.after(seconds, lambda: self._resume(node, boots))
+        node.fiber.pause()
+
+    def _resume(self, node: Node, boots: int) -> None:
+        if node.up and node.boots == boots and node.fiber.busy:
+            self.resume(node)
+
+    def resume(self, node: Node) -> None:
+        """Continue a paused turn."""
+        self._hand(node, node.fiber.resume)
+
+    def land_later(self, node: Node, key: str, body: bytes, match: str | None) -> None:
+        """Let a killed process's request arrive later."""
+        node.tell(f"killed while its write of {key} is on the way")
+
+        def land() -> None:
+            try:
+                self._hand(node, lambda: self.bucket.put(key, body, match))
+                node.tell(f"its write of {key} lands")
+            except Stale:
+                node.tell(f"its write of {key} comes too late")
+
+        self.after(self.random.choice((0.2, 3.0, 15.0)), land)
+
+    def _committing(self, leader: Process) -> None:
+        """Maybe cut some nodes off at a commit.
+
+        A majority has a change of the members on disk, and the leader is about to send the commit.
+        """
+        if not self.chance("cut at commit"):
+            return
+        nodes, seconds = self.living(), self.random.choice((1.0, 8.0, 30.0))
+        self.part(*self.random.sample(nodes, self.random.randint(1, len(nodes))))
+        self.after(seconds, self.islands.clear)
+        if self.random.random() < 0.5:
+            self.after(0.0, lambda: self.power_cut(self.nodes[leader.name], seconds))
+
+    def reach(self, a: str, b: str) -> bool:
+        return not self.islands or a == b or self.islands.get(a, 0) == self.islands.get(b, 0)
+
+    # --- the state of things
+
+    def living(self) -> list[Node]:
+        return [n for n in self.nodes.values() if not n.gone]
+
+    def leader(self) -> Process | None:
+        """Return the server that can acknowledge writes now, or None."""
+        found = [p for p in self.ensemble.running if p.state is State.LEADING and self.ensemble.can_acknowledge(p)]
+        if len(found) > 1:
+            self.ledger.broken(f"two leaders acknowledge writes: {', '.join(p.name for p in found)}")
+        return found[0] if found else None
+
+    def created(self) -> bool:
+        record = self.ledger.record
+        return record is not None and record.state is model.State.CREATED
+
+    def settled(self) -> bool:
+        """Return whether the group is complete and healthy.
+
+        Every node must have reported this recently, and the number of voters must be right.
+        """
+        for machine in self.fleet.machines.values():
+            if machine.lifecycle and (machine.lifecycle != "InService" or not self._healthy(self.nodes[machine.id])):
+                return False
+        machines = self.fleet.in_group()
+        if len(machines) != self.fleet.desired:
+            return False
+        if not machines:
+            return True
+        leader = self.leader()
+        if leader is None or len(leader.views) > 1:
+            return False
+        wanted = target(self.fleet.desired, self.settings.ensemble.max_voters)
+        servers = leader.committed.servers
+        return len(leader.committed.voters) == wanted and {s.address for s in servers} == {m.address for m in machines}
+
+    def settle(self) -> None:
+        """Let time pass until all nodes are healthy, or have halted for a good reason.
+
+        Raises Violation with the reason if this does not happen.
+        """
+        self.run(1.0)
+        if not self.run(PATIENCE, lambda: self.settled() or self.halted_rightly()) and not self.over:
+            said = "; ".join(f"{n.id} ({n.machine.lifecycle}): {n.said}" for n in self.living())
+            self.ledger.broken(f"not healthy after {PATIENCE:.0f} s: {said}")
+        self.ledger.check()
+        if self.ledger.found:
+            raise Violation("\n".join(self.ledger.found))
+
+    def _healthy(self, node: Node) -> bool:
+        last, process = node.last, node.process()
+        if last is None or last.decision.action is not Action.HEALTHY or not node.up:
+            return False
+        if process is None or self.ensemble.mode(process) is Mode.NONE:
+            return False
+        if process.gray == "stuck" or (process.gray in ("deaf", "unflushed") and process.is_voter()):
+            return False
+        return node.last_at > max(node.booted, self.now - 4 * REST)
+
+    def halted_rightly(self) -> bool:
+        """Return whether all living nodes have halted for a good reason.
+
+        No living disk may hold data that could be served. Data from before the last created generation does not count, because
+        its loss was decided then. If a node has promised writes on its disk or in an archive, its sentence must tell the operator
+        how to go back to them.
+        """
+        if any(self._halts_with_the_last_copy(node) for node in self.living()):
+            return True
+        living, record = 0, self.ledger.record
+        last = max(record.created, default=0) if record else 0
+        for node in self.nodes.values():
+            if node.gone or node.machine.lifecycle.startswith("Terminating"):
+                continue
+            living += 1
+            built = node.files.generation
+            held = node.files.loadable and (built is None or built.identity.generation >= last)
+            if node.last is None or node.last.decision.name != "operator_chooses" or held:
+                return False
+            ways = ("`zkboot reseed` on", "`zkboot backup` on")
+            if node.files.writes() & self.ledger.promised and not any(way in node.said for way in ways):
+                return False
+        return bool(living)
+
+    def _halts_with_the_last_copy(self, node: Node) -> bool:
+        """Only the memory of its stuck server has all data, and the halt says what to type."""
+        process, halts = node.process(), node.last is not None and node.last.decision.name == "stuck_alone"
+        return halts and process is not None and process.gray == "stuck" and not node.files.loadable and "`zkboot " in node.said
+
+    def close(self) -> None:
+        for node in self.nodes.values():
+            node.up = False
+            self._hand(node, node.fiber.close)
+        patches.take_off()

@@ -1,0 +1,202 @@
+"""The stream of a simulated region: each member's shipper, and what is really in the bucket.
+
+The shippers run zkboot's own code, but read the log of a simulated server. They are often behind. While S3 is away, they keep
+what they have to send. While it is slow, a segment arrives after its shipper has given up waiting.
+"""
+
+from __future__ import annotations
+
+import math
+import struct
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator
+from random import Random
+from typing import TYPE_CHECKING
+
+from tests.lab.sim.ensemble import EPOCH_BITS
+from tests.lab.sim.files import Files, Transaction
+from zkboot.backup.source import Source
+from zkboot.errors import UnknownFact
+from zkboot.model import SERVING, Identity
+from zkboot.restore import moment
+from zkboot.stream import segments, ship, tail
+from zkboot.stream.ship import Served
+from zkboot.stream.tail import Batch
+from zkboot.zookeeper import formats, transactions
+
+if TYPE_CHECKING:
+    from tests.lab.sim.node import Node
+    from tests.lab.sim.simulation import Simulation
+
+TURN = 1.0  # seconds; at each turn, one in SHIPS members sends
+SHIPS = 3
+AWAY, SLOW = 0.1, 0.1  # the share of segments that S3 does not take, and that arrive late
+WRITE = struct.Struct(">q")
+
+
+# --- transactions as records of a log
+
+
+def payload(zxid: int, what: int | Identity | None, now: float) -> bytes:
+    """A transaction as a server logs it. None is a change of the members, which a simulated log leaves out."""
+    head = transactions.HEAD.pack(0, 0, zxid, int(now * 1000), transactions.SET_DATA)
+    if isinstance(what, int):
+        return head + WRITE.pack(what)
+    return head + (f"{what.cluster_id} {what.generation}".encode() if what else b"")
+
+
+def transaction_of(record: formats.Record) -> Transaction | None:
+    body = record.payload[transactions.HEADER :]
+    if not body:
+        return None
+    if len(body) == WRITE.size:
+        return Transaction(record.zxid, WRITE.unpack(body)[0])
+    cluster_id, generation = body.decode().split()
+    return Transaction(record.zxid, Identity(cluster_id, int(generation)))
+
+
+def zxid_of(transaction: Transaction) -> int:
+    return transaction.zxid
+
+
+# --- the shippers
+
+
+class Tail(tail.Tail):
+    """The log of a simulated server."""
+
+    def __init__(self, node: Node) -> None:
+        super().__init__("", "", 0, 0)
+        self._node = node
+
+    @property
+    def _files(self) -> Files:
+        return self._node.files
+
+    def beginning(self) -> int:
+        return self._files.begins
+
+    def read(self, served: int) -> Batch | None:
+        log, after = self._files.log or [], max(self.reached, self._files.begins)
+        found = log[bisect_right(log, after, key=zxid_of) : bisect_right(log, served, key=zxid_of)]
+        if not found:
+            return None
+        self.reached = found[-1].zxid
+        return Batch(after, self.reached, tuple(self._payloads(after, found)))
+
+    def _payloads(self, before: int, found: Iterable[Transaction]) -> Iterator[bytes]:
+        now = self._node.sim.now
+        for zxid, what in found:
+            for left_out in range(max(before, zxid >> EPOCH_BITS << EPOCH_BITS) + 1, zxid):
+                yield payload(left_out, None, now)
+            yield payload(zxid, what, now)
+            before = zxid
+
+
+class Shipper(ship.Shipper):
+    """The shipper of one boot of a node."""
+
+    def __init__(self, node: Node, random: Random) -> None:
+        super().__init__(Bucket(node, random), node.settings, lambda text: None)
+        self._node = node
+
+    def _logs(self) -> Tail:
+        return Tail(self._node)
+
+
+class Bucket:
+    """One node's way to the bucket (zkboot.stream.ship.Bucket)."""
+
+    bucket = "bucket"
+
+    def __init__(self, node: Node, random: Random) -> None:
+        self._node, self._random, self._sim = node, random, node.sim
+
+    def put(self, key: str, body: bytes) -> None:
+        if not self._node.aws or self._random.random() < AWAY:
+            raise UnknownFact("s3:PutObject: timeout")
+        (segment,) = segments.listed([(key, 0.0)], segments.prefix_of(self._sim.backups.prefix), key.split("/")[-3])
+        log = self._node.files.log or []
+        history = log[: bisect_right(log, segment.last, key=zxid_of)]
+
+        def land() -> None:
+            self._sim.backups.objects.put(key, body)
+            self._sim.backups.stream.landed(history, segment.after, self._sim.now)
+
+        if self._random.random() < SLOW:
+            self._sim.after(self._random.choice((0.5, 5.0, 30.0)), land)
+            raise UnknownFact("s3:PutObject: timeout")
+        land()
+
+    def list(self, prefix: str, after: str) -> Iterator[tuple[str, float]]:
+        if not self._node.aws:
+            raise UnknownFact("s3:ListBucket: timeout")
+        return iter(self._sim.backups.objects.list(prefix, after).objects.items())
+
+
+def served(node: Node) -> Served | None:
+    """Return what the node's server serves, or None if it does not serve or is no voter."""
+    process, generation = node.process(), node.files.generation
+    if process is None or generation is None or node.files.damaged or not process.is_voter():
+        return None
+    if node.sim.ensemble.mode(process) not in SERVING:
+        return None
+    return Served(generation.identity, process.id, process.served, 0, 1)
+
+
+def send(sim: Simulation, random: Random) -> None:
+    """Let each member send its committed transactions from time to time."""
+    shippers: dict[str, tuple[int, Shipper]] = {}
+
+    def turn() -> None:
+        for node in sim.living():
+            if not node.up or random.randrange(SHIPS) or (found := served(node)) is None:
+                continue
+            boots, shipper = shippers.get(node.id, (0, None))
+            if shipper is None or boots != node.boots:
+                shipper = Shipper(node, random)
+                shippers[node.id] = node.boots, shipper
+            shipper.ship(found)
+        sim.after(TURN, turn)
+
+    sim.after(TURN, turn)
+
+
+def restore_before(sim: Simulation, zxid: int, cluster_id: str) -> str:
+    """Return what `zkboot restore --before ZXID` restores."""
+    found = moment.find(sim.backups.objects, sim.settings, moment.Point(hex(zxid), zxid), cluster_id)
+    return str(Source(sim.backups.prefix, found.entry.name, found.last if found.parts else None))
+
+
+# --- the truth
+
+
+class Truth:
+    """What has arrived in the bucket. It is found by counting, without zkboot's own way through the stream."""
+
+    def __init__(self) -> None:
+        self.arrived: dict[int, float] = {}  # by transaction: when its first segment arrived
+        self._histories: list[list[Transaction]] = []  # the history up to the end of each segment
+
+    def landed(self, history: list[Transaction], after: int, now: float) -> None:
+        self._histories.append(history)
+        for transaction in history[bisect_right(history, after, key=zxid_of) :]:
+            self.arrived.setdefault(transaction.zxid, now)
+
+    def reach(self, backups: Iterable[list[Transaction]], at: float) -> list[Transaction]:
+        """Return the history up to the newest transaction that had arrived by then, with all those since a backup."""
+        newest = max((history for history in self._histories if history), key=lambda history: history[-1].zxid, default=[])
+        best: list[Transaction] = []
+        for log in backups:
+            if not log or log[-1] not in newest:
+                continue
+            end = newest.index(log[-1]) + 1
+            while end < len(newest) and self.arrived.get(newest[end].zxid, math.inf) <= at:
+                end += 1
+            best = max(best, newest[:end], key=len)
+        return best
+
+    def upto(self, last: int) -> list[Transaction]:
+        """Return the history up to this transaction."""
+        whole = next(history for history in self._histories if history and history[-1].zxid >= last)
+        return whole[: bisect_right(whole, last, key=zxid_of)]

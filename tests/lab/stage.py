@@ -1,0 +1,62 @@
+"""The stage: one region at a time. Stories reuse the region as long as its ensemble is healthy."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from tests.lab.errors import NotReached
+from tests.lab.group import Group
+from tests.lab.ledger import Ledger
+from tests.lab.network import Network
+from tests.lab.region import Region
+from tests.lab.story import Orders
+from tests.lab.told import told
+
+# EC2 lists terminated instances for an hour, and the record lists the former holders of server ids. After a hundred other
+# stories, each turn would have to check all of them.
+MOST_MACHINES = 24
+
+
+class Stage:
+    """The stage opens the regions for the stories.
+
+    `region()` returns a new region, on loopback if no network is given. `three()` returns an ensemble of three: the former
+    story's, if it is healthy and has used only a few machines. `settings` change the lab's own settings of the machines.
+    """
+
+    def __init__(self, settings: Mapping[str, Any] | None = None) -> None:
+        self.settings = settings or {}
+        self.ledgers: list[Ledger] = []  # of the ensemble that the stories share
+        self._region: Region | None = None
+        self._three: Group | None = None
+
+    def region(self, network: Network | None = None) -> Region:
+        """Open a new region. Raises NotPossibleHere if the machine or the user cannot make this network."""
+        self.close()
+        region = Region(network)
+        region.__enter__()
+        self._region = region
+        return region
+
+    def three(self) -> Group:
+        if self._three is None or len(self._three.machines) > MOST_MACHINES:
+            self._three = self.region().group(size=3, environment=Orders(), settings=self.settings)
+        self._three.scale(3)
+        try:
+            self._three.wait_serving(3)
+        except NotReached as error:
+            raise NotReached(f"the ensemble is not whole, perhaps by the story before: {error}") from error
+        return self._three
+
+    def close(self, keep_as: str = "") -> str:
+        """End the region. If `keep_as` names a story, first copy the machines' folders, and return the copy's path."""
+        region, self._region, self._three = self._region, None, None
+        self.ledgers.clear()
+        if region is None:
+            return ""
+        kept = region.scene.keep(keep_as) if keep_as else ""
+        region.__exit__(None, None, None)
+        return kept
+
+    def told(self, since: float) -> str:
+        """Return the events and each node's sentences since this time (Unix time)."""
+        return told(self._region, since) if self._region else ""

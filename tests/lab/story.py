@@ -1,0 +1,270 @@
+"""Helpers that the stories share: for every write, for the record, and for the sentences of a machine."""
+
+import json
+import re
+import shutil
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from tests.lab import ensemble, processes
+from tests.lab.group import DEADLINE, Group
+from tests.lab.ledger import PAUSE, Ledger
+from tests.lab.machines import MARKER, Machine
+from tests.lab.region import BUCKET, Region
+from zkboot.host.clock import NodeClock
+from zkboot.loop.lock import node_lock
+
+NOTES = "var/zkboot/state.json"  # below a machine's root
+LONG = 400.0  # seconds: the deadline of steps that take several generations or many machines; no story depends on its length
+
+
+# --- the ledger
+
+
+@contextmanager
+def every_write_kept(zk: Group, pause: float = PAUSE) -> Iterator[Ledger]:
+    """Write during the whole block, and check at its end that every acknowledged write can be read.
+
+    The block starts when writes are acknowledged.
+    """
+    with Ledger(zk, pause=pause) as ledger:
+        ledger.wait_writing(LONG)
+        yield ledger
+    assert ledger.report is not None
+    assert ledger.report.lost == (), f"{len(ledger.report.lost)} of {ledger.report.acknowledged} acknowledged writes are lost"
+
+
+# --- the record and the reports
+
+
+def record_key(zk: Group) -> str:
+    return f"control/{zk.plan.cluster}/record.json"
+
+
+def record(zk: Group) -> dict[str, Any]:
+    """Return the cluster's record, or {} if there is none."""
+    body = zk.region.objects(record_key(zk), zk.plan.bucket).get(record_key(zk))
+    return json.loads(body) if body else {}
+
+
+def reports(zk: Group) -> dict[str, dict[str, Any]]:
+    """Return each instance's report by its id."""
+    found = zk.region.objects(f"control/{zk.plan.cluster}/reports/", zk.plan.bucket).values()
+    return {report["instance_id"]: report for report in map(json.loads, found)}
+
+
+def delete_record(zk: Group) -> bytes:
+    """Delete the record, as an administrator can, and return its former content."""
+    body = zk.region.objects(record_key(zk))[record_key(zk)]
+    zk.region.client("s3").delete_object(Bucket=BUCKET, Key=record_key(zk))
+    return body
+
+
+def put_record(zk: Group, body: bytes) -> None:
+    zk.region.client("s3").put_object(Bucket=BUCKET, Key=record_key(zk), Body=body)
+
+
+def holder(zk: Group, machine: Machine) -> int:
+    """Return the server id that the record gives to this machine."""
+    ids = [int(i) for i, claim in record(zk)["members"].items() if claim["instance_id"] == machine.instance_id]
+    assert len(ids) == 1, f"the record names {machine} {len(ids)} times"
+    return ids[0]
+
+
+def created_once(zk: Group, generation: int = 1) -> None:
+    """Wait until the record names this generation as created. Its members must include all servers of the configuration."""
+    zk.wait_until(lambda: record(zk)["state"] == "created", f"generation {generation} is created")
+    now = record(zk)
+    assert now["generation"] == generation, now
+    ids = {member.id: member.address for member in zk.members()}
+    claimed = {int(i): claim["address"] for i, claim in now["members"].items()}
+    assert ids.items() <= claimed.items(), (ids, claimed)
+
+
+def forget_zkboot(zk: Group) -> None:
+    """Remove all that zkboot knows of an ensemble.
+
+    Only running servers are left, like an ensemble that was built without zkboot.
+    """
+    for machine in zk.living:  # otherwise a turn that is running would write the record again
+        machine.freeze_zkboot()
+        machine.kill_zkboot()
+    s3, ssm = zk.region.client("s3"), zk.region.client("ssm")
+    for key in zk.region.objects("control/"):
+        s3.delete_object(Bucket=BUCKET, Key=key)
+    ssm.delete_parameter(Name=f"/zkboot/{zk.plan.cluster}/cluster-id")
+    for machine in zk.living:
+        for file in ("vol/data/zkboot.json", NOTES):
+            (machine.root / file).unlink(missing_ok=True)
+    with ensemble.client(zk.living[0].address, 60, **zk.client_options) as client:
+        client.delete("/zkboot")
+    for machine in zk.living:
+        machine.thaw_zkboot()
+
+
+# --- sentences in the logs
+
+
+def count_said(machine: Machine, pattern: str) -> int:
+    return sum(bool(re.search(pattern, line)) for line in machine.log().splitlines())
+
+
+def hear(machine: Machine, pattern: str, region: Region, deadline: float = DEADLINE) -> str:
+    """Wait until the machine's log contains the pattern, also from earlier. Returns the last such line."""
+    return str(region.wait_until(lambda: machine.said(pattern), f"{machine} says /{pattern}/", deadline))
+
+
+@contextmanager
+def says(region: Region, pattern: str, *machines: Machine, deadline: float = DEADLINE) -> Iterator[None]:
+    """Wait until each of the machines says the pattern again, during the block or after it."""
+    before = {machine.instance_id: count_said(machine, pattern) for machine in machines}
+    yield
+    for machine in machines:
+
+        def anew(machine: Machine = machine) -> bool:
+            return count_said(machine, pattern) > before[machine.instance_id]
+
+        region.wait_until(anew, f"{machine} says /{pattern}/ again", deadline)
+
+
+@contextmanager
+def one_says(region: Region, pattern: str, *machines: Machine, deadline: float = DEADLINE) -> Iterator[None]:
+    """Wait until at least one of the machines says the pattern again, during the block or after it."""
+
+    def count() -> int:
+        return sum(count_said(machine, pattern) for machine in machines)
+
+    before = count()
+    yield
+    region.wait_until(lambda: count() > before, f"one of {machines} says /{pattern}/ again", deadline)
+
+
+@contextmanager
+def between_turns(machine: Machine) -> Iterator[None]:
+    """Let no turn run on the machine inside this block. A turn would write zkboot's files again, as it has read them before."""
+    with node_lock(str((machine.root / NOTES).parent), DEADLINE, lambda waiting: None, NodeClock()):
+        yield
+
+
+def have_it_look(machine: Machine) -> None:
+    """Make the machine's next turn a whole one, which asks AWS and reads the disk.
+
+    A healthy member otherwise runs none for a long time. If a turn is stopped at a step, it is a whole one already.
+    """
+    if processes.stat(processes.pid_of((machine.root / NOTES).with_name("lock")))[0] == "T":
+        return
+    with between_turns(machine):
+        if notes := notes_of(machine):
+            (machine.root / NOTES).write_text(json.dumps(notes | {"healthy": False}))
+
+
+def is_well(machine: Machine) -> bool:
+    """Return whether the machine's last whole turn found nothing left to do, but to watch a server that was stuck."""
+    notes = notes_of(machine)
+    return notes.get("healthy") is True or bool(notes.get("cures") and not notes.get("held") and not notes.get("stalled"))
+
+
+def notes_of(machine: Machine) -> dict[str, Any]:
+    """Return the notes that the machine's zkboot keeps between turns, or {} before the first turn."""
+    notes = machine.root / NOTES
+    return json.loads(notes.read_text()) if notes.exists() else {}
+
+
+def looked_again(region: Region, *machines: Machine) -> None:
+    """Wait until zkboot on each machine has made enough AWS calls for at least one whole turn."""
+    before = calls(region, *machines)
+    region.wait_until(lambda: whole_turns_since(region, before), f"{machines} take whole turns")
+
+
+def calls(region: Region, *machines: Machine) -> dict[str, int]:
+    """Return how many AWS calls each machine has made, by instance id."""
+    return {machine.instance_id: sum(region.calls(machine).values()) for machine in machines}
+
+
+def whole_turns_since(region: Region, before: dict[str, int]) -> bool:
+    return all(calls(region, region.machines[key])[key] > count + 16 for key, count in before.items())
+
+
+# --- machines
+
+
+class Orders(dict[int, str]):
+    """The faults at steps of machines, by the machine's number (0 is the first launched).
+
+    A fault is written like `before:claim:kill`. The object is used as a group's `environment`. If a file is `shared`, only the
+    first machine that reaches a step meets the fault.
+    """
+
+    shared: Path | None = None
+
+    def __call__(self, index: int) -> Mapping[str, str]:
+        if index not in self:
+            return {}
+        return {"ZKBOOT_LAB_STEP": self[index], "ZKBOOT_LAB_STEPS_SHARED": str(self.shared or "")}
+
+
+def hide_disk(machine: Machine) -> None:
+    """Replace the machine's volume by an empty one, and keep the old volume for `return_disk`."""
+    volume = machine.root / "vol"
+    volume.rename(machine.root / "vol.hidden")
+    volume.mkdir()
+    (volume / MARKER).touch()
+
+
+def return_disk(machine: Machine) -> None:
+    volume = machine.root / "vol"
+    shutil.rmtree(volume)
+    (machine.root / "vol.hidden").rename(volume)
+
+
+def serves_again(zk: Group, machine: Machine, before: int) -> None:
+    """Wait until the machine serves with another server process than `before`."""
+    zk.wait_until(lambda: machine.server_pid not in (0, before) and machine.answer(), f"{machine} serves again")
+
+
+def newest(zk: Group) -> Machine:
+    return list(zk.machines.values())[-1]
+
+
+def launched(zk: Group, count: int = 1) -> Callable[[], list[Machine]]:
+    """Return a condition. It gives the `count` machines launched after this call, or [] until then."""
+    known = set(zk.machines)
+
+    def found() -> list[Machine]:
+        new = [machine for key, machine in list(zk.machines.items()) if key not in known]
+        return new if len(new) >= count else []
+
+    return found
+
+
+def replace_all(zk: Group, settings: Mapping[str, Any]) -> None:
+    """Replace all machines by machines with these settings, one after the other, as `terraform apply` does."""
+    zk.new_version(settings)
+    zk.refresh()
+    zk.wait_until(lambda: zk.last_refresh()["Status"] == "Successful", "the refresh is over", LONG)
+    zk.wait_serving(3, LONG)
+
+
+def nobody_serves(zk: Group) -> bool:
+    return not any(zk.modes().values())
+
+
+def servers_of(machine: Machine) -> int:
+    """Return how many server processes run on the machine."""
+    own = (pid for pid in processes.every() if processes.variable(pid, processes.MARK) == str(machine.root))
+    return sum(Path(processes.command_line(pid)[0]).name == "java" for pid in own)
+
+
+def wait_whole(zk: Group, far: Group, voters: int, observers: int) -> None:
+    """Wait until both groups have so many instances in service, and exactly those of `zk` vote."""
+
+    def whole() -> bool:
+        if not (zk.in_service(voters) and far.in_service(observers)) or "" in {*zk.modes().values(), *far.modes().values()}:
+            return False
+        roles = {member.address: member.role for member in zk.members()}
+        wanted = {machine.address: "participant" for machine in zk.living}
+        return roles == wanted | {machine.address: "observer" for machine in far.living}
+
+    zk.wait_until(whole, f"{voters} voters and {observers} observers serve", LONG)

@@ -1,0 +1,107 @@
+"""A bucket in memory, with backups and segments made from the files of real servers."""
+
+import random
+import time
+from collections.abc import Iterator, Sequence
+from itertools import count
+from pathlib import Path
+
+from tests.lab.servers import IDENTITY
+from zkboot.backup import archive, survey
+from zkboot.backup import manifest as manifests
+from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, Manifest
+from zkboot.backup.store import Listing, Upload
+from zkboot.errors import Damaged
+from zkboot.model import Identity
+from zkboot.stream import segments
+from zkboot.zookeeper import formats, txnlog
+
+BACKUPS, STREAMS = "backups/test/", "streams/test/"
+LARGEST = 2 << 20
+
+
+class Bucket:
+    """See zkboot.backup.store.Store."""
+
+    def __init__(self) -> None:
+        self.objects: dict[str, bytes] = {}
+        self.written: dict[str, float] = {}
+
+    def list(self, prefix: str, after: str = "") -> Listing:
+        return Listing({key: at for key, at in list(self.written.items()) if key.startswith(prefix) and key > after}, time.time())
+
+    def get(self, key: str) -> bytes | None:
+        return self.objects.get(key)
+
+    def put(self, key: str, body: bytes) -> None:
+        self.objects[key], self.written[key] = body, time.time()
+
+    def delete(self, key: str) -> None:
+        self.objects.pop(key, None)
+        self.written.pop(key, None)
+
+    def delete_all(self, keys: Sequence[str]) -> None:
+        for key in keys:
+            self.delete(key)
+
+    def read(self, key: str) -> Iterator[bytes]:
+        if key not in self.objects:
+            raise Damaged(f"{key} does not exist")
+        yield self.objects[key]
+
+    def upload(self, key: str, size: int) -> Upload:
+        raise NotImplementedError
+
+    def abort_unfinished(self, key: str) -> int:
+        return 0
+
+
+def back_up(bucket: Bucket, data: Path, identity: Identity = IDENTITY) -> Manifest:
+    """Make a verified backup of a server's data, while it may run."""
+    began = time.time()
+    taken = (
+        name for second in count() if f"{BACKUPS}{(name := manifests.name_of(began + second))}{MANIFEST}" not in bucket.objects
+    )
+    name, body = next(taken), bytearray()
+    folder = str(data / "version-2")
+    with survey.survey(survey.Source(folder, folder, LARGEST), 0) as found:
+        written = archive.write(found, began, LARGEST, body.extend)
+    made = Manifest(
+        name=name,
+        cluster="test",
+        cluster_id=identity.cluster_id,
+        generation=identity.generation,
+        server_id=1,
+        instance_id="i-1",
+        mode="hot",
+        had_quorum=True,
+        epoch=written.last >> 32,
+        extended_types=False,
+        seconds=round(time.time() - began, 3),
+        zkboot="test",
+        zookeeper="",
+        **written._asdict(),
+    )
+    bucket.put(f"{BACKUPS}{name}{ARCHIVE}", bytes(body))
+    bucket.put(f"{BACKUPS}{name}{MANIFEST}", manifests.to_json(made))
+    bucket.put(f"{BACKUPS}{name}{VERIFIED}", b"{}")
+    return made
+
+
+def records(data: Path, after: int = 0) -> list[formats.Record]:
+    """The transactions in a server's logs."""
+    logs = formats.named(str(data / "version-2"), formats.LOG)
+    return [record for log in logs for record in txnlog.read_log(log.path, LARGEST) if record.zxid > after]
+
+
+def ship(
+    bucket: Bucket, found: list[formats.Record], after: int, server_id: int = 1, identity: Identity = IDENTITY, most: int = 100
+) -> None:
+    """Put transactions into the stream, in segments of random length, as the shipper of one server does."""
+    found = list(found)
+    while found:
+        now = found[: random.randint(1, most)]
+        del found[: len(now)]
+        key = segments.key_of(STREAMS, identity, after, now[-1].zxid, server_id)
+        bucket.put(key, segments.pack(formats.pack_record(record.payload) for record in now))
+        after = now[-1].zxid

@@ -1,0 +1,94 @@
+"""The certificates and passwords of an ensemble, as its clients and its operator see them."""
+
+import socket
+import ssl
+
+from cryptography import x509
+from cryptography.exceptions import InvalidSignature
+from cryptography.hazmat.primitives import serialization
+
+from tests.lab.group import Group
+from tests.lab.laptop import CLUSTER, zkboot
+from tests.lab.machines import Machine
+from tests.lab.region import Region
+from tests.lab.settings import PATIENT, merged
+from tests.lab.story import record
+from zkboot.tls import parameters
+from zkboot.tls.authority import Authority
+from zkboot.tls.levels import WANTED_LEVEL
+from zkboot.tls.parameters import Authorities
+
+CONFIRM = ("--confirm", CLUSTER)
+
+CLIENT_PORT, ELECTION_PORT = 2181, 3888
+
+
+def levels(zk: Group) -> list[int]:
+    """Return the TLS level of each living member, from the record."""
+    living = {machine.instance_id for machine in zk.living}
+    return [claim.get("tls", 0) for claim in record(zk)["members"].values() if claim["instance_id"] in living]
+
+
+def client_file(zk: Group) -> str:
+    """Write the clients' certificate file, which every client has, into the region's folder."""
+    value = zk.region.client("ssm").get_parameter(Name=f"/zkboot/{zk.plan.cluster}/client", WithDecryption=True)
+    path = zk.region.path / "client.pem"
+    path.write_text(value["Parameter"]["Value"])
+    return str(path)
+
+
+def with_certificates(region: Region, tls: str = "required") -> Group:
+    """Create a serving ensemble whose clients show their certificate."""
+    zk = region.group(3, settings=merged(PATIENT, {"zookeeper": {"tls": tls}}))
+    region.wait_until(lambda: [machine for machine in zk.living if machine.answer()], "a server answers")
+    file = client_file(zk)
+    zk.client_options = {"use_ssl": True, "ca": file, "certfile": file, "keyfile": file}
+    zk.wait_serving(3)
+    return zk
+
+
+def has_switched(zk: Group, wish: str) -> bool:
+    return levels(zk) == [WANTED_LEVEL[wish]] * 3 and "restart" not in record(zk) and all(zk.modes().values())
+
+
+def password(zk: Group) -> str:
+    """Return the super user's password."""
+    found = zk.region.client("ssm").get_parameter(Name=f"/zkboot/{zk.plan.cluster}/super", WithDecryption=True)
+    return str(found["Parameter"]["Value"])
+
+
+def authorities(zk: Group) -> Authorities:
+    name = parameters.names(zk.plan.cluster)[0]
+    return parameters.of_text(parameter(zk, name), zk.plan.cluster, name)
+
+
+def parameter(zk: Group, name: str) -> str:
+    return str(zk.region.client("ssm").get_parameter(Name=name, WithDecryption=True)["Parameter"]["Value"])
+
+
+def presents(machine: Machine, signer: Authority) -> bool:
+    """Return whether the running server shows the certificate on its disk to clients and members, and the signer has made it.
+
+    A server that does not answer, for example during an election, shows none.
+    """
+    file = machine.root / "etc/zookeeper/tls/node.pem"
+    certificate = x509.load_pem_x509_certificate(file.read_bytes())
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # whatever it shows is compared
+    context.load_cert_chain(file)
+    shown = set()
+    try:
+        for port in (CLIENT_PORT, ELECTION_PORT):
+            with socket.create_connection((machine.address, port), 5) as plain, context.wrap_socket(plain) as connection:
+                shown.add(connection.getpeercert(binary_form=True))
+        certificate.verify_directly_issued_by(signer.certificate)
+    except (InvalidSignature, OSError):
+        return False
+    return shown == {certificate.public_bytes(serialization.Encoding.DER)}
+
+
+def done(*argv: str) -> str:
+    typed = zkboot(*argv)
+    print(f"$ zkboot {' '.join(argv)}\n{typed.out}{typed.err}")
+    assert typed.code == 0, typed
+    return typed.out

@@ -1,0 +1,1 @@
+"""The proof of the policy, in every situation of a finite space."""

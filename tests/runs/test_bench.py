@@ -1,0 +1,46 @@
+"""Tests that `make bench` measures something and keeps its figures.
+
+No test checks a time, because people must judge the times.
+"""
+
+import json
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.lab import processes
+from tests.lab.servers import wait_for
+
+CHECKOUT = Path(__file__).resolve().parents[2]
+
+
+@pytest.mark.slow
+def test_an_interrupt_keeps_the_figures_and_leaves_nothing_running() -> None:
+    """A quick check makes no AWS call, and each figure names its comparison."""
+    command = [sys.executable, "-m", "tests.tools.bench", "turn", "leader", "--samples", "1", "--json"]
+    with subprocess.Popen(command, cwd=CHECKOUT, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as bench:
+        assert bench.stderr is not None
+        told = []
+        while "AWS calls of a whole healthy turn" not in "".join(told[-1:]) and (line := bench.stderr.readline()):
+            told.append(line)
+        started = wait_for("the next measurement's servers", lambda: children(bench.pid))
+        bench.send_signal(signal.SIGINT)
+        out, errors = bench.communicate(timeout=300)
+    assert (bench.returncode, errors.splitlines()[-1:]) == (130, ["stopped: nothing that was started is left"]), (
+        "".join(told) + errors
+    )
+    found = json.loads(out)
+    assert {"processor", "java", "zookeeper", "faster than production"} <= found["machine"].keys()
+    figures = {figure["what"]: figure for figure in found["figures"]}
+    assert figures["AWS calls of a light turn"]["ours"] == [0]
+    assert figures["AWS calls of a whole healthy turn"]["median"] > 0
+    compared = [figure for figure in found["figures"] if figure["ratio"] is not None]
+    assert len(compared) == 6 and all(figure["against"] and figure["ratio"] > 0 for figure in compared)
+    assert not [pid for pid in started if processes.alive(pid)]
+
+
+def children(pid: int) -> list[int]:
+    return [int(child) for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]

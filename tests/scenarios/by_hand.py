@@ -1,0 +1,18 @@
+"""What an operator does on a node."""
+
+from tests.lab.group import Group
+from tests.lab.machines import Machine
+from tests.lab.story import LONG
+
+CONFIRM = ("--confirm", "zk")
+
+
+def stop_server(zk: Group, machine: Machine) -> None:
+    machine.kill_server()
+    zk.wait_until(lambda: not machine.server_pid, "its server is stopped")
+
+
+def adopt(zk: Group, machine: Machine) -> None:
+    other = next(m for m in zk.living if m is not machine)
+    done = machine.zkboot("adopt", "--through", other.address, *CONFIRM, timeout=LONG)
+    assert done.returncode == 0, done.stdout

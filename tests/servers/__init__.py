@@ -1,0 +1,1 @@
+"""Parts of zkboot on real ZooKeeper servers, and against the emulated AWS."""

@@ -1,0 +1,132 @@
+"""Real servers beside a lab region. A node of the region backs them up."""
+
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from kazoo.client import KazooClient
+
+from tests.lab.aws import BUCKET, CLUSTER, Node
+from tests.lab.servers import DEADLINE, IDENTITY, PASSWORD, Machine
+from zkboot.aws.backups import S3Backups
+from zkboot.aws.s3 import S3Store
+from zkboot.backup import catalogue, verify
+from zkboot.backup.manifest import Manifest
+from zkboot.host.clock import NodeClock
+from zkboot.restore.unpack import NodeBackups
+from zkboot.settings.keys import Backup, Settings
+from zkboot.upkeep import tasks
+from zkboot.world import World
+from zkboot.zookeeper import contents
+
+PREFIX = f"backups/{CLUSTER}/"
+
+
+class Place:
+    """A real server that belongs to a node of the region. It combines the settings of both, and collects all sentences."""
+
+    def __init__(self, aws: Node, machine: Machine, **backup: Any) -> None:
+        self.machine = machine
+        self.settings: Settings = machine.settings._replace(
+            cluster=CLUSTER, aws=aws.settings.aws, backup=Backup(prefix=PREFIX, bucket=BUCKET, **backup)
+        )
+        self.store = S3Backups(self.settings)
+        self.second = S3Backups.of_copies(self.settings)
+        self.said: list[str] = []
+        store, tasks = S3Store(self.settings), NodeBackups(self.store, self.settings, self.copy)
+        self.world = World(store, aws.autoscaling, aws.metadata, machine.server, machine.disk, NodeClock(), tasks)
+        self._admin = aws.region.client("s3")
+
+    def copy(self, tell: Callable[[str], None]) -> None:
+        tasks.make_now(self.world, self.store, self.settings, tell)
+
+    def typed(self) -> None:
+        tasks.make_now(self.world, self.store, self.settings, self.said.append, self.second)
+
+    def scheduled(self) -> None:
+        tasks.scheduled(self.world, self.store, self.settings, self.said.append, self.second)
+
+    def verify(self, manifest: Manifest) -> None:
+        verify.verify(self.store, self.settings, manifest, "a test", self.said.append)
+
+    def listed(self) -> catalogue.Catalogue:
+        return catalogue.read(self.store, PREFIX)
+
+    def newest(self) -> Manifest:
+        """Return the manifest of the newest backup."""
+        newest = self.listed().newest
+        assert newest is not None, self.said
+        return catalogue.load(self.store, PREFIX, newest.name)
+
+    # What an administrator sees and does
+
+    def keys(self) -> set[str]:
+        listed = self._admin.list_objects_v2(Bucket=BUCKET, Prefix=PREFIX).get("Contents", ())
+        return {entry["Key"].removeprefix(PREFIX) for entry in listed}
+
+    def unfinished(self) -> list[str]:
+        """Return the uploads that were begun and neither completed nor aborted."""
+        return [upload["Key"] for upload in self._admin.list_multipart_uploads(Bucket=BUCKET).get("Uploads", ())]
+
+    def get(self, name: str) -> bytes:
+        return bytes(self._admin.get_object(Bucket=BUCKET, Key=PREFIX + name)["Body"].read())
+
+    def put(self, name: str, body: bytes) -> None:
+        self._admin.put_object(Bucket=BUCKET, Key=PREFIX + name, Body=body)
+
+    def remove(self, *names: str) -> None:
+        for name in names:
+            self._admin.delete_object(Bucket=BUCKET, Key=PREFIX + name)
+
+    def remove_all(self) -> None:
+        self.remove(*self.keys())
+
+    def remove_record(self) -> None:
+        self._admin.delete_object(Bucket=BUCKET, Key=f"control/{CLUSTER}/record.json")
+
+
+def prove(machine: Machine) -> None:
+    """Write the identity znode, by which zkboot recognises an ensemble."""
+    machine.server.prove(machine.address, PASSWORD, IDENTITY)
+
+
+@contextmanager
+def client(machine: Machine, session: float = 10) -> Iterator[KazooClient]:
+    """Connect a client. `session` is the session timeout in seconds."""
+    zk = KazooClient(f"{machine.address}:2181", timeout=session)
+    zk.start(DEADLINE)
+    try:
+        yield zk
+    finally:
+        zk.stop()
+        zk.close()
+
+
+def held(data_dir: Path, log_dir: Path | None = None) -> contents.Contents:
+    """Return the data that a server would load from these folders."""
+    return contents.Reader(str(data_dir), str(log_dir or data_dir), 2 << 20).read()
+
+
+class Writer:
+    """A client that writes through one server until it ends. `acknowledged` holds the names of the acknowledged znodes."""
+
+    def __init__(self, machine: Machine) -> None:
+        self.acknowledged: list[str] = []
+        self._ended = threading.Event()
+        self._machine = machine
+        self._thread = threading.Thread(target=self._run, daemon=True)
+
+    def _run(self) -> None:
+        with client(self._machine) as zk:
+            while not self._ended.is_set():
+                self.acknowledged.append(zk.create("/w-", b"x" * 500, sequence=True).lstrip("/"))
+
+    def __enter__(self) -> "Writer":
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._ended.set()
+        self._thread.join(20)

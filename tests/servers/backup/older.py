@@ -1,0 +1,67 @@
+"""Older ZooKeeper versions: their jars from Maven Central, and the data directories that their servers write."""
+
+import os
+import shutil
+import signal
+import subprocess
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+from kazoo.client import KazooClient
+
+from tests.lab import isolation
+from tests.lab.cache import CACHE
+from tests.lab.servers import DEADLINE, new_address
+from tests.lab.settings import SMALL_JVM
+
+PLUGIN = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
+POM = """\
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>zkboot</groupId><artifactId>older</artifactId><version>1</version><packaging>pom</packaging>
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.zookeeper</groupId><artifactId>zookeeper</artifactId><version>{version}</version>
+    </dependency>
+  </dependencies>
+</project>
+"""
+ZOO_CFG = "dataDir={data}\nclientPort=2181\nclientPortAddress={address}\ntickTime=500\nadmin.enableServer=false\n"
+
+
+def jars(version: str) -> Path:
+    """Return the folder with the jars of a version. They are fetched once, into the cache."""
+    folder = CACHE / f"older-{version}"
+    if not (folder / "lib").is_dir():
+        if shutil.which("mvn") is None:
+            pytest.skip(f"SKIPPED, NOT PROVED: Maven, which fetches ZooKeeper {version}, is not on this machine")
+        folder.mkdir(parents=True, exist_ok=True)
+        (folder / "pom.xml").write_text(POM.format(version=version))
+        options = [f"-Dmaven.repo.local={CACHE / 'maven'}", "-DincludeScope=runtime", f"-DoutputDirectory={folder / 'new'}"]
+        done = isolation.download(["mvn", "-q", "-B", "-f", str(folder / "pom.xml"), *options, PLUGIN])
+        assert done.returncode == 0, done
+        (folder / "new").rename(folder / "lib")
+    return folder / "lib"
+
+
+def data_of(lib: Path, folder: Path, fill: Callable[[KazooClient], None], snap_count: int = 100_000) -> Path:
+    """Return the dataDir of a standalone server that was killed after `fill`. `lib` is the folder with its jars."""
+    address, data = new_address(), folder / "data"
+    data.mkdir(parents=True)
+    (folder / "zoo.cfg").write_text(ZOO_CFG.format(data=data, address=address))
+    flags = (*SMALL_JVM, f"-Dzookeeper.snapCount={snap_count}", "-Dzookeeper.preAllocSize=64")
+    command = ["java", *flags, "-cp", f"{lib}/*", "org.apache.zookeeper.server.quorum.QuorumPeerMain"]
+    with open(folder / "log", "w") as log:
+        server = subprocess.Popen([*command, str(folder / "zoo.cfg")], stdout=log, stderr=subprocess.STDOUT)
+    try:
+        client = KazooClient(f"{address}:2181")
+        client.start(DEADLINE)
+        fill(client)
+        os.kill(server.pid, signal.SIGKILL)
+        client.stop()
+        client.close()
+    finally:
+        server.kill()
+        server.wait()
+    return data

@@ -1,0 +1,240 @@
+"""Copies of backups in a second bucket, in another region, with the credentials of another account."""
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.lab.aws import Node, node
+from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
+from tests.lab.servers import Machine, machines
+from tests.servers.backup.ensemble import PREFIX, Place, client, prove
+from zkboot import steps
+from zkboot.aws import credentials
+from zkboot.aws.backups import S3Backups
+from zkboot.backup import age_file, catalogue
+from zkboot.backup import manifest as manifests
+from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, name_of
+from zkboot.errors import UnknownFact
+from zkboot.upkeep import schedule
+
+SECOND = "copies-of-another-account"
+KEY = "alias/copies"
+
+
+@pytest.fixture(scope="module")
+def aws() -> Iterator[Node]:
+    with node() as found:
+        there = {"LocationConstraint": "us-west-2"}
+        found.region.client("s3", "us-west-2").create_bucket(Bucket=SECOND, CreateBucketConfiguration=there)
+        yield found
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
+    with machines(tmp_path_factory.mktemp("one"), 1) as (machine,):
+        machine.create()
+        prove(machine)
+        yield machine
+
+
+@pytest.fixture
+def vault(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Write the credentials file of the second account's profile, and return its path."""
+    path = tmp_path / "credentials"
+    path.write_text(f"[vault]\naws_access_key_id = {ADMIN_KEY}\naws_secret_access_key = {ADMIN_SECRET}\n")
+    monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(path))
+    return path
+
+
+@pytest.fixture
+def place(aws: Node, server: Machine, vault: Path) -> Iterator[Place]:
+    more = {"copy_bucket": SECOND, "copy_region": "us-west-2", "copy_profile": "vault", "sse": "aws:kms", "copy_kms_key": KEY}
+    found = Place(aws, server, **more)
+    found.remove_all()
+    for key in copied(found):
+        found._admin.delete_object(Bucket=SECOND, Key=PREFIX + key)
+    with client(server) as zk:
+        zk.create("/n-", sequence=True)
+    yield found
+    steps.hook = lambda when, name: None
+
+
+def copied(place: Place) -> set[str]:
+    listed = place._admin.list_objects_v2(Bucket=SECOND, Prefix=PREFIX).get("Contents", ())
+    return {entry["Key"].removeprefix(PREFIX) for entry in listed}
+
+
+def remembered(place: Place) -> str | None:
+    known = age_file.read(place.settings.node.state_dir)
+    return known.name if known else None
+
+
+def whole(name: str) -> set[str]:
+    return {name + ARCHIVE, name + MANIFEST, name + VERIFIED}
+
+
+def test_each_backup_is_copied_and_read_back_there(place: Place, server: Machine) -> None:
+    place.typed()
+    name = place.newest().name
+    assert copied(place) == whole(name)
+    assert re.fullmatch(rf"copied {name} to s3://{SECOND}/{PREFIX}: .* in .* s \(.*/s\)", place.said[-2]), place.said
+    assert place.said[-1].startswith(f"in {SECOND}: verified {name} to its last record")
+    for ending in (ARCHIVE, MANIFEST):
+        assert place._admin.get_object(Bucket=SECOND, Key=PREFIX + name + ending)["Body"].read() == place.get(name + ending)
+        head = place._admin.head_object(Bucket=SECOND, Key=PREFIX + name + ending)
+        assert (head["ServerSideEncryption"], head["SSEKMSKeyId"]) == ("aws:kms", KEY)
+    place.typed()
+    assert place.said[-1] == f"nothing was written since backup {name}: it is still current", "nothing is copied twice"
+    assert S3Backups.of_copies(place.settings._replace(backup=place.settings.backup._replace(copy_bucket=""))) is None
+
+
+def test_a_second_bucket_that_denies_costs_the_backup_nothing_and_gets_it_later(
+    place: Place, server: Machine, vault: Path
+) -> None:
+    age_file.forget(
+        place.settings.node.state_dir
+    )  # a backup's name is its second, so another test's backup may have the same name
+    good = vault.read_text()
+    vault.write_text(good.replace(ADMIN_SECRET, "x").replace(ADMIN_KEY, "AKIANOBODY"))
+    credentials.forget()
+    place.second = S3Backups.of_copies(place.settings)
+    place.scheduled()
+    name = place.newest().name
+    assert place.listed().newest and place.listed().newest.verified and not copied(place)
+    assert any(said.startswith(f"copying to {SECOND} failed and is tried again later: ") for said in place.said), place.said
+    assert remembered(place) != name, "without a copy the backups' age goes on growing, and its alarm rings"
+    place.said.clear()
+    vault.write_text(good)
+    credentials.forget()
+    place.second = S3Backups.of_copies(place.settings)
+    # The node that made the backup may still be copying it. After one more look, every node may copy it.
+    place.scheduled()
+    assert place.said == ["no backup is due: the next one in 24 h"]
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(schedule, "TIMER_PERIOD", -1.0)
+        place.scheduled()
+    assert copied(place) == whole(name), place.said
+    assert remembered(place) == name
+
+
+@pytest.mark.parametrize(
+    "at",
+    [
+        "before:write manifest of copy",
+        pytest.param("before:complete upload", marks=pytest.mark.long),
+        pytest.param("after:write manifest of copy", marks=pytest.mark.long),
+    ],
+)
+def test_interrupted_while_copying(place: Place, server: Machine, at: str) -> None:
+    when, step = at.split(":")
+    uploads: list[str] = []
+
+    def fail(now: str, name: str) -> None:
+        if name == "complete upload" and now == "before":
+            uploads.append(name)
+        if (now, name) == (when, step) and (step != "complete upload" or len(uploads) == 2):
+            raise KeyboardInterrupt
+
+    steps.hook = fail
+    with pytest.raises(KeyboardInterrupt):
+        place.typed()
+    steps.hook = lambda when, name: None
+    name = place.newest().name
+    assert (name + MANIFEST in copied(place)) == (when == "after"), "the manifest comes last there too"
+    assert not place._admin.list_multipart_uploads(Bucket=SECOND).get("Uploads")
+    place.typed()
+    assert copied(place) == whole(name)
+
+
+@pytest.mark.long
+def test_a_new_bucket_begins_with_the_newest_and_misses_none_from_then_on(place: Place, server: Machine) -> None:
+    second, place.second = place.second, None
+    names = []
+    for round_ in range(4):
+        with client(server) as zk:
+            zk.create("/more-", sequence=True)
+        if round_ == 1:
+            place.second = second
+        place.typed()
+        names.append(place.newest().name)
+        if round_ == 1:
+            place.second = None
+    place.second = second
+    place.typed()  # the backup is still current, but its missing copies are made
+    assert {key for key in copied(place) if key.endswith(MANIFEST)} == {name + MANIFEST for name in names[1:]}
+
+
+def test_retention_holds_there_too(place: Place, server: Machine) -> None:
+    place.typed()
+    name = place.newest().name
+    old = name_of(place.listed().entries[0].began - 90 * 86_400)
+    for ending in (ARCHIVE, MANIFEST, VERIFIED):
+        body = place.get(name + ending).replace(name.encode(), old.encode())
+        place.put(old + ending, body)
+        place._admin.put_object(Bucket=SECOND, Key=PREFIX + old + ending, Body=body)
+    rules = place.settings.backup._replace(keep_count=1, keep_days=7, interval=3600)
+    place.settings = place.settings._replace(backup=rules)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(schedule, "TIMER_PERIOD", 3600.0 + 60)  # so the backup is due at once
+        place.scheduled()
+    assert copied(place) == whole(name) and {entry.name for entry in place.listed().entries} == {name}, place.said
+
+
+def test_an_archive_that_is_damaged_meanwhile_is_not_copied(place: Place, server: Machine) -> None:
+    second, place.second = place.second, None
+    place.typed()
+    name = place.newest().name
+    body = place.get(name + ARCHIVE)
+    place.put(name + ARCHIVE, body[:-20] + bytes([body[-20] ^ 1]) + body[-19:])
+    place.second = second
+    place.typed()
+    assert any("fail their SHA-256" in said for said in place.said), place.said
+    assert not copied(place) and not place._admin.list_multipart_uploads(Bucket=SECOND).get("Uploads")
+    (entry,) = place.listed().entries
+    assert entry.damaged and not entry.verified, "who copies has read it back"
+    with client(server) as zk:
+        zk.create("/later-", sequence=True)
+    place.typed()
+    assert copied(place) == whole(place.newest().name), "a damaged one does not hold up those after it"
+
+
+def test_another_regions_copies_under_the_prefix_neither_stand_for_ones_own_nor_are_disturbed(place: Place) -> None:
+    """The other region's cluster has the same name. It made a later backup, has copied it, and is uploading the next one."""
+    second, place.second = place.second, None
+    place.typed()
+    own, later = place.newest(), [name_of(place.listed().date + seconds) for seconds in (60, 120)]
+    theirs = manifests.to_json(own._replace(name=later[0], cluster_id="another"))
+    for ending, body in ((ARCHIVE, place.get(own.name + ARCHIVE)), (MANIFEST, theirs), (VERIFIED, b"{}")):
+        place._admin.put_object(Bucket=SECOND, Key=PREFIX + later[0] + ending, Body=body)
+    assert second
+    sending, _ = [second.upload(PREFIX + name + ARCHIVE, 1) for name in (later[1], own.name)]  # and this cluster's killed copy
+    place.second = second
+    place.typed()
+    assert copied(place) == whole(own.name) | whole(later[0]), place.said
+    assert remembered(place) == own.name
+    left = place._admin.list_multipart_uploads(Bucket=SECOND).get("Uploads", ())
+    assert [upload["Key"] for upload in left] == [PREFIX + later[1] + ARCHIVE]
+    sending.abort()
+
+
+def test_another_regions_copy_of_the_same_second_is_not_called_damaged(place: Place) -> None:
+    second, place.second = place.second, None
+    place.typed()
+    own = place.newest()
+    theirs = manifests.to_json(own._replace(cluster_id="another", sha256="0" * 64, pieces=("0" * 64,)))
+    for ending, body in ((ARCHIVE, b"theirs"), (MANIFEST, theirs)):
+        place._admin.put_object(Bucket=SECOND, Key=PREFIX + own.name + ending, Body=body)
+    place.second = second
+    place.typed()
+    assert copied(place) == {own.name + ARCHIVE, own.name + MANIFEST}
+    assert place.said[-1] == f"{own.name} is not copied: {SECOND} has another region's backup with the same name"
+
+
+def test_copies_that_cannot_be_listed_are_said(place: Place) -> None:
+    place.second = S3Backups.of_copies(place.settings._replace(backup=place.settings.backup._replace(copy_profile="none")))
+    place.scheduled()
+    assert any("The config profile (none) could not be found" in said for said in place.said)
+    with pytest.raises(UnknownFact):
+        assert place.second and catalogue.read(place.second, PREFIX)

@@ -1,0 +1,35 @@
+"""A member whose tree differs from that of the others is no source of backups."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.lab.aws import node
+from tests.lab.servers import machines
+from tests.lab.stream import records
+from tests.servers.backup.ensemble import Place, client, prove
+from zkboot.errors import UnknownFact
+from zkboot.model import Mode, Role
+from zkboot.zookeeper import formats
+
+
+@pytest.mark.slow
+def test_it_refuses_and_another_member_makes_the_backup(tmp_path: Path) -> None:
+    with node() as aws, machines(tmp_path, 2) as (leader, wrong):
+        leader.create()
+        prove(leader)
+        wrong.join(leader, Role.OBSERVER)
+        with client(wrong) as zk:
+            zk.create("/precious", b"the truth")
+        told = wrong.wait("its log", lambda: next((one for one in records(wrong.data) if b"the truth" in one.payload), None))
+        wrong.kill()
+        forged = formats.pack_record(told.payload.replace(b"the truth", b"a falsity"))
+        for log in wrong.data.glob("version-2/log.*"):
+            log.write_bytes(log.read_bytes().replace(formats.pack_record(told.payload), forged))
+        wrong.start()
+        wrong.wait_for(Mode.OBSERVER)
+        with pytest.raises(UnknownFact, match="the tree of server 2 differs from that of the leader, server 1"):
+            Place(aws, wrong).typed()
+        place = Place(aws, leader)
+        place.typed()
+        assert place.newest().server_id == 1

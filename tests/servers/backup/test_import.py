@@ -1,0 +1,220 @@
+"""`zkboot import` makes a backup from the files of another ZooKeeper, and changes nothing else."""
+
+import random
+import re
+import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+from kazoo.client import KazooClient
+from kazoo.security import make_acl
+
+from tests.lab import ensemble
+from tests.lab.aws import Node, node
+from tests.lab.servers import machines, new_address, wait_for
+from tests.lab.settings import SMALL_JVM, zookeeper_home
+from tests.lab.zk_data import own, tree, write_snapshot
+from tests.servers.backup import older
+from tests.servers.backup.ensemble import Place, client
+from tests.servers.backup.other import FLOOR, NAME, NEXT, Other
+from zkboot import steps
+from zkboot.backup.manifest import DRILLED, VERIFIED, Manifest
+from zkboot.errors import Damaged, Ended, ZkbootError
+from zkboot.migrate.importing import bring
+from zkboot.migrate.loading import Asked
+from zkboot.migrate.needs import JAAS, SASL
+from zkboot.model import Configuration, Mode
+from zkboot.zookeeper import txnlog
+from zkboot.zookeeper.jvm import MAIN
+
+ZNODES = 60
+
+
+@pytest.fixture(scope="module")
+def aws() -> Iterator[Node]:
+    with node() as found:
+        yield found
+
+
+@pytest.fixture
+def place(aws: Node, tmp_path: Path) -> Iterator[Place]:
+    """A node of a new cluster, whose server does not run."""
+    with machines(tmp_path / "node", 1) as (machine,):
+        found = Place(aws, machine)
+        found.remove_all()
+        yield found
+        steps.hook = lambda when, name: None
+        assert not Path(f"{found.settings.node.state_dir}/drill").exists(), "nothing of the scratch servers is left"
+        assert not found.unfinished()
+        found.remove_all()
+
+
+@pytest.fixture(scope="module")
+def present(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The dataDir of a server of this version."""
+    return older.data_of(zookeeper_home() / "lib", tmp_path_factory.mktemp("present"), fill, snap_count=40)
+
+
+def fill(zk: KazooClient) -> None:
+    for number in range(ZNODES):
+        zk.create(f"/n{number}", b"x" * number)
+    zk.create("/ephemeral", ephemeral=True)
+    both = zk.transaction()
+    both.delete("/n1")
+    both.set_data("/n2", b"new")
+    assert both.commit()[0] is True
+    zk.create("/last", b"the last write")
+
+
+def imported(place: Place, path: Path, **more: str) -> Manifest:
+    before = files(path)
+    made = bring(place.world, place.store, place.settings, Asked(str(path), **more), place.said.append)
+    assert files(path) == before, "the given files are only read"
+    assert place.keys() == {f"{made.name}{end}" for end in (".tar.gz", ".manifest.json", VERIFIED, DRILLED)}
+    return made
+
+
+def files(path: Path) -> dict[Path, tuple[bytes, int]]:
+    found = [path, *path.rglob("*")]
+    return {file: (file.read_bytes(), file.stat().st_mtime_ns) for file in found if file.is_file()}
+
+
+def expect_restored(place: Place, manifest: Manifest, folder: Path) -> None:
+    """Restore the backup on another machine, and read through its server."""
+    other = Other(place, folder)
+    other.unpack(manifest)
+    other.disk.bring_back(NAME)
+    other.disk.build_from_own(NEXT, 1, Configuration((FLOOR + 1) << 32, (other.machine.line(),)), FLOOR)
+    other.disk.fence()
+    other.machine.start()
+    try:
+        other.machine.wait_for(Mode.LEADER)
+        with client(other.machine) as zk:
+            assert zk.get("/last")[0] == b"the last write" and zk.get("/n2")[0] == b"new" and not zk.exists("/n1")
+            assert all(zk.get(f"/n{number}")[0] == b"x" * number for number in range(3, ZNODES))
+    finally:
+        other.machine.kill()
+
+
+def test_an_archive_becomes_a_backup_from_which_a_cluster_goes_on(place: Place, present: Path, tmp_path: Path) -> None:
+    archive = tmp_path / "zk-20261223.tar.gz"
+    subprocess.run(["tar", "czf", archive, "-C", present.parent, "data"], check=True)
+    expect_restored(place, imported(place, archive), tmp_path / "other")
+    assert any(re.search(r"the last transaction in the logs is 0x\w+ of \d{4}-", said) for said in place.said)
+
+
+@pytest.mark.slow
+def test_an_archive_in_s3_is_imported(place: Place, present: Path) -> None:
+    key, name = f"{place.settings.backup.prefix}import/$(old) 'data'.tar.gz", place.store.bucket
+    place.store.put(key, subprocess.check_output(["tar", "cz", "-C", present.parent, "data"]))
+    for wrong, said in ((f"{name}/", "names no object"), (f"{name}/{key}x", "there is no"), (f"{name}/other", "copy the object")):
+        with pytest.raises(ZkbootError, match=said):
+            bring(place.world, place.store, place.settings, Asked(f"s3://{wrong}"), place.said.append)
+    assert bring(place.world, place.store, place.settings, Asked(f"s3://{name}/{key}"), place.said.append).last > ZNODES
+
+
+def test_after_ctrl_c_nothing_is_left(place: Place, present: Path) -> None:
+    def press(when: str, name: str) -> None:
+        if (when, name) == ("after", "mark verified"):
+            raise Ended(2)
+
+    steps.hook = press
+    with pytest.raises(Ended):
+        imported(place, present)
+    assert not place.keys()
+
+
+def test_a_missing_log_is_noticed(place: Place, present: Path, tmp_path: Path) -> None:
+    """A server would load the rest, and say nothing."""
+    copy = tmp_path / "copy"
+    subprocess.run(["cp", "-r", present, copy], check=True)
+    for snapshot in sorted((copy / "version-2").glob("snapshot.*"), key=lambda path: int(path.suffix[1:], 16))[1:]:
+        snapshot.unlink()
+    (copy / "version-2/log.1").unlink()
+    with pytest.raises(Damaged, match="those between are missing"):
+        imported(place, copy)
+    assert not place.keys()
+
+
+@pytest.mark.slow
+def test_the_settings_that_the_data_needs_are_named(place: Place, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The old server had a larger limit and SASL, and compressed its snapshots with Snappy."""
+
+    def more(zk: KazooClient) -> None:
+        zk.create("/large", random.Random(1).randbytes(5000) * 600)
+        zk.create("/users", acl=[make_acl("sasl", "broker", all=True)])
+        fill(zk)
+
+    with monkeypatch.context() as old:
+        options = f"-Djute.maxbuffer=4000000 -Dzookeeper.authProvider.1={SASL} -Dzookeeper.snapshot.compression.method=snappy"
+        old.setenv("JAVA_TOOL_OPTIONS", options)
+        data = older.data_of(zookeeper_home() / "lib", tmp_path / "old", more, snap_count=20)
+    (data / "version-2/snapshot.0.snappy").unlink()
+    with pytest.raises(ZkbootError, match=rf"'/large'.*jute_maxbuffer.* 3145728\n.*'/users'.*{JAAS}"):
+        imported(place, data)
+    assert not place.keys()
+    named = {"jute_maxbuffer": 3145728, "extra": {"authProvider.sasl": SASL}, "jvm_flags": (f"-D{JAAS}=/etc/jaas.conf",)}
+    place.settings = place.settings._replace(zookeeper=place.settings.zookeeper._replace(**named))
+    imported(place, data)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("version", ["3.4.14", ""], ids=["3.4", "with-digests"])
+def test_the_log_of_a_whole_epoch_is_missed(place: Place, tmp_path: Path, version: str) -> None:
+    """Each start of an ensemble begins an epoch and a log, so the zxids show no gap."""
+    lib, addresses = older.jars(version) if version else zookeeper_home() / "lib", [new_address(), new_address()]
+    members = "".join(f"server.{number}={address}:2888:3888\n" for number, address in enumerate(addresses))
+    for write in (fill, lambda zk: zk.create("/second"), lambda zk: zk.create("/third")):
+        with ExitStack() as servers:
+            for number, address in enumerate(addresses):
+                (data := tmp_path / str(number)).mkdir(exist_ok=True)
+                (data / "myid").write_text(str(number))
+                more = f"initLimit=50\nsyncLimit=50\npreAllocSize=64\n{members}"
+                (data / "zoo.cfg").write_text(older.ZOO_CFG.format(data=data, address=address) + more)
+                server = servers.enter_context(subprocess.Popen(["java", *SMALL_JVM, "-cp", f"{lib}/*", MAIN, data / "zoo.cfg"]))
+                servers.callback(server.kill)
+            wait_for("a quorum", lambda: ensemble.ask(addresses[1]))
+            with ensemble.client(addresses[1], 60) as zk:
+                write(zk)
+    for snapshot in data.glob("version-2/snapshot.*"):
+        snapshot.unlink()
+    imported(place, data)
+    first, second, _ = sorted(data.glob("version-2/log.*"))
+    for log, said in ((second, "is missing"), (first, "all earlier data is missing")):
+        log.unlink()
+        with pytest.raises(Damaged, match=f"{said}.*the last transaction in the logs is 0x3"):
+            imported(place, data)
+
+
+@pytest.mark.slow
+def test_a_log_that_a_full_disk_tore_is_mended_in_the_copy(place: Place, present: Path, tmp_path: Path) -> None:
+    """Beginnings of the next record stand before it. A server loads nothing behind them."""
+    copy = tmp_path / "copy"
+    subprocess.run(["cp", "-r", present, copy], check=True)
+    log = max((copy / "version-2").glob("log.*"), key=lambda path: int(path.suffix[1:], 16))
+    *_, last = txnlog.read_log(str(log), 2 << 20)
+    content = log.read_bytes()
+    log.write_bytes(content[: last.offset] + content[last.offset : last.offset + 30] + content[last.offset :])
+    assert imported(place, copy).last == last.zxid
+    assert any("had torn a log" in said for said in place.said)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("version", "snap_count"), [("3.4.14", 100_000), ("3.5.10", 40)], ids=["no-snapshot", "snapshots"])
+def test_the_files_of_older_versions(place: Place, tmp_path: Path, version: str, snap_count: int) -> None:
+    data = older.data_of(older.jars(version), tmp_path / "old", fill, snap_count)
+    (data / "version-2/currentEpoch").touch()  # a full disk leaves this file empty, and then no server starts
+    expect_restored(place, imported(place, data), tmp_path / "other")
+
+
+@pytest.mark.slow
+def test_a_snapshot_that_breaks_off_is_passed_over(place: Place, present: Path, tmp_path: Path) -> None:
+    """Its checksum is right. ZooKeeper's own test data have such a snapshot, and its servers take the one before."""
+    copy = tmp_path / "copy"
+    subprocess.run(["cp", "-r", present, copy], check=True)
+    log = max((copy / "version-2").glob("log.*"), key=lambda path: int(path.suffix[1:], 16))
+    *_, last = txnlog.read_log(str(log), 2 << 20)
+    write_snapshot(copy / "version-2", last.zxid, content=tree(*own(b"x"))[:-30])
+    expect_restored(place, imported(place, copy), tmp_path / "other")

@@ -1,0 +1,93 @@
+"""Finding clusters and their settings in an account, without any server."""
+
+import gc
+import json
+import time
+from collections.abc import Iterator
+
+import pytest
+
+from tests.lab.laptop import CLUSTER, Account, account, zkboot
+from tests.lab.region import BUCKET
+from tests.lab.schema import checked
+from zkboot.remote import discovery, facts, waiting
+
+
+@pytest.fixture(scope="module")
+def region() -> Iterator[Account]:
+    with account() as region:
+        region.no_capacity("a", "b", "c")
+        region.cluster(3, settings={"backup": {"prefix": "old/"}, "node": {"java": "/opt/java"}})
+        region.group(0, name="of-another-team")
+        yield region
+
+
+def test_settings_come_from_the_user_data_but_not_the_programs_and_the_proxy(region: Account) -> None:
+    found = discovery.settings(CLUSTER, None, {})
+    assert (found.aws.bucket, found.backup.prefix, found.node.java, found.aws.proxy) == (BUCKET, "old/", "java", "")
+
+
+def test_the_parameter_of_a_stack_is_enough(region: Account) -> None:
+    told = {"aws": {"bucket": "theirs"}, "backup": {"prefix": None, "of_a_later_version": 1}, "timing": {"recover_interval": 90}}
+    region.client("ssm").put_parameter(Name="/zkboot/new/stack", Value=json.dumps(told), Type="String")
+    found = discovery.settings("new", None, {})
+    assert (found.backup.bucket, found.backup.prefix, found.timing.recover_interval) == ("theirs", "backups/new/", 90)
+
+
+def test_the_backups_of_a_stack_that_is_gone_need_only_the_bucket(region: Account) -> None:
+    assert (
+        "`zkboot clusters --region eu-west-1` lists the clusters"
+        in zkboot("backups", "--region", "eu-west-1", cluster="gone").err
+    )
+    assert zkboot("backups", "--set", f"aws.bucket={BUCKET}", cluster="gone").code == 0
+
+
+def test_a_launch_that_aws_refuses_ends_the_wait(region: Account, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(waiting, "REFUSED", 0)
+    typed = zkboot("status", "--wait", "--timeout", "1m")
+    assert typed.code == 1 and "AWS refuses to launch an instance: " in typed.err and "capacity" in typed.err
+
+
+def test_many_clusters_need_the_calls_of_one_and_old_metrics_are_unknown(region: Account) -> None:
+    def listed() -> tuple[dict[str, str], int]:
+        before = region.gateway.calls.total()
+        found = checked(zkboot("clusters", "--json", cluster="").out, "cluster")
+        return {one["cluster"]: one["health"] for one in found}, region.gateway.calls.total() - before
+
+    _, calls = listed()
+    serves = {"Quorum": 1, "Voters": 3, "Tolerance": 0}
+    for name, age, metrics in (("a", 30, serves), ("b", 190, serves), ("c", 30, {"Quorum": 0}), ("d", 30, {"Halted": 1})):
+        region.cluster(3, name)
+        of = {"Dimensions": [{"Name": "Cluster", "Value": name}], "Timestamp": int(time.time()) - age}
+        data = [{"MetricName": metric, "Value": value, **of} for metric, value in metrics.items()]
+        region.client("cloudwatch").put_metric_data(Namespace="zkboot", MetricData=data)
+    assert listed() == ({"a": "degraded", "b": "unknown", "c": "down", "d": "halted", CLUSTER: "unknown"}, calls)
+    assert zkboot("clusters", cluster="").out.splitlines()[1].split() == [
+        "a",
+        "degraded",
+        "0",
+        "0",
+        "of",
+        "3",
+        "unknown",
+        "3",
+        "to",
+        "launch",
+    ]
+
+
+def test_logs_collect_garbage_because_they_may_be_followed_for_days(region: Account) -> None:
+    gc.disable()
+    try:
+        assert zkboot("logs").code == 0 and gc.isenabled()
+    finally:
+        gc.unfreeze()
+        gc.enable()
+
+
+def test_an_image_is_named_with_its_versions(region: Account) -> None:
+    ec2, versions = region.client("ec2"), {"version": "0.8.0", "zookeeper": "3.9.7", "java": "21"}
+    image = ec2.register_image(Name="zkboot")["ImageId"]
+    ec2.create_tags(Resources=[image], Tags=[{"Key": f"zkboot:{key}", "Value": value} for key, value in versions.items()])
+    named = facts.versions_of(discovery.access(None), {image, "ami-foreign"}, facts.Dispensable(strict=True))
+    assert named == {image: f"0.8.0 (ZooKeeper 3.9.7, Java 21, {image})", "ami-foreign": "ami-foreign"}

@@ -1,0 +1,152 @@
+"""What is concluded from the facts of a cluster, and when a wait ends."""
+
+import inspect
+from typing import Any
+
+import pytest
+
+from tests.lab.schema import checked
+from tests.lab.situation import DATA, IDENTITY, RECORD
+from zkboot.cli import overview
+from zkboot.cli.hints import Place
+from zkboot.errors import UnknownFact, UsageError, ZkbootError
+from zkboot.model import Holds, Report, Restart, State
+from zkboot.policy import canary, rules
+from zkboot.remote import choice, verdict, waiting
+from zkboot.remote.facts import Activity, Facts, Member, Refresh
+
+FOLLOWS = {"Time": 950, "Quorum": 1, "Znodes": 5, "Decision": "healthy"}
+LEADS = FOLLOWS | {"Voters": 3, "Tolerance": 1}
+ALONE = {"Time": 990, "Quorum": 0, "Decision": "wait"}
+HALTS = ALONE | {"Halted": 1, "Reason": "halted: choose"}
+
+
+def cluster(*metrics: dict[str, Any], **third: Any) -> Facts:
+    one, two, three = (
+        Member(f"i-{n}", "a", "InService", metrics=told) for n, told in enumerate(metrics or (LEADS, FOLLOWS, FOLLOWS), 1)
+    )
+    return Facts("orders", 1000, 3, (one, two, three._replace(**third)), RECORD)
+
+
+def launching(status: str, time: float, **metrics: Any) -> Facts:
+    facts = cluster(LEADS, FOLLOWS, ALONE | metrics, lifecycle="Pending:Wait")
+    return facts._replace(activities=(Activity("Launching a new EC2 instance: i-3", status, "the reason", time),))
+
+
+def new(*reasons: str, outdated: bool = False) -> Facts:
+    return cluster(LEADS, FOLLOWS, FOLLOWS | {"Quorum": 0}, lifecycle="Pending:Wait", reasons=reasons, outdated=outdated)
+
+
+WELL, OLD = cluster(), cluster(outdated=True)
+REFRESHING = OLD._replace(refreshes=(Refresh("InProgress", 33, "", 900),))
+WORSE = "waiting: server 4 is the first with a new image, and not as good as the others: its tree differs. It stays out"
+CRASHES = "waiting: the server has ended soon after each of its last 5 starts"
+CROWDED = cluster(LEADS | {"ZoneMajority": 1}, FOLLOWS, FOLLOWS)
+NO_CAPACITY = Activity("Launching a new EC2 instance", "Failed", "no capacity", 900)
+NAMELESS = LEADS | {"DnsFailure": 181, "DnsError": "denied"}
+# The facts, the health, what a wait is for, and the obstacle.
+CASES = {
+    "well": (WELL, "healthy", "", ""),
+    "two voters in one zone": (CROWDED, "healthy", "in one zone", ""),
+    "the third zone is full": (CROWDED._replace(activities=(NO_CAPACITY,)), "healthy", "in one zone", "no capacity"),
+    "no rebalancing": (CROWDED._replace(rebalances=False), "healthy", "in one zone", "AZRebalance is suspended"),
+    "Route 53 has just failed": (cluster(NAMELESS | {"DnsFailure": 1}, FOLLOWS, FOLLOWS), "healthy", "DNS records", ""),
+    "Route 53 stays away": (cluster(NAMELESS, FOLLOWS, FOLLOWS), "healthy", "DNS records", "DNS records: denied"),
+    "no fresh metrics": (cluster({}, {}, {}), "unknown", "unknown", ""),
+    "none of the leader": (cluster({}, FOLLOWS, FOLLOWS), "unknown", "unknown", ""),
+    "none of a follower": (cluster(LEADS, FOLLOWS, {}), "degraded", "degraded", ""),
+    "the leader misses one": (cluster(LEADS | {"Tolerance": 0}, FOLLOWS, FOLLOWS), "degraded", "degraded", ""),
+    "one is cut off": (cluster(LEADS, FOLLOWS, ALONE), "degraded", "degraded", ""),
+    "one is cut off, as the leader knows": (cluster(LEADS | {"Tolerance": 0}, FOLLOWS, ALONE), "degraded", "degraded", ""),
+    "the leader's last word is outdated": (cluster(LEADS, ALONE, ALONE), "down", "down", ""),
+    "writes stall": (cluster(LEADS | {"Quorum": 0, "Impaired": 1}, FOLLOWS, FOLLOWS), "down", "down", ""),
+    "halted": (cluster({}, ALONE, HALTS), "halted", "halted", "i-3: halted: choose"),
+    "a halt from before the wait": (cluster(LEADS, FOLLOWS, HALTS | {"Time": 900}), "halted", "halted", ""),
+    "scaled to zero": (WELL._replace(desired=0, members=()), "off", "", ""),
+    "scaled up": (WELL._replace(desired=5), "degraded", "2 to launch", ""),
+    "scaled down": (WELL._replace(desired=1), "healthy", "2 to terminate", ""),
+    "metrics from before the end": (WELL._replace(activities=(Activity("", "Successful", "", 960),)), "healthy", "confirmed", ""),
+    "restoring": (WELL._replace(record=RECORD._replace(state=State.RESTORING)), "healthy", "restoring generation 2", ""),
+    "refreshing": (REFRESHING, "healthy", "refresh at 33 %", ""),
+    "no refresh": (OLD, "healthy", "1 to replace", "i-3 will not be replaced: no instance refresh runs"),
+    "a failed refresh": (OLD._replace(refreshes=(Refresh("Failed", 0, "why", 0),)), "healthy", "replace", "is Failed why"),
+    "a bad canary": (new("", WORSE, WORSE, WORSE), "degraded", "launching", "i-3 is bad, so no member is replaced: its tree"),
+    "spoilt comparisons": (new(WORSE, "", WORSE, WORSE), "degraded", "launching", ""),
+    "a server that does not start": (new(CRASHES, "started"), "degraded", "launching", "i-3 ends soon after each start"),
+    "the canary of the apply before": (new(WORSE, WORSE, WORSE, outdated=True), "degraded", "launching", ""),
+    "abandoned": (launching("Cancelled", 990), "degraded", "launching", "did not come into service: the reason"),
+    "refused long ago": (launching("Failed", 100), "degraded", "launching", ""),
+    "no S3 yet": (launching("MidLifecycleAction", 900, RecordUnknown=True), "degraded", "launching", ""),
+    "no S3": (launching("MidLifecycleAction", 600, RecordUnknown=True), "degraded", "launching", "a way to S3"),
+    "no AWS": (launching("MidLifecycleAction", 0)._replace(mute=("i-3",)), "degraded", "launching", "a way to AWS"),
+    "EC2 is away": (WELL._replace(unknown=("ec2 fails",)), "healthy", "ec2 fails", ""),
+    "restarting": (WELL._replace(record=RECORD._replace(restart=Restart(("i-1", "i-9"), "i-2"))), "healthy", "2 to restart", ""),
+    "the leader has just stopped": (WELL._replace(recorded=960), "healthy", "not confirmed", ""),
+    "TLS is on its way": (WELL._replace(tls_steps=2), "healthy", "TLS", ""),
+    "TLS is not there": (WELL._replace(tls_steps=2, tls_holdouts=("i-1",)), "healthy", "TLS", "zookeeper.tls"),
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_health_and_end_of_a_wait(case: str) -> None:
+    facts, health, awaited, obstacle = CASES[case]
+    assert checked(overview.status_json(facts), "overview")[0]["health"] == health
+    assert overview.status(facts).splitlines()[-1].startswith(f"{health}: ")
+    for wanted, found in ((awaited, verdict.awaited(facts)), (obstacle, list(verdict.obstacles(facts, 800, 920)))):
+        assert wanted in "; ".join(map(str, found)) and bool(wanted) == bool(found)
+
+
+def test_the_tolerance_counts_a_failure_that_the_leader_has_not_reported_yet() -> None:
+    assert overview.status(cluster(LEADS, FOLLOWS, ALONE)).endswith("2 of 3 instances are known to serve; 0 more may fail")
+
+
+def test_the_policy_still_says_what_a_wait_looks_for() -> None:
+    assert verdict.WORSE in inspect.getsource(canary) and verdict.CRASHES in inspect.getsource(rules)
+
+
+def test_a_wait_outlasts_a_late_change_a_single_failure_and_an_outage(monkeypatch: pytest.MonkeyPatch) -> None:
+    looks = [WELL, launching("Failed", 990), REFRESHING, None, WELL, WELL]
+
+    def look() -> Facts:
+        if facts := looks.pop(0):
+            return facts
+        raise UnknownFact("no answer")
+
+    monkeypatch.setattr(waiting, "AGAIN", 0)
+    assert waiting.wait(look, print, 3600) == WELL and looks == []
+    with pytest.raises(UnknownFact, match=r"is not done after .* refresh at 33 %"):
+        waiting.wait(lambda: REFRESHING, print, 0)
+
+
+def test_a_wait_gives_up_only_after_minutes_of_refused_launches(monkeypatch: pytest.MonkeyPatch) -> None:
+    def refused(minutes: int) -> Facts:
+        failures = [launching("Failed", 990 + 60 * minute).activities[0] for minute in range(minutes, -1, -1)]
+        return launching("Failed", 0)._replace(now=1000 + 60 * minutes, activities=tuple(failures))
+
+    monkeypatch.setattr(waiting, "AGAIN", 0)
+    assert waiting.wait(iter([*map(refused, range(4)), WELL, WELL]).__next__, print, 3600) == WELL
+    with pytest.raises(ZkbootError, match="AWS refuses to launch an instance: the reason"):
+        waiting.wait(map(refused, range(8)).__next__, print, 3600)
+
+
+def test_a_halt_is_a_list_of_commands_for_this_machine() -> None:
+    reason = "halted: an operator must choose: `zkboot reseed` on i-2 continues (a; b); `zkboot adopt` here adopts"
+    shown = overview.status(cluster({}, ALONE, HALTS | {"Reason": reason}), Place("orders"))
+    assert "\n  - `zkboot reseed --cluster orders --instance i-2` on i-2 continues (a; b)\n" in shown
+    assert "\n  - `zkboot adopt --cluster orders --instance i-3` here" in shown
+
+
+def test_work_goes_to_a_living_follower_and_a_reseed_to_the_newest_data() -> None:
+    assert [one.id for one in choice.suitable(cluster(LEADS, {}, FOLLOWS))] == ["i-3", "i-1", "i-2"]
+    assert choice.suitable(cluster({}, {}, {}, state="running"))[0].id == "i-3", "EC2 tells only of its zone"
+    zxids = {"i-1": 5, "i-2": 7, "i-3": 6, "i-terminated": 9}
+    reports = {i: Report(i, "", Holds.DATA, IDENTITY, 1, 1, DATA._replace(zxid=zxid), ()) for i, zxid in zxids.items()}
+    assert choice.with_newest_data(cluster(HALTS, HALTS, HALTS), reports) == "i-2"
+    with pytest.raises(UsageError, match="--instance"):
+        choice.with_newest_data(WELL, reports)
+    fresh = {i: report._replace(modified=990) for i, report in reports.items()}
+    assert choice.with_newest_data(cluster({}, {}, {}), fresh) == "i-2", "it needs no metrics"
+    with pytest.raises(UsageError, match="`zkboot restore` continues"):
+        choice.with_newest_data(cluster(HALTS, HALTS, HALTS), {})
+    with pytest.raises(UsageError, match="choose one of: i-1, i-2, i-3"):
+        choice.named(WELL, "i-")

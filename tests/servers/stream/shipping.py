@@ -1,0 +1,48 @@
+"""Ships the logs of real servers while a test runs."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from threading import Event, Thread
+
+from tests.lab.servers import Machine
+from tests.lab.stream import BACKUPS, Bucket
+from zkboot.settings.keys import Backup
+from zkboot.stream import ship
+
+
+class Segments:
+    """The memory as a bucket for a shipper."""
+
+    def __init__(self, bucket: Bucket) -> None:
+        self.bucket = "memory"
+        self.put = bucket.put
+        self._bucket = bucket
+
+    def list(self, prefix: str, after: str) -> Iterator[tuple[str, float]]:
+        return iter(sorted(one for one in self._bucket.list(prefix).objects.items() if one[0] > after))
+
+
+@contextmanager
+def shipping(bucket: Bucket, members: list[Machine]) -> Iterator[list[str]]:
+    """Let the shipper of each member take its turn again and again. Yields what they say."""
+    said: list[str] = []
+    stop = Event()
+    settings = [machine.settings._replace(backup=Backup(prefix=BACKUPS)) for machine in members]
+    shippers = [(each, ship.Shipper(Segments(bucket), each, said.append)) for each in settings]
+
+    def turns() -> None:
+        while True:
+            last = stop.wait(0.2)
+            for each, shipper in shippers:
+                if served := ship.look(each):
+                    shipper.ship(served)
+            if last:
+                return
+
+    thread = Thread(target=turns)
+    thread.start()
+    try:
+        yield said
+    finally:
+        stop.set()
+        thread.join()

@@ -1,0 +1,96 @@
+"""Everything is lost at once, under writes: the bucket has all acknowledged writes up to a few seconds before."""
+
+from collections.abc import Iterator
+from itertools import pairwise
+
+import pytest
+
+from tests.lab.group import Group
+from tests.lab.ledger import Ledger
+from tests.lab.region import Region
+from tests.lab.restores import back_up
+from tests.lab.story import LONG, Orders, every_write_kept, record
+from tests.lab.streamed import STREAM, kept, lost
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def region() -> Iterator[Region]:
+    with Region() as region:
+        yield region
+
+
+def test_three_voters_lose_less_than_four_seconds(region: Region) -> None:
+    zk = region.group(3, settings=STREAM)
+    zk.wait_serving(3)
+    assert lost(zk, 3) < 4
+    assert not region.gateway.refused
+
+
+def test_one_voter_loses_less_than_four_seconds(region: Region) -> None:
+    zk = region.group(1, settings=STREAM)
+    zk.wait_serving(1)
+    (machine,) = zk.living
+    machine.stop_at_step("before:put segment:kill", "after:put segment:kill")
+    with every_write_kept(zk) as ledger:
+        zk.wait_until(lambda: len(machine.steps_met) == 2, "zkboot stream was killed before and after it sent a segment")
+        written = max(ledger.numbers)
+        zk.wait_until(lambda: max(kept(zk, ledger), default=0) > written, "it runs again")
+        with ledger.rest():
+            machine.shut_down()
+            assert kept(zk, ledger) >= set(ledger.numbers), "it sent the rest before the server stopped"
+            machine.power_on()
+    assert lost(zk, 1) < 4
+
+
+def seconds_lost(ledger: Ledger) -> float:
+    """For how long the lost writes were acknowledged. Pauses, in which the ensemble did not serve, do not count."""
+    assert ledger.report
+    times = [ledger.when(number) for number in ledger.report.lost]
+    return sum(later - earlier for earlier, later in pairwise(times) if later - earlier < 1)
+
+
+def lose_everything(zk: Group, ledger: Ledger) -> None:
+    machines = zk.living
+    with ledger.rest():
+        for machine in machines:
+            machine.power_cut()
+    for machine in machines:
+        zk.region.lose(machine)
+    ledger.wait_writing(LONG)
+
+
+def test_a_seed_sends_its_writes_before_its_first_boot_has_ended(region: Region) -> None:
+    """Only the seed's log leads from the former stream to the new generation. Its server serves before zkboot has finished."""
+    zk = region.group(1, environment=Orders({1: "after:start:pause"}))
+    zk.wait_serving(1)
+    back_up(zk, zk.leader())
+    with Ledger(zk) as ledger:
+        ledger.wait_writing()
+        region.terminate(zk.leader())
+        zk.wait_until(lambda: any(machine.steps_met for machine in zk.living), "the successor has restored", LONG)
+        ledger.wait_writing(LONG)
+        written = max(ledger.numbers)
+        zk.wait_until(lambda: written in kept(zk, ledger), "the stream leads into the new generation")
+    assert kept(zk, ledger) >= {number for number in ledger.numbers if number <= written}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seconds", [1, 3, 5, 8])
+@pytest.mark.parametrize("ended", [2, 3], ids=["reseed", "restore"])
+def test_a_new_generation_loses_less_than_four_seconds(region: Region, ended: int, seconds: int) -> None:
+    zk = region.group(3)
+    zk.wait_serving(3)
+    back_up(zk, zk.leader())
+    with Ledger(zk) as ledger:
+        ledger.wait_writing()
+        for machine in [*zk.followers(), zk.leader()][:ended]:
+            region.terminate(machine)
+        zk.wait_until(lambda: record(zk)["generation"] > 1, "the next generation begins", LONG)
+        ledger.wait_writing(LONG)
+        until = ledger.seconds + seconds
+        zk.wait_until(lambda: ledger.seconds > until, "the moment of the power cut has come")
+        lose_everything(zk, ledger)
+    print(f"lost: {seconds_lost(ledger):.1f} s")
+    assert seconds_lost(ledger) < 4

@@ -1,0 +1,228 @@
+"""The tree at any moment, from a backup and the stream, compared with what a real server had."""
+
+import random
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+from kazoo.protocol.states import ZnodeStat
+from kazoo.security import make_digest_acl
+
+from tests.lab.servers import IDENTITY, Machine, machines
+from tests.lab.stream import BACKUPS, STREAMS, Bucket, back_up, records, ship
+from tests.servers.backup.ensemble import client
+from tests.servers.stream.life import ROOT, Life
+from zkboot import files
+from zkboot.backup import catalogue
+from zkboot.backup.manifest import Manifest
+from zkboot.cli import past
+from zkboot.errors import Halted, UsageError
+from zkboot.migrate import gaps, inputs
+from zkboot.restore import export, history, moment, top, unpack, unpacked
+from zkboot.restore.unpack import NodeBackups
+from zkboot.settings.keys import Backup
+from zkboot.settings.loading import Settings
+from zkboot.stream import segments
+from zkboot.stream.replay import DamagedStream
+from zkboot.zookeeper import contents
+from zkboot.zookeeper.znodes import Depth, Znode
+
+
+class Kept(NamedTuple):
+    settings: Settings
+    bucket: Bucket
+    first: Manifest
+    second: Manifest
+    life: Life
+    last: int  # the last transaction before the client ended
+    end: dict[str, tuple[bytes, ZnodeStat]]  # what the server said then
+
+
+@pytest.fixture(scope="module")
+def kept(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kept]:
+    bucket, life = Bucket(), Life()
+    with machines(tmp_path_factory.mktemp("one"), 1, snap_count=500) as (machine,):
+        machine.create()
+        with client(machine) as zk:
+            zk.create(ROOT)
+            zk.create("/null", None)
+            life.live(zk, 700)
+            first = back_up(bucket, machine.data)
+            for path in ("/tree/early", "/tree/a/b"):
+                zk.create(path, makepath=True)
+            zk.delete("/tree/early")
+            zk.create("/tree/c")
+            zk.delete("/tree", recursive=True)
+            life.live(zk, 700)
+            second = back_up(bucket, machine.data)
+            life.live(zk, 700)
+            names = zk.get_children(ROOT)
+            zk.create(f"{ROOT}/own", b"mine", acl=[make_digest_acl("me", "secret", all=True)])
+            zk.create(f"{ROOT}/session", b"", ephemeral=True)
+            zk.create("/apple")
+            with zk.transaction() as swap:
+                swap.delete("/apple")
+                swap.create("/apple")
+                swap.set_data("/apple", b"new")
+            end = {path: zk.get(path) for path in [ROOT, *(f"{ROOT}/{name}" for name in [*names, "session"])]}
+            last = records(machine.data)[-1].zxid
+        for server in (1, 2, 3):
+            ship(bucket, records(machine.data, first.first), first.first, server)
+        settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
+        yield Kept(settings, bucket, first, second, life, last, end)
+
+
+def seen(znode: Znode, below: int) -> tuple[bytes, ZnodeStat]:
+    """What a client would be told."""
+    stat = znode.stat
+    changes, owner = 2 * stat.created - below, stat.owner & (1 << 64) - 1
+    times = stat.czxid, stat.mzxid, stat.ctime, stat.mtime
+    return znode.data, ZnodeStat(*times, stat.version, changes, stat.aversion, owner, len(znode.data), below, stat.pzxid)
+
+
+def test_a_subtree_is_what_the_server_had(kept: Kept) -> None:
+    end = moment.find(kept.bucket, kept.settings, moment.END, IDENTITY.cluster_id)
+    assert (end.last, end.gap, end.manifest) == (kept.last + 1, "", kept.second)
+    before = moment.find(kept.bucket, kept.settings, moment.point_of(hex(end.last)), IDENTITY.cluster_id)
+    tree = moment.znodes_at(kept.bucket, kept.settings, before, ROOT)
+    assert tree[f"{ROOT}/session"].kind == "ephemeral"
+    below = len(tree) - 1
+    own = tree.pop(f"{ROOT}/own")
+    assert own.data == b"mine" and own.acl[0].scheme == "digest" and own.acl[0].id.startswith("me:")
+    assert {path: seen(znode, below if path == ROOT else 0) for path, znode in tree.items()} == kept.end
+
+
+def test_null_data_of_a_snapshot_stays_null(kept: Kept) -> None:
+    assert moment.subtree_of(kept.bucket, kept.settings, kept.second, "/null").znodes["/null"].value is None
+
+
+def test_numbers_that_were_drawn_after_the_moment_count_too(kept: Kept) -> None:
+    found = moment.find(kept.bucket, kept.settings, moment.up_to(hex(kept.second.last)), IDENTITY.cluster_id)
+    then, (_, end) = moment.znodes_at(kept.bucket, kept.settings, found, ROOT), kept.end[ROOT]
+    later = moment.counted_on(found, then, ROOT)
+    assert then[ROOT].stat.created < later[ROOT].stat.created == (end.cversion + end.numChildren) // 2
+
+
+def test_any_transaction(kept: Kept) -> None:
+    later = [write.zxid for write in kept.life.writes if write.zxid > kept.first.last + 1]
+    for zxid in random.sample(later, 8):
+        found = moment.find(kept.bucket, kept.settings, moment.point_of(hex(zxid)), IDENTITY.cluster_id)
+        assert (found.last, found.gap) == (zxid - 1, "")
+        tree = moment.znodes_at(kept.bucket, kept.settings, found, ROOT)
+        assert {path: znode.data for path, znode in tree.items() if path != ROOT} == kept.life.at(zxid - 1)
+
+
+def test_the_life_of_a_znode(kept: Kept) -> None:
+    """What the oldest backup and the stream tell is what the clients wrote, each change with its transaction."""
+    path = kept.life.writes[-1].path
+    told = history.read(kept.bucket, kept.settings, IDENTITY.cluster_id, path, below=False)
+    assert told.whole.manifest == kept.first
+    later = [write for write in kept.life.writes if write.path == path and write.zxid > kept.first.last]
+    found = [(event.zxid, event.what, event.size) for event in told.events if event.zxid > kept.first.last]
+    there = path in kept.life.at(kept.first.last)
+    wanted = []
+    for write in later:
+        what = "deleted" if write.data is None else "changed" if there else "created"
+        there = write.data is not None
+        wanted.append((write.zxid, what, 20 if there else None))
+    assert found == wanted
+    below = history.read(kept.bucket, kept.settings, IDENTITY.cluster_id, ROOT, below=True)
+    assert {event.path for event in below.events} >= {ROOT, path, f"{ROOT}/own", f"{ROOT}/session"}
+    assert "/apple" not in {event.path for event in below.events}
+    (_, gone) = (event for event in below.events if event.path == f"{ROOT}/session")
+    assert gone.what == "deleted" and gone.zxid == kept.last + 1
+
+
+def test_the_changes_of_one_transaction_keep_their_order(kept: Kept) -> None:
+    told = history.read(kept.bucket, kept.settings, IDENTITY.cluster_id, "/apple", below=False)
+    assert [event.what for event in told.events] == ["created", "deleted", "created", "changed"]
+
+
+@pytest.mark.parametrize("below", [False, True])
+def test_the_hint_after_a_recursive_delete_leads_to_the_whole_subtree(kept: Kept, below: bool) -> None:
+    hint = past.history(history.read(kept.bucket, kept.settings, IDENTITY.cluster_id, "/tree", below), below).splitlines()[-1]
+    found = moment.find(kept.bucket, kept.settings, moment.point_of(hint.split()[-1]), IDENTITY.cluster_id)
+    assert set(moment.znodes_at(kept.bucket, kept.settings, found, "/tree")) == {"/tree", "/tree/a", "/tree/a/b", "/tree/c"}
+    assert "deleted it and 3 znodes below it" in hint
+
+
+def test_a_damaged_stream_is_given_up_once_and_its_backup_stays_good(kept: Kept, tmp_path: Path) -> None:
+    bucket = Bucket()
+    bucket.objects, bucket.written = dict(kept.bucket.objects), dict(kept.bucket.written)
+    lost = kept.last - 50
+    for segment in segments.listed(kept.bucket.written.items(), STREAMS, IDENTITY.cluster_id):
+        if segment.after < lost <= segment.last:
+            bucket.objects[segment.key] = segments.pack([])
+    machine = Machine(tmp_path, 1)
+    backups = NodeBackups(bucket, machine.settings._replace(backup=kept.settings.backup), lambda tell: None)
+    newest = backups.newest(IDENTITY.cluster_id)
+    assert newest and newest.zxid == kept.last + 1
+    with pytest.raises(DamagedStream, match="no whole copy of the transactions after 0x"):
+        backups.unpack(BACKUPS + newest.source, "restore", IDENTITY, 1, lambda text: None, lambda: None)
+    assert not machine.disk.read().archives, "nothing incomplete is left"
+    again = backups.newest(IDENTITY.cluster_id)
+    assert again and again.name == newest.name and kept.second.last < again.zxid < lost
+    backups.unpack(BACKUPS + again.source, "restore", IDENTITY, 1, lambda text: None, lambda: None)
+    assert [archive.zxid for archive in machine.disk.read().archives] == [again.zxid]
+
+
+def test_show_and_history_keep_only_their_answer(kept: Kept) -> None:
+    end = moment.find(kept.bucket, kept.settings, moment.END, IDENTITY.cluster_id)
+    for path in ("/", ROOT):
+        whole, names = (moment.znodes_at(kept.bucket, kept.settings, end, path, depth) for depth in (Depth.ALL, Depth.NAMES))
+        assert names.pop(path) == whole.pop(path) and not any(znode.data for znode in names.values())
+        assert set(names) == {name for name in whole if name.rpartition("/")[0] == path.rstrip("/")}
+    ever = history.read(kept.bucket, kept.settings, IDENTITY.cluster_id, ROOT, True).events
+    for backup in (kept.first, kept.second):
+        told = history.read(kept.bucket, kept.settings, IDENTITY.cluster_id, ROOT, True, moment.point_of(hex(backup.last + 9)))
+        assert told.whole.manifest == backup and told.events == tuple(event for event in ever if event.zxid >= backup.last + 9)
+
+
+def test_top_counts_what_the_client_wrote(kept: Kept) -> None:
+    writes = kept.life.writes[1000:]
+    told = top.read(kept.bucket, kept.settings, IDENTITY.cluster_id, moment.point_of(hex(writes[0].zxid)))
+    count = len(writes) + sum(write.data is None for write in writes) + 3  # with `own`, and `session` that came and went
+    assert told.paths[0][:2] == (ROOT, count)
+    assert [line[:2] for line in told.sessions] == [(hex(kept.end[f"{ROOT}/session"][1].ephemeralOwner), count + 4)]
+
+
+def test_a_moment_is_written_into_a_folder(kept: Kept, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(unpacked, "LOG", 10_000)
+    asked = kept.bucket, kept.settings, IDENTITY.cluster_id, None, moment.point_of(hex(kept.last - 9)), str(tmp_path), print
+    export.write(*asked)
+    with pytest.raises(UsageError, match="is not empty"):
+        export.write(*asked)
+    found = contents.Reader(str(tmp_path), str(tmp_path), 1 << 20).read()
+    assert (found.zxid, found.damage) == (kept.last - 10, "") and len(list(tmp_path.glob("*/log.*"))) > 4
+    given = inputs.find(str(tmp_path), None, str(tmp_path / "unused"))
+    assert not list(gaps.at_the_end(given, found.zxid)), "`import` knows that nothing is missing"
+    max(tmp_path.glob("*/log.*")).unlink()
+    assert list(gaps.at_the_end(given, found.zxid))
+
+
+def test_a_folder_comes_with_what_its_server_needs(kept: Kept, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    said: list[str] = []
+    export.write(kept.bucket, kept.settings, IDENTITY.cluster_id, kept.first.name, None, f"{tmp_path}/plain", said.append)
+    assert len(said) == 1
+    monkeypatch.setattr(catalogue, "load", lambda *_: kept.first._replace(largest=3_000_000, extended_types=True))
+    export.write(kept.bucket, kept.settings, IDENTITY.cluster_id, kept.first.name, None, f"{tmp_path}/more", said.append)
+    assert "-Djute.maxbuffer=3145728" in said[2] and "-Dzookeeper.extendedTypesEnabled=true" in said[3]
+
+
+def test_a_restore_that_cannot_fit_halts_with_its_true_size(kept: Kept, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    bucket, machine, room = Bucket(), Machine(tmp_path, 1), kept.second.bytes + 30_000
+    bucket.objects, bucket.written = kept.bucket.objects, kept.bucket.written
+    backups = NodeBackups(bucket, machine.settings._replace(backup=kept.settings.backup), print)
+    asked = f"{BACKUPS}{kept.second.name}@{kept.last:#x}", "restore", IDENTITY, 1, print, lambda: None
+    monkeypatch.setattr(unpack, "SPARE", 0)
+    monkeypatch.setattr(files, "room", lambda folder: room)
+    with pytest.raises(Halted) as halted:
+        backups.unpack(*asked)
+    room = int(float(re.findall(r"it needs ([0-9.]+) KiB", str(halted.value))[0]) * 1024) - 100
+    with monkeypatch.context() as patched, pytest.raises(Halted):
+        patched.setattr(bucket, "read", lambda key: pytest.fail("it is downloaded again"))
+        backups.unpack(*asked)
+    room += 200
+    backups.unpack(*asked)

@@ -1,0 +1,76 @@
+"""Servers go on from any moment of a lost ensemble, and from what was written after such a restore."""
+
+import random
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from tests.lab.servers import IDENTITY, PASSWORD, Machine, machines
+from tests.lab.stream import BACKUPS, Bucket, back_up, records, ship
+from tests.servers.backup.ensemble import client, prove
+from tests.servers.stream.life import ROOT, Life, held
+from zkboot.backup.source import Source
+from zkboot.model import Configuration, Identity, Mode
+from zkboot.restore import drill, moment
+from zkboot.restore.unpack import NodeBackups
+from zkboot.settings.keys import Backup
+
+FLOOR = 65_536
+
+
+@contextmanager
+def restored(root: Path, bucket: Bucket, source: str, identity: Identity) -> Iterator[Machine]:
+    """A machine that leads a new generation from this source."""
+    with machines(root, 1) as (machine,):
+        settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
+        backups = NodeBackups(bucket, settings, lambda tell: None)
+        said: list[str] = []
+        backups.unpack(source, "restore", identity, 1, said.append, lambda: None)
+        machine.disk.bring_back("restore")
+        epoch = backups.backup(source).epoch + FLOOR
+        machine.disk.build_from_own(identity, 1, Configuration(epoch << 32, (machine.line(),)), epoch)
+        machine.disk.fence()
+        machine.start()
+        machine.wait_for(Mode.LEADER)
+        machine.server.prove(machine.address, PASSWORD, identity, backups.backup(source).identity)
+        yield machine
+
+
+@pytest.mark.slow
+def test_lost_twice(tmp_path: Path) -> None:
+    """The second loss comes before the new generation has a backup of its own."""
+    bucket, life, second = Bucket(), Life(), Identity(IDENTITY.cluster_id, 2)
+    with machines(tmp_path / "first", 1) as (machine,):
+        machine.create()
+        prove(machine)
+        with client(machine) as zk:
+            zk.create(ROOT)
+            life.live(zk, 100)
+            base = back_up(bucket, machine.data)
+            life.live(zk, 1000)
+        ship(bucket, records(machine.data, base.first), base.first)
+        settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
+    said: list[str] = []
+    drill.drill(bucket, settings, base, "a test", said.append)
+    assert re.search(
+        r"from it and from \d{4} transactions of the stream holds \d+ znodes, digest \w+ as the ensemble's was", said[-1]
+    )
+    zxid = random.choice(life.writes[200:]).zxid
+    found = moment.find(bucket, settings, moment.point_of(hex(zxid)), IDENTITY.cluster_id)
+    source = str(Source(BACKUPS, base.name, found.last))
+    with restored(tmp_path / "second", bucket, source, second) as machine:
+        life = life.before(zxid)
+        with client(machine) as zk:
+            assert held(zk) == life.at(zxid)
+            life.live(zk, 1000)
+        ship(bucket, records(machine.data, found.last), found.last, identity=second)
+    newest = NodeBackups(bucket, settings, lambda tell: None).newest(IDENTITY.cluster_id)
+    assert newest and newest.identity == second and newest.age is not None and newest.age < 600
+    with (
+        restored(tmp_path / "third", bucket, BACKUPS + newest.source, Identity(IDENTITY.cluster_id, 3)) as machine,
+        client(machine) as zk,
+    ):
+        assert held(zk) == life.at(newest.zxid) and newest.zxid > life.writes[-1].zxid

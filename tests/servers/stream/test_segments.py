@@ -1,0 +1,146 @@
+"""The segments of real servers: merged while others read them, merged by a zkboot that is killed, and read without zkboot."""
+
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from itertools import count
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+from kazoo.client import KazooClient
+
+from tests.lab.servers import DEADLINE, IDENTITY, machines, new_address, wait_for
+from tests.lab.settings import SMALL_JVM, zookeeper_home
+from tests.lab.stream import BACKUPS, STREAMS, Bucket, back_up
+from tests.servers.backup.ensemble import client
+from tests.servers.backup.older import ZOO_CFG
+from tests.servers.stream.life import ROOT, Life, held
+from tests.servers.stream.shipping import shipping
+from zkboot import steps
+from zkboot.backup import catalogue
+from zkboot.backup.manifest import ARCHIVE
+from zkboot.restore import history, moment
+from zkboot.settings.keys import Backup
+from zkboot.settings.loading import Settings
+from zkboot.stream import keep, segments
+
+ROUNDS = 8  # of writes, each with segments of its own
+
+
+class Killed(Exception):
+    pass
+
+
+class Sent(NamedTuple):
+    settings: Settings
+    bucket: Bucket
+    life: Life
+
+
+def stored(bucket: Bucket) -> list[segments.Segment]:
+    return list(segments.listed(bucket.list(STREAMS).objects.items(), STREAMS, IDENTITY.cluster_id))
+
+
+def merge(bucket: Bucket) -> None:
+    keep.merge(bucket, STREAMS, IDENTITY.cluster_id, lambda: None, lambda text: None)
+
+
+@pytest.fixture(scope="module")
+def sent(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sent]:
+    """The stream of three servers, an hour later."""
+    bucket, life = Bucket(), Life()
+    with machines(tmp_path_factory.mktemp("three"), 3) as members, shipping(bucket, members):
+        first = members[0]
+        first.create()
+        for machine in members[1:]:
+            machine.join(first)
+        with client(first) as zk:
+            zk.create(ROOT)
+            back_up(bucket, first.data)
+            for _ in range(ROUNDS):
+                life.live(zk, 50)
+                last = life.writes[-1].zxid
+                wait_for("all servers send it", lambda last=last: sum(s.last >= last for s in stored(bucket)) >= 3)
+        settings = first.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
+    for segment in stored(bucket):
+        bucket.written[segment.key] -= 2 * keep.SETTLED
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(keep, "LONG", 10_000)  # bytes: there are several merged segments
+        yield Sent(settings, bucket, life)
+
+
+class Merging(Bucket):
+    """The same objects. They are merged right before a reader gets its segment number `turn`."""
+
+    def __init__(self, bucket: Bucket, turn: int) -> None:
+        super().__init__()
+        self.objects, self.written = dict(bucket.objects), dict(bucket.written)
+        self._turn, self._turns = turn, count()
+
+    def get(self, key: str) -> bytes | None:
+        if key.startswith(STREAMS) and next(self._turns) == self._turn:
+            merge(self)
+        return super().get(key)
+
+
+@pytest.mark.parametrize("turn", [0, 1, 4, 9])
+def test_a_reader_beside_the_merge_has_every_transaction(sent: Sent, turn: int) -> None:
+    wanted = history.read(sent.bucket, sent.settings, IDENTITY.cluster_id, ROOT, below=True)
+    assert len(wanted.events) > ROUNDS * 50 and not wanted.whole.gap
+    bucket = Merging(sent.bucket, turn)
+    found = history.read(bucket, sent.settings, IDENTITY.cluster_id, ROOT, below=True)
+    assert (found.events, found.whole.gap) == (wanted.events, "")
+    assert len(stored(bucket)) < len(stored(sent.bucket)) / 2, "they were merged meanwhile"
+
+
+def test_a_merge_that_is_killed_at_any_step_loses_nothing(sent: Sent, monkeypatch: pytest.MonkeyPatch) -> None:
+    bucket, killed = Merging(sent.bucket, -1), 0
+    found = moment.find(bucket, sent.settings, moment.END, IDENTITY.cluster_id)
+    for survived in count():
+        left = iter(range(survived))
+
+        def hook(when: str, name: str, left: Iterator[int] = left) -> None:
+            if next(left, None) is None:
+                raise Killed
+
+        monkeypatch.setattr(steps, "hook", hook)
+        try:
+            merge(bucket)
+            break
+        except Killed:
+            killed += 1
+        for then in (found, moment.find(bucket, sent.settings, moment.END, IDENTITY.cluster_id)):
+            tree = moment.znodes_at(bucket, sent.settings, then, ROOT)
+            assert {path: znode.data for path, znode in tree.items() if path != ROOT} == sent.life.at(found.last)
+    assert killed >= 4 and len(stored(bucket)) < len(stored(sent.bucket)) / 2
+
+
+def test_a_server_reads_them_without_zkboot(sent: Sent, tmp_path: Path) -> None:
+    """As docs/backup-and-recovery.md says: a backup, and then the segments of one server."""
+    (archive,) = (key for key in sent.bucket.objects if key.endswith(ARCHIVE))
+    backup = catalogue.load(sent.bucket, BACKUPS, archive.removeprefix(BACKUPS).removesuffix(ARCHIVE))
+    subprocess.run(["tar", "-xz", "-C", str(tmp_path)], input=sent.bucket.objects[archive], check=True)
+    chosen = segments.chain((segment for segment in stored(sent.bucket) if segment.server_id == 1), backup.last)
+    for segment in chosen:
+        with open(tmp_path / f"version-2/log.{segment.after + 1:x}", "wb") as log:
+            subprocess.run(["gunzip", "-c"], input=sent.bucket.objects[segment.key], stdout=log, check=True)
+    with by_hand(tmp_path) as zk:
+        assert held(zk) == sent.life.at(chosen[-1].last)
+
+
+@contextmanager
+def by_hand(data: Path) -> Iterator[KazooClient]:
+    """Start a server alone, and connect to it."""
+    address = new_address()
+    (data / "zoo.cfg").write_text(ZOO_CFG.format(data=data, address=address))
+    command = ["java", *SMALL_JVM, "-cp", f"{zookeeper_home()}/lib/*", "org.apache.zookeeper.server.quorum.QuorumPeerMain"]
+    with open(data / "out", "w") as out, subprocess.Popen([*command, str(data / "zoo.cfg")], stdout=out, stderr=out) as server:
+        zk = KazooClient(f"{address}:2181")
+        try:
+            zk.start(DEADLINE)
+            yield zk
+        finally:
+            server.kill()
+            zk.stop()
+            zk.close()

@@ -1,0 +1,69 @@
+"""An upgrade is under way: two members still run zkboot 0.1.0, which knows no stream."""
+
+import base64
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.lab import ensemble
+from tests.lab.group import ZKBOOT
+from tests.lab.machines import CHECKOUT
+from tests.lab.region import Region
+from tests.lab.restores import CONFIRM, back_up
+from tests.lab.settings import settings
+from tests.lab.story import LONG, created_once, every_write_kept, newest
+
+pytestmark = pytest.mark.slow
+FORMER = "31d4900"  # the commit of 0.1.0 (docs/compatibility.md)
+
+
+@pytest.fixture
+def former(tmp_path: Path) -> Path:
+    """Return the folder with the code of 0.1.0."""
+    archive = subprocess.run(["git", "-C", str(CHECKOUT), "archive", FORMER, "zkboot", "tests"], capture_output=True, check=False)
+    if archive.returncode:
+        pytest.skip(f"SKIPPED, NOT PROVED: this checkout does not have the commit {FORMER}")
+    subprocess.run(["tar", "-x", "-C", str(tmp_path)], input=archive.stdout, check=True)
+    return tmp_path
+
+
+def unknown_in(former: Path) -> dict[str, dict[str, None]]:
+    """Return what leaves out the lab's settings that this older zkboot does not have."""
+    keys = (former / "zkboot/settings_keys.py").read_text()
+    lab = {table: values for table, values in settings("zk", {}, Path("/"), {}).items() if isinstance(values, dict)}
+    return {table: {key: None for key in values if f" {key}: " not in keys} for table, values in lab.items()}
+
+
+def test_an_upgraded_member_restores_any_moment(former: Path) -> None:
+    command = ("/usr/bin/env", f"PYTHONPATH={former}", sys.executable, "-P", "-m", "tests.lab.node")
+    with Region() as region:
+        zk = region.group(3, command=command, settings=unknown_in(former))
+        zk.wait_serving(3)
+        zk.plan = zk.plan._replace(command=ZKBOOT)
+        zk.new_version({"backup": {"stream": "on"}})
+        region.lose(zk.living[0])
+        zk.wait_serving(3, LONG)
+        upgraded = newest(zk)
+        back_up(zk, upgraded)
+        with ensemble.client(upgraded.address) as session:
+            session.create("/app", b"wanted")
+            wrong = f"0x{session.set('/app', b'wrong').mzxid:x}"
+
+        def sent() -> bool:
+            told = upgraded.zkboot("show", "/app", "--at", wrong, "--json")
+            return told.returncode == 0 and base64.b64decode(json.loads(told.stdout)["data"]) == b"wrong"
+
+        zk.wait_until(sent, "the upgraded member has sent it")
+        done = upgraded.zkboot("restore", "--before", wrong, "--replace-live", *CONFIRM, timeout=LONG)
+        assert done.returncode == 0 and "and the stream after it" in done.stdout, done.stdout
+        zk.wait_serving(3, LONG)
+        created_once(zk, 2)
+        for machine in zk.living:
+            with ensemble.client(machine.address) as session:
+                assert session.get("/app")[0] == b"wanted"
+        with every_write_kept(zk):
+            pass
+        assert not region.gateway.refused

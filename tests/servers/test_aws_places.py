@@ -1,0 +1,138 @@
+"""Places that are only read, on the lab's S3: older versions, another account's bucket, and a bucket with a wrong owner."""
+
+import json
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from botocore.exceptions import ClientError
+
+from tests.lab import laptop, vault
+from tests.lab.aws import BUCKET, REGION, Node, in_pages_of, node
+from tests.lab.iam import ACCOUNT, OTHER_ADMIN_KEY
+from tests.lab.vault import VAULT
+from zkboot.aws import places
+from zkboot.aws.backups import S3Backups
+from zkboot.backup.place import Place, parse_place
+from zkboot.backup.source import Source, source_of
+from zkboot.backup.store import ReadOnly
+from zkboot.errors import Damaged, Denied, UsageError, ZkbootError
+from zkboot.restore import traces
+from zkboot.settings.keys import Backup, Settings
+
+ROLE = vault.role(REGION)
+
+
+@pytest.fixture(scope="module")
+def found() -> Iterator[Node]:
+    with node() as one:
+        vault.make(one.region)
+        vault.admit(one.region, [ROLE])
+        vault.grant(one.region, ROLE, vault.copying())
+        yield one
+
+
+def under(found: Node, name: str, **more: Any) -> Settings:
+    return found.settings._replace(backup=Backup(**{"prefix": f"backups/zk/{name}/", "bucket": BUCKET, **more}))
+
+
+def test_the_bucket_as_it_was(found: Node) -> None:
+    settings = under(found, "was", bucket=VAULT)
+    store, prefix = S3Backups(settings), settings.backup.prefix
+    for name in ("changed", "deleted", "deleted before", "kept"):
+        store.put(prefix + name, b"first")
+    store.put(f"{prefix}changed", b"second")
+    store.delete(f"{prefix}deleted before")
+    last = store.list(prefix).date + 1
+    found.region.wait_until(lambda: store.list(prefix).date > last, "S3's clock has gone on")
+    then = int(store.list(prefix).date)
+    for name in ("changed", "added", "deleted before"):
+        store.put(prefix + name, b"wrong")
+    store.delete(f"{prefix}deleted")
+
+    as_of = places.BucketAsOf(settings, then)
+    in_pages_of(as_of._s3, "ListObjectVersions", "MaxKeys", 2)
+    assert as_of.get(f"{prefix}changed") == b"second" and as_of.get(f"{prefix}added") is None
+    assert b"".join(as_of.read(f"{prefix}deleted")) == b"first"
+    assert {prefix + name for name in ("changed", "deleted", "kept")} <= as_of.list(prefix).objects.keys()
+    assert f"{prefix}added" not in as_of.list(prefix).objects
+    assert as_of.get(f"{prefix}deleted before") != b"wrong"
+    with pytest.raises(Damaged, match="added did not exist at"):
+        b"".join(as_of.read(f"{prefix}added"))
+    with pytest.raises(UsageError, match="is in the future"):
+        places.BucketAsOf(settings, then + 3600).list(prefix)
+
+
+def test_a_place_is_not_changed_even_by_a_writer(found: Node) -> None:
+    store = places.reader(under(found, "read"), Place(VAULT, "backups/zk/read/"))
+    assert isinstance(store, ReadOnly) and not store.list("backups/zk/read/").objects
+    with pytest.raises(ZkbootError, match="changes nothing"):
+        store.put("backups/zk/read/a", b"")
+
+
+def test_hidden_backups_and_copies_are_traces(found: Node) -> None:
+    settings = under(found, "traces", copy_bucket=VAULT)
+    first, second, key = S3Backups(settings), S3Backups.of_copies(settings), "backups/zk/traces/a"
+    assert second is not None and traces.in_buckets(first, settings) == ""
+    second.put(key, b"")
+    assert f"add `--from s3://{VAULT}/backups/zk/traces/`" in traces.in_buckets(first, settings)
+    second.delete(key)
+    assert f"add `--from s3://{VAULT}/backups/zk/traces/ --as-of TIME`" in traces.in_buckets(first, settings)
+    first.put(key, b"")
+    first.delete(key)
+    assert traces.in_buckets(first, settings).startswith(f"a deleted backup under s3://{BUCKET}/backups/zk/traces/ (")
+    with found.region.deny("s3:ListBucketVersions"), pytest.raises(Denied):
+        traces.in_buckets(first, settings)
+
+
+def test_a_bucket_of_that_name_in_another_account_gets_nothing(found: Node) -> None:
+    """Its new owner lets everybody write."""
+    stranger, name = found.region.client("s3", "us-east-1", OTHER_ADMIN_KEY), "taken-over"
+    stranger.create_bucket(Bucket=name)
+    everything = {"Effect": "Allow", "Action": "s3:*", "Resource": f"arn:aws:s3:::{name}/*"}
+    stranger.put_bucket_policy(Bucket=name, Policy=json.dumps({"Statement": [everything | {"Principal": "*"}]}))
+    store = S3Backups(under(found, "owner", bucket=name))
+    vault.grant(found.region, ROLE, [*vault.copying(), everything])
+    store.put("a", b"")
+    vault.grant(
+        found.region, ROLE, [*vault.copying(), everything, *vault.statements("policies/owner", bucket=name, owner=ACCOUNT)]
+    )
+    with pytest.raises(Denied):
+        store.put("a", b"")
+
+
+def test_the_administrator_of_the_writers_account_is_a_stranger_to_the_copy(found: Node) -> None:
+    with pytest.raises(ClientError, match="AccessDenied"):
+        found.region.client("s3").list_objects_v2(Bucket=VAULT, Prefix="backups/zk/")
+
+
+@pytest.mark.parametrize("place", [Place("a.b-c", "backups/x/"), Place("abc", "x@1-", 1795344420)])
+def test_the_record_names_a_place(place: Place) -> None:
+    source = source_of(str(Source(str(place), "20261122T104700Z", 0x100000A31)))
+    assert (source.place, source.name, source.last) == (place, "20261122T104700Z", 0x100000A31)
+    assert source_of("backups/x/20261122T104700Z").place is None
+
+
+@pytest.mark.parametrize(
+    "text", ["", "abc/backups/", "s3://abc", "s3://abc/", "s3://ABC/x/", "s3://abc/control/", "s3://abc/\x1b/"]
+)
+def test_what_is_no_place(text: str) -> None:
+    with pytest.raises(UsageError, match="is no place of backups"):
+        parse_place(text)
+
+
+@pytest.mark.parametrize(
+    ("typed", "said"),
+    [
+        ("backups --from production", "is no place of backups"),
+        ("backups --from s3://abc/backups/a/ --copies", "not allowed with"),
+        ("backups --from s3://abc/backups/a/ --as-of 0x5", "write a time"),
+        ("show / --from s3://abc/backups/a/ --of ../a", "this is no cluster id"),
+        ("verify --from s3://abc/backups/a/ --drill", "a drill uses the cluster's own backups"),
+        ("restore --from s3://abc/backups/a/", "--region work only with --cluster"),
+    ],
+)
+def test_wrong_flags_are_refused_before_any_call(typed: str, said: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("ZKBOOT_CONFIG", raising=False)
+    done = laptop.zkboot(*typed.split(), "--region", REGION, cluster="")
+    assert done.code == 2 and said in done.err, done

@@ -1,0 +1,86 @@
+"""What operators and monitoring agents find in the first hour on a node, with a real server."""
+
+import asyncio
+import socket
+from collections.abc import Iterator
+from threading import Thread
+
+import pytest
+from kazoo.client import KazooClient
+
+from tests.lab.servers import Machine, machines, new_address, wait_for
+from zkboot.host import localhost
+from zkboot.monitoring import figures
+from zkboot.zookeeper import fourletter
+
+PORT = 2181
+LIMIT = 5  # connections from one address
+
+
+@pytest.fixture(scope="module")
+def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
+    with machines(tmp_path_factory.mktemp("machines"), 1, max_client_cnxns=LIMIT) as (machine,):
+        machine.create()
+        yield machine
+
+
+def said(address: str) -> bytes:
+    """Return the answer to `srvr` if the client closes its half of the connection first, as socat and nc -N do."""
+    try:
+        with socket.create_connection((address, PORT), timeout=10) as connection:
+            connection.sendall(b"srvr")
+            connection.shutdown(socket.SHUT_WR)
+            return b"".join(iter(lambda: connection.recv(4096), b""))
+    except OSError:
+        return b""
+
+
+def test_the_server_answers_at_localhost_too(machine: Machine) -> None:
+    here, endpoint = new_address(), localhost.own_endpoint(str(machine.conf))
+    assert endpoint == (machine.address, PORT)
+    Thread(target=asyncio.run, args=[localhost.serve(*endpoint, (here,))], daemon=True).start()
+    assert b"Mode: leader" in wait_for("an answer at localhost", lambda: said(here))
+    client = KazooClient(f"{here}:{PORT}")
+    client.start()
+    client.create("/large", b"x" * 900_000)
+    assert client.get("/large")[0] == b"x" * 900_000
+    client.stop()
+    client.close()
+
+
+def test_a_server_that_listens_at_localhost_itself_keeps_it(machine: Machine) -> None:
+    asyncio.run(asyncio.wait_for(localhost.serve(machine.address, PORT, (machine.address,)), 60))
+    assert b"Mode: leader" in said(machine.address)
+
+
+def test_a_session_that_begins_and_ends_leaves_no_line_in_the_log(machine: Machine) -> None:
+    client = KazooClient(f"{machine.address}:{PORT}", auth_data=[("digest", "user:password")])
+    client.start()
+    assert client.client_id
+    session = f"{client.client_id[0]:x}"
+    client.stop()
+    client.close()
+    assert session not in machine.log() and "auth packet" not in machine.log()
+
+
+def test_a_limit_that_clients_reach_is_counted(machine: Machine) -> None:
+    endpoint = machine.address, PORT
+
+    def measured() -> float | None:
+        return dict(figures.measure(machine.settings, figures.HEALTHY, machine.address))["ConnectionsRefused"]
+
+    answer = fourletter.send_word(b"mntr", [endpoint], 10)[endpoint]
+    assert fourletter.REJECTED in fourletter.parse_mntr(answer or ""), "ZooKeeper has no figure of this name"
+    assert fourletter.refused([endpoint], 10) == {} and measured() == 0
+    connections = []
+
+    def one_more() -> dict[tuple[str, int], int]:
+        connections.append(socket.create_connection(endpoint))
+        assert len(connections) < 10 * LIMIT, "ZooKeeper refuses none, or does not count it"
+        return fourletter.refused([endpoint], 10)
+
+    counted = wait_for("a connection to be refused", one_more)[endpoint]
+    assert len(connections) > LIMIT
+    for connection in connections:
+        connection.close()
+    assert (measured(), measured()) == (counted, 0)

@@ -1,0 +1,251 @@
+"""A deleted znode comes back into an ensemble that serves, while clients write on."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+
+import pytest
+from kazoo.client import KazooClient
+from kazoo.exceptions import NoAuthError
+from kazoo.security import OPEN_ACL_UNSAFE, make_digest_acl
+
+from tests.lab.servers import PASSWORD, Machine, machines
+from zkboot.backup import progress
+from zkboot.errors import Ended, Stale, UsageError, ZkbootError
+from zkboot.operator.commands import Refused
+from zkboot.restore import moment, restore_path, subtree
+from zkboot.restore.difference import Change, Plan
+from zkboot.restore.restore_path import Living, Past, checked
+from zkboot.zookeeper import blocks, formats, membership, transactions, txnlog
+from zkboot.zookeeper.transactions import CONTAINER, TTL, Acl
+from zkboot.zookeeper.znodes import Stat, Subtree, Znode
+
+OWNER = make_digest_acl("app", "secret", all=True)
+ANYBODY = (Acl(31, "world", "anyone"),)
+HOUR = TTL + 3_600_000
+SMALL = 400  # bytes: a few znodes in each transaction
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
+    with machines(tmp_path_factory.mktemp("path"), 1, extra={"extendedTypesEnabled": "true", "enforceQuota": "true"}) as (one,):
+        one.create()
+        yield one
+
+
+def living(server: Machine, limit: int = 1 << 20) -> Living:
+    return Living(lambda: membership.session(server.address, 2181, 15, PASSWORD), limit)
+
+
+@contextmanager
+def client(server: Machine) -> Iterator[KazooClient]:
+    connected = KazooClient(f"{server.address}:2181", auth_data=[("digest", "app:secret")])
+    connected.start(30)
+    try:
+        yield connected
+    finally:
+        connected.stop()
+        connected.close()
+
+
+def tree(server: Machine) -> dict[str, Znode]:
+    """All znodes of clients, from the server's log. A client cannot see which of them is a container."""
+    found = Subtree("/")
+    for log in formats.named(f"{server.data}/version-2", formats.LOG):
+        for record in txnlog.read_log(log.path, 1 << 20):
+            found.follow(record, log.path)
+    own = ("/", "/zookeeper", "/zkboot")
+    return {path: znode for path, znode in found.znodes.items() if path not in own and not path.startswith("/zookeeper/")}
+
+
+def compare(server: Machine, then: Mapping[str, Znode], path: str, delete_newer: bool = False) -> Plan:
+    def past(top: str) -> Past:
+        return Past({name: znode for name, znode in then.items() if f"{name}/".startswith(f"{top}/")}, 7, 0.0, "", "")
+
+    return restore_path.compare(living(server), past, path, delete_newer).plan
+
+
+def lasting(znodes: Mapping[str, Znode], top: str) -> dict[str, tuple[object, ...]]:
+    """What must come back of each znode of a subtree: data, ACLs, kind and TTL."""
+    of_top = {path: znode for path, znode in znodes.items() if f"{path}/".startswith(f"{top}/") and znode.kind != "ephemeral"}
+    return {path: (z.value, set(z.acl), z.kind, z.kind == "ttl" and z.stat.owner) for path, z in of_top.items()}
+
+
+def test_a_deleted_subtree_is_back_as_it_was_and_nothing_else_changed(server: Machine) -> None:
+    with client(server) as app:
+        app.create("/configs", b"above", acl=[OWNER])
+        app.create("/configs/app", b"settings", acl=[OWNER])
+        for _ in range(12):
+            last = app.create("/configs/app/job-", b"\0\xff", sequence=True)
+        for number in range(8):
+            app.delete(f"/configs/app/job-{number:010}")
+        app.create("/configs/app/lock", b"", ephemeral=True)
+        app.create("/configs/app/null", None)
+        app.set("/configs/app/job-0000000009", None)
+        app.create("/configs/other", b"not asked for")
+        with living(server).open() as session:
+            for name, owner in (("container", CONTAINER), ("ttl", HOUR)):
+                kind = Znode(b"", ANYBODY, Stat(0, 0, 0, 0, 0, 0, 0, owner, 0))
+                subtree.commit(session, [Change(f"/configs/app/{name}", kind, None)])
+        then = tree(server)
+        assert {then[f"/configs/app/{name}"].kind for name in ("container", "ttl", "lock")} == {"container", "ttl", "ephemeral"}
+        app.delete("/configs", recursive=True)
+        app.create("/beside", b"1")
+        before = tree(server)
+        plan = compare(server, then, "/configs/app")
+        assert plan.create[0].path == "/configs" and not plan.change + plan.delete
+        restore_path.write(living(server, SMALL), plan, print)
+        after = tree(server)
+        assert lasting(after, "/configs/app") == lasting(then, "/configs/app")
+        assert after["/configs"].data == b"above"
+        assert {path: znode for path, znode in after.items() if not path.startswith("/configs")} == before
+        assert "/configs/other" not in after
+        assert [app.get(f"/configs/app/{name}")[0] for name in ("null", "job-0000000009", "ttl")] == [None, None, b""]
+        assert app.create("/configs/app/job-", sequence=True) > last, "a new job comes after the former ones"
+        assert not compare(server, then, "/configs/app").changes
+    expect_same_in_blocks(server)
+
+
+def expect_same_in_blocks(server: Machine) -> None:
+    """The quick reader finds the same changes as the thorough one, for every kind of znode."""
+    (log,) = formats.named(f"{server.data}/version-2", formats.LOG)
+    with open(log.path, "rb") as file:
+        found = list(blocks.of_log(file, log.path, 1 << 20))
+    changes = [one for block in found for record in block.records() for one in transactions.effect_of(record, "").changes]
+    steps = [(path.decode(), max(size, 0), *rest) for block in found for _, _, path, size, *rest in block.steps() if path]
+    assert steps == [(c.path, len(c.data), c.version * c.creates, c.owner > 0) for c in changes if c.kind != transactions.SET_ACL]
+
+
+def test_what_came_later_stays_or_goes_and_changed_data_and_acls_are_back(server: Machine) -> None:
+    with client(server) as app:
+        app.create("/limits", b"10", acl=[OWNER])
+        app.create("/limits/old", b"1")
+        then = tree(server)
+        app.set("/limits", b"99")
+        app.set_acls("/limits", OPEN_ACL_UNSAFE)
+        app.create("/limits/new/deep", b"2", makepath=True)
+        app.create("/limits/held/lock", b"", ephemeral=True, makepath=True)
+        restore_path.write(living(server), compare(server, then, "/limits"), print)
+        assert app.get("/limits")[0] == b"10" and app.get_acls("/limits")[0] == [OWNER]
+        assert app.exists("/limits/new/deep")
+        plan = compare(server, then, "/limits", delete_newer=True)
+        assert plan.keep == ("/limits/held",), "a client's session needs it"
+        restore_path.write(living(server), plan, print)
+        assert sorted(app.get_children("/limits")) == ["held", "old"]
+
+
+@pytest.mark.parametrize("again", ["changed", "created anew", "deleted"])
+def test_a_client_that_is_faster_wins_and_nothing_is_written(server: Machine, again: str) -> None:
+    top = f"/race-{again.replace(' ', '-')}"
+    with client(server) as app:
+        app.create(f"{top}/a", b"old", makepath=True)
+        app.create(f"{top}/b", b"old")
+        then = tree(server)
+        app.delete(f"{top}/a")
+        app.delete(f"{top}/b")
+        app.create(f"{top}/b", b"new")
+        app.set_acls(top, [OWNER])
+        plan = compare(server, then, top)
+        assert [change.path for change in plan.changes] == [f"{top}/b", f"{top}/a"]
+        if again != "changed":
+            app.delete(f"{top}/b")
+        if again == "created anew":  # the version is the same as before
+            app.create(f"{top}/b", b"newest")
+        if again == "changed":
+            app.set(f"{top}/b", b"newest")
+        before = tree(server)
+        with pytest.raises(Stale, match=f"{top}/b was changed by a client meanwhile: nothing was done"):
+            restore_path.write(living(server), plan, print)
+        assert lasting(tree(server), "") == lasting(before, ""), "ACLs and data are those of the clients"
+
+
+def test_a_transaction_checks_by_itself_what_a_client_does_at_the_last_moment(server: Machine) -> None:
+    with client(server) as app:
+        app.create("/last/a", b"old", makepath=True)
+        then = tree(server)["/last/a"]
+        app.set("/last/a", b"new")
+        now = tree(server)["/last/a"]
+        app.set("/last/a", b"newest")
+        changes = [Change("/last/b", then, None), Change("/last/a", then, now)]
+        with living(server).open() as session, pytest.raises(Stale, match="/last/a was changed by a client"):
+            subtree.commit(session, changes)
+        assert app.get_children("/last") == ["a"] and app.get("/last/a")[0] == b"newest"
+
+
+def test_no_number_is_drawn_twice_not_even_while_the_command_is_interrupted(server: Machine) -> None:
+    def end() -> None:
+        raise Ended(2)
+
+    with client(server) as app:
+        for _ in range(25):
+            app.delete(app.create("/drawn/n-", ephemeral=True, sequence=True, makepath=True))
+        app.set("/drawn", b"version 1")
+        then = tree(server)
+        app.delete("/drawn")
+        said = " ".join(restore_path.consequences(compare(server, then, "/drawn")))
+        assert "begin again at 0" in said and "50 more writes" in said
+        for _ in range(2):
+            with pytest.raises(Ended) as ended, progress.kept(end):
+                restore_path.write(living(server, SMALL), compare(server, then, "/drawn"), print)
+            assert "may not create children of /drawn yet" in ended.value.left
+            with pytest.raises(NoAuthError):
+                app.create("/drawn/n-", sequence=True)
+        restore_path.write(living(server, SMALL), compare(server, then, "/drawn"), print)
+        assert compare(server, then, "/drawn").empty and not app.get_children("/drawn")
+        assert app.create("/drawn/n-", sequence=True) == "/drawn/n-0000000025"
+
+
+def test_a_parent_with_a_long_path_counts_in_requests_that_the_server_takes(server: Machine) -> None:
+    path = "/" + "long" * 200
+    then = {path: Znode(b"", ANYBODY, Stat(0, 0, 0, 0, 0, 1500, 0, 0, 0))}
+    restore_path.write(living(server), compare(server, then, path), print)
+    with client(server) as app:
+        assert app.create(f"{path}/n-", sequence=True) == f"{path}/n-0000001500"
+
+
+def test_a_former_state_comes_back_if_its_quota_allows_it(server: Machine) -> None:
+    with client(server) as app:
+        app.create("/full/old", makepath=True)
+        app.create("/zookeeper/quota/full/zookeeper_limits", b"count=-1,bytes=-1=;countHardLimit=2", makepath=True)
+        app.create("/zookeeper/quota/full/zookeeper_stats", b"count=0,bytes=0")
+        then = tree(server)
+        app.delete("/full/old")
+        app.create("/full/new")
+        with pytest.raises(ZkbootError, match="/full/old, because a hard quota is exceeded: nothing was done; raise the quota"):
+            restore_path.write(living(server), compare(server, then, "/full"), print)
+        restore_path.write(living(server), compare(server, then, "/full", delete_newer=True), print)
+        assert app.get_children("/full") == ["old"]
+
+
+def test_a_refusal_that_lasts_names_its_cause(server: Machine) -> None:
+    plain = Znode(b"", ANYBODY, Stat(0, 0, 0, 0, 0, 0, 0, 0, 0))
+    cases = {
+        "/taken": (plain, "stop the client with session 0x"),
+        "/taken/below": (plain, "stop the client that owns"),
+        "/large": (plain._replace(data=bytes(1 << 20)), "set zookeeper.jute_maxbuffer"),
+        "/scheme": (plain._replace(acl=(Acl(31, "ldap", "app"),)), "add its authProvider"),
+    }
+    with client(server) as app:
+        app.create("/taken", ephemeral=True)
+        for path, (znode, next_step) in cases.items():
+            with pytest.raises(ZkbootError, match=f"nothing was done; {next_step}"):
+                restore_path.write(living(server), compare(server, {path: znode}, path), print)
+
+
+def test_the_answer_names_a_znode_that_did_not_exist(server: Machine) -> None:
+    with pytest.raises(Refused, match=r"/nothing did not exist as of 1970-01-01T00:00:00Z \(transaction 0x7\): nothing was done"):
+        compare(server, {}, "/nothing")
+
+
+@pytest.mark.parametrize("path", ["", "configs", "/a//b", "/a/../zookeeper", "/a\n", "/zookeeper/quota", "/zkboot", "/zkboot/"])
+def test_other_paths_are_refused(path: str) -> None:
+    with pytest.raises(UsageError):
+        checked(path)
+
+
+def test_a_path_may_end_with_a_slash() -> None:
+    assert [checked(path) for path in ("/", "/configs/", "/zkbootstrap/a b")] == ["/", "/configs", "/zkbootstrap/a b"]
+
+
+def test_a_transaction_that_the_bucket_does_not_have_yet_is_named() -> None:
+    assert "after 0x100000005 yet" in moment.not_yet(0x100000009, 0x100000005)
+    assert not moment.not_yet(0x100000006, 0x100000005) and not moment.not_yet(None, 5)

@@ -1,0 +1,272 @@
+"""Members of real servers join, leave and change their role by compare-and-set.
+
+Every call ends in time, even without a quorum.
+"""
+
+import signal
+import socket
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import pytest
+from kazoo.client import KazooClient
+from kazoo.exceptions import NoAuthError
+from kazoo.security import make_digest_acl
+
+from tests.lab import processes
+from tests.lab.servers import DEADLINE, IDENTITY, PASSWORD, Machine, machines, wait_for
+from zkboot.errors import Stale, UnknownFact, ZkbootError
+from zkboot.model import Change, Configuration, Identity, Mode, Role, Server
+from zkboot.world import View
+from zkboot.zookeeper import membership
+from zkboot.zookeeper.server import NodeServer
+
+PATIENCE = 3  # seconds; long enough for answers on a busy machine, but a call without an answer also takes so long
+
+
+def version(machine: Machine) -> int:
+    return machine.server.view(machine.address).configuration.version
+
+
+@contextmanager
+def frozen(*some: Machine) -> Iterator[None]:
+    pids = [processes.pid_of(m.root / "run/zookeeper.pid") for m in some]
+    try:
+        processes.freeze(pids)
+        yield
+    finally:
+        processes.send(pids, signal.SIGCONT)
+
+
+@contextmanager
+def in_time(machine: Machine) -> Iterator[None]:
+    """Check that the block ends within twice the client's timeout, plus time for a slow machine, and leaves no thread behind."""
+    started, threads = time.monotonic(), set(threading.enumerate())
+    yield
+    assert time.monotonic() - started < 2 * machine.settings.timing.client_timeout + 30
+    wait_for("the threads of the call to end", lambda: not set(threading.enumerate()) - threads)
+
+
+def reconfigure_when_in_step(machine: Machine, change: Change, through: Machine | None = None) -> Configuration:
+    """Change the members. Try again while the change is refused or no server serves, as the next turns do."""
+
+    def ask() -> Configuration | None:
+        try:
+            return machine.server.reconfigure((through or machine).address, PASSWORD, change)
+        except (Stale, UnknownFact):
+            return None
+
+    return wait_for("the reconfiguration", ask)
+
+
+def test_a_server_with_all_the_connections_that_it_takes_from_this_machine_still_tells_its_mode(tmp_path: Path) -> None:
+    with machines(tmp_path, 1, max_client_cnxns=3) as (one,), ExitStack() as held:
+        one.create()
+
+        def connect() -> socket.socket:
+            return held.enter_context(socket.create_connection((one.address, 2181), DEADLINE))
+
+        def refused() -> bool:
+            """Return whether the server refuses a connection from the clients' address.
+
+            It does not read the request, and the connection may break at once.
+            """
+            try:
+                asking = connect()
+                asking.sendall(b"srvr")
+                return asking.recv(1) == b""
+            except ConnectionError:
+                return True
+
+        for _ in range(3):
+            connect()
+        one.wait("it to be full", refused)
+        assert one.mode() is Mode.LEADER
+
+
+def test_no_acl_hides_the_members(tmp_path: Path) -> None:
+    """Hardening guides limit the ACL of every znode."""
+    with machines(tmp_path, 1) as (one,):
+        one.create()
+        one.server.prove(one.address, PASSWORD, IDENTITY)
+        before = NodeServer(one.settings, password=lambda: pytest.fail("no ACL needs the password yet")).view(one.address)
+        with membership.session(one.address, 2181, DEADLINE, PASSWORD) as admin:
+            for path in ("/", "/zookeeper/config", "/zkboot"):
+                admin.client.set_acls(path, [make_digest_acl("admin", "example", all=True)])
+        with pytest.raises(ZkbootError, match="an ACL forbids reading /zookeeper/config"):
+            one.server.view(one.address)
+        server = NodeServer(one.settings, password=lambda: PASSWORD)
+        assert server.view(one.address) == before
+        server.confirm(one.address, IDENTITY)
+
+
+def test_an_ensemble_in_use_does_not_begin_to_hide_its_members(tmp_path: Path) -> None:
+    """A Curator that has taken their addresses would not learn the next ones."""
+    with machines(tmp_path, 1) as (one,):
+        one.create()
+        with membership.session(one.address, 2181, DEADLINE) as anybody:
+            anybody.client.create("/in-use")
+            membership.prove(one.address, 2181, DEADLINE, PASSWORD, IDENTITY, member="CN=member,O=zk")
+            assert one.address.encode() in anybody.client.get("/zookeeper/config")[0]
+
+
+def test_no_request_waits_for_a_server_that_has_stopped(tmp_path: Path) -> None:
+    with machines(tmp_path, 1) as (one,):
+        one.create()
+        with membership.session(one.address, 2181, DEADLINE) as opened:
+            one.server.stop()
+            wait_for("the client to notice", lambda: not opened.client.connected)
+            with pytest.raises(UnknownFact, match="its server has stopped"):
+                opened.view()
+
+
+def test_no_session_waits_for_a_server_that_stops_meanwhile() -> None:
+    listener = socket.create_server(("127.0.0.1", 0))
+
+    def stop_after_one_connection() -> None:
+        with listener:
+            listener.accept()[0].close()
+
+    threading.Thread(target=stop_after_one_connection).start()
+    with pytest.raises(UnknownFact, match="its server has stopped"):
+        membership.view(*listener.getsockname(), DEADLINE)
+
+
+def test_an_ensemble_grows_changes_roles_and_shrinks(tmp_path: Path) -> None:
+    with machines(tmp_path, 3, client_timeout=PATIENCE) as (one, two, three):
+        one.create()
+        assert one.server.view(one.address).identity is None
+        one.server.prove(one.address, PASSWORD, IDENTITY)
+        assert one.server.view(one.address).identity == IDENTITY
+        created = version(one)
+
+        two.follow(one.server.view(one.address).configuration)
+        assert two.server.ask(frozenset({two.address}))[two.address].mode is Mode.FOLLOWER
+        assert one.server.view(two.address).configuration.server(2) is None
+
+        with pytest.raises(Stale, match="has changed meanwhile"):
+            one.server.reconfigure(one.address, PASSWORD, Change((two.line(),), (), created - 1))
+        with pytest.raises(Stale, match="too few of the new voters"):
+            missing = tuple(Server(n, f"127.0.0.{n}") for n in (8, 9))
+            one.server.reconfigure(one.address, PASSWORD, Change(missing, (), created))
+        with pytest.raises(ZkbootError, match="refuses the super password"):
+            one.server.reconfigure(one.address, "wrong", Change((two.line(),), (), created))
+        assert one.server.view(one.address).configuration.version == created
+
+        after = one.server.reconfigure(one.address, PASSWORD, Change((two.line(),), (), created))
+        assert [s.id for s in after.voters] == [1, 2] and after.version > created
+
+        after = three.join(one, role=Role.OBSERVER)
+        assert [s.id for s in after.voters] == [1, 2] and [s.id for s in after.observers] == [3]
+        three.wait_for(Mode.OBSERVER)
+
+        two.kill()
+        promote = Change((three.line(),), (), after.version)
+        with pytest.raises(UnknownFact):
+            one.server.view(two.address)
+        wait_for("one to be without a quorum", lambda: one.mode() is Mode.NONE)
+        with in_time(one), pytest.raises(UnknownFact):
+            one.server.reconfigure(one.address, PASSWORD, promote)
+
+        two.start()
+        after = reconfigure_when_in_step(one, promote)
+        assert [s.id for s in after.voters] == [1, 2, 3]
+        demoted = reconfigure_when_in_step(one, Change((three.line(Role.OBSERVER),), (), after.version))
+        assert [s.id for s in demoted.voters] == [1, 2] and [s.id for s in demoted.observers] == [3]
+
+
+def test_beside_a_single_voter_an_observer_cannot_be_promoted_until_it_has_left(tmp_path: Path) -> None:
+    with machines(tmp_path, 2, client_timeout=PATIENCE) as (one, two):
+        one.create()
+        after = two.join(one, role=Role.OBSERVER)
+        two.wait_for(Mode.OBSERVER)
+        with pytest.raises(Stale, match="observers do not count"):
+            one.server.reconfigure(one.address, PASSWORD, Change((two.line(),), (), after.version))
+        without = one.server.reconfigure(one.address, PASSWORD, Change((), (2,), after.version))
+        both = reconfigure_when_in_step(one, Change((two.line(),), (), without.version))
+        assert [s.id for s in both.voters] == [1, 2]
+
+
+def test_the_leaders_own_removal_and_a_role_changed_through_its_own_server_are_seen_to_have_happened(tmp_path: Path) -> None:
+    with machines(tmp_path, 3, client_timeout=PATIENCE) as (one, two, three):
+        one.create()
+        two.join(one)
+        after = three.join(one)
+        through_itself = two.server.reconfigure(two.address, PASSWORD, Change((two.line(Role.OBSERVER),), (), after.version))
+        assert [s.id for s in through_itself.observers] == [2]
+        back = one.server.reconfigure(one.address, PASSWORD, Change((two.line(),), (), through_itself.version))
+        assert len(back.voters) == 3
+        without = reconfigure_when_in_step(one, Change((), (1,), back.version), through=three)
+        assert [s.id for s in without.voters] == [2, 3]
+
+
+def test_answers_count_followers_that_vote(tmp_path: Path) -> None:
+    with machines(tmp_path, 3, client_timeout=PATIENCE) as (one, two, three):
+        one.create()
+        two.join(one)
+        three.follow(one.server.view(one.address).configuration)
+        addresses = frozenset({one.address, two.address, three.address, "127.0.0.99"})
+        peers = one.server.ask(addresses)
+        assert peers.keys() == addresses and peers["127.0.0.99"] is None
+        # A new voter first has to follow the leader again.
+        leader = wait_for("two to be in step", lambda: (p := one.server.ask(addresses)[one.address]) and p.synced_followers and p)
+        assert (leader.mode, leader.synced_followers, leader.quorum_size) == (Mode.LEADER, 1, 2)
+        assert leader.zxid >> 32 == 1
+        with frozen(two):
+            with in_time(one):
+                assert one.server.ask(addresses)[two.address] is None
+            with in_time(one), pytest.raises(UnknownFact):
+                one.server.view(two.address)
+        one.wait_for(Mode.LEADER, Mode.FOLLOWER)
+        two.wait_for(Mode.LEADER, Mode.FOLLOWER)
+
+
+def test_a_leader_whose_followers_are_frozen_proves_nothing(tmp_path: Path) -> None:
+    with machines(tmp_path, 2, client_timeout=PATIENCE, sync_limit=300) as (one, two):
+        one.create()
+        two.join(one)
+        one.server.prove(one.address, PASSWORD, IDENTITY)
+        with frozen(two):
+            assert one.mode() is Mode.LEADER
+            for call in (
+                lambda: one.server.prove(one.address, PASSWORD, IDENTITY),
+                lambda: one.server.confirm(one.address, IDENTITY),
+                lambda: one.server.reconfigure(one.address, PASSWORD, Change((), (2,), 1)),
+            ):
+                with in_time(one), pytest.raises(UnknownFact):
+                    call()
+
+
+def test_a_leader_confirms_whose_ensemble_it_leads_to_who_has_no_password(tmp_path: Path) -> None:
+    with machines(tmp_path, 1) as (one,):
+        one.create()
+        with pytest.raises(Stale, match="is of no cluster, not of"):
+            one.server.confirm(one.address, IDENTITY)
+        one.server.prove(one.address, PASSWORD, IDENTITY)
+        one.server.confirm(one.address, IDENTITY)
+        with pytest.raises(Stale, match="looking again"):
+            one.server.confirm(one.address, IDENTITY._replace(generation=2))
+
+
+def test_the_identity_is_world_readable_and_the_super_users_to_write_and_never_goes_back(tmp_path: Path) -> None:
+    with machines(tmp_path, 1) as (one,):
+        one.create()
+        one.server.prove(one.address, PASSWORD, IDENTITY)
+        newer = IDENTITY._replace(generation=2)
+        one.server.prove(one.address, PASSWORD, newer)
+        one.server.prove(one.address, PASSWORD, newer)
+        assert one.server.view(one.address) == View(one.server.view(one.address).configuration, newer)
+        with pytest.raises(Stale, match="generation 2"):
+            one.server.prove(one.address, PASSWORD, IDENTITY)
+        with pytest.raises(ZkbootError, match=r"c0ffee.*another"):
+            one.server.prove(one.address, PASSWORD, Identity("another", 9))
+        anyone = KazooClient(f"{one.address}:2181")
+        anyone.start(DEADLINE)
+        assert b"c0ffee" in anyone.get("/zkboot")[0]
+        with pytest.raises(NoAuthError):
+            anyone.set("/zkboot", b"")
+        anyone.stop()
+        anyone.close()

@@ -1,0 +1,55 @@
+"""Clients that connect as the manual says."""
+
+import os
+import re
+import subprocess
+from pathlib import Path
+
+from kazoo.exceptions import KazooException
+from kazoo.handlers.threading import KazooTimeoutError
+
+from tests.lab import ensemble
+from tests.lab.group import Group
+from tests.lab.laptop import CLUSTER
+from tests.lab.settings import zookeeper_home
+from tests.lab.story import LONG
+
+PASSWORD = "of-the-stores"
+
+
+def secret(zk: Group, name: str) -> str:
+    return zk.region.client("ssm").get_parameter(Name=f"/zkboot/{CLUSTER}/{name}", WithDecryption=True)["Parameter"]["Value"]
+
+
+def fetched(zk: Group, name: str) -> dict[str, object]:
+    """The options of a client with the file that is in this parameter now."""
+    text = secret(zk, name)
+    (file := zk.region.path / f"{hash(text)}.pem").write_text(text)
+    return {"use_ssl": True, "ca": str(file), "certfile": str(file), "keyfile": str(file)}
+
+
+def gets_in(zk: Group, options: dict[str, object]) -> bool:
+    try:
+        with ensemble.client(zk.living[0].address, 3, **options) as client:
+            return bool(client.exists("/"))
+    except (KazooException, KazooTimeoutError):
+        return False
+
+
+def in_java(zk: Group, options: dict[str, object], *lines: str) -> str:
+    """The output of ZooKeeper's own client, with the flags that docs/clients.md names."""
+    flags = ["client.secure=true", "clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty"]
+    for store in ("keyStore", "trustStore"):
+        flags += [f"ssl.{store}.location={options.get(store) or options['certfile']}"]
+        flags += [f"ssl.{store}.password={PASSWORD}"] * (store in options)
+    java = ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{zookeeper_home()}/lib/*", *(f"-Dzookeeper.{flag}" for flag in flags)]
+    asked, typed = [*java, "org.apache.zookeeper.ZooKeeperMain", "-server", zk.living[0].address], "\n".join([*lines, "quit\n"])
+    ended = subprocess.run(asked, input=typed, capture_output=True, text=True, timeout=LONG, check=False)
+    return ended.stdout + ended.stderr
+
+
+def as_in_the_manual(page: str, holding: str, folder: Path) -> None:
+    """Run the block of commands that has this text."""
+    blocks = re.findall(r"(?:^    .*\n)+", (Path(__file__).parents[3] / "docs" / page).read_text(), re.MULTILINE)
+    (block,) = (block for block in blocks if holding in block)
+    subprocess.run(["sh", "-ec", block], cwd=folder, env=os.environ | {"STORE_PASSWORD": PASSWORD}, check=True, timeout=LONG)

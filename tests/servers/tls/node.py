@@ -1,0 +1,60 @@
+"""A node with TLS, and its parameters in memory."""
+
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+from cryptography import x509
+
+from zkboot.errors import UnknownFact
+from zkboot.model import Me, Scope
+from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
+from zkboot.tls.node import NodeTls
+
+DAY = 86_400
+NOW = 1_800_000_000.0
+
+
+class Ssm:
+    """The parameters by name. While SSM is away, every call fails."""
+
+    def __init__(self) -> None:
+        self.held: dict[str, str] = {}
+        self.away = False
+
+    def secret(self, name: str) -> str | None:
+        if self.away:
+            raise UnknownFact("ssm:GetParameter: no answer")
+        return self.held.get(name)
+
+    def list(self, prefix: str) -> tuple[()]:
+        return ()
+
+    def create_secret(self, name: str, value: str) -> bool:
+        return self.held.setdefault(name, value) == value
+
+
+class Machine:
+    """One node with its files and its clock."""
+
+    def __init__(self, root: Path, ssm: Ssm, address: str, cluster: str = "orders", **zookeeper: Any) -> None:
+        self.time = NOW
+        self.conf = root / address
+        node = Node(conf_dir=str(self.conf))
+        settings = Settings(cluster, Aws("bucket"), node, zookeeper=Zookeeper(tls="on", **zookeeper))
+        scope = Scope("123456789012", "eu-west-1", "vpc-1", "zk")
+        metadata = SimpleNamespace(me=lambda: Me(f"i-{address}", address, "eu-west-1a", scope))
+        clock: Any = SimpleNamespace(now=lambda: self.time)
+        self.tls = NodeTls(settings, ssm, metadata, clock)  # type: ignore[arg-type]
+
+    def file(self, name: str) -> str:
+        return (self.conf / "tls" / name).read_text()
+
+    @property
+    def certificate(self) -> x509.Certificate:
+        return x509.load_pem_x509_certificate(self.file("node.pem").encode())
+
+    @property
+    def days(self) -> float:
+        """The days until the certificate expires."""
+        return (self.certificate.not_valid_after_utc.timestamp() - self.time) / DAY

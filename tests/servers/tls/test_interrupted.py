@@ -1,0 +1,82 @@
+"""A node stops while it writes its certificate files, and an operator's renewal stops between its two parameters."""
+
+from itertools import count
+from pathlib import Path
+
+import pytest
+
+from tests.servers.tls.node import DAY, NOW, Machine, Ssm
+from zkboot import files
+from zkboot.model import Level
+from zkboot.operator.renewal import KNOWN, next_step
+from zkboot.tls import parameters
+from zkboot.tls.parameters import Authorities
+
+FILES = 4  # everybody.pem, members.pem, node.pem, held.json
+
+
+class Stopped(Exception):
+    pass
+
+
+def stopped(node: Machine, level: Level | None, after: int) -> bool:
+    """Let the node prepare its files, and stop it once it has written so many. Returns False if it did not write more."""
+    left, write = iter(range(after)), files.write
+
+    def write_or_stop(path: str, text: str) -> None:
+        if next(left, None) is None:
+            raise Stopped
+        write(path, text)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(files, "write", write_or_stop)
+        try:
+            node.tls.prepare(level)
+        except Stopped:
+            return True
+    return False
+
+
+def trusts_itself(node: Machine) -> bool:
+    """Return whether the node trusts the CA of its own certificate. Otherwise its server could not connect to itself."""
+    *_, signer = parameters.BLOCK.finditer(node.file("node.pem"))
+    return signer.group() in node.file("members.pem")
+
+
+def test_a_first_start_goes_on_wherever_it_was_stopped(tmp_path: Path) -> None:
+    ssm = Ssm()
+    for written in count():
+        node = Machine(tmp_path, ssm, f"10.0.0.{written}")
+        if not stopped(node, Level.ALONE, written):
+            break
+        assert node.tls.prepare(Level.ALONE) == "" and trusts_itself(node) and node.tls.level() is Level.ALONE
+    assert written == FILES
+
+
+def test_a_new_authority_is_never_used_before_it_is_trusted(tmp_path: Path) -> None:
+    """The node was off while the CA was new, so it learns to trust it and gets a certificate of it at once."""
+    first, second = (parameters.new("orders", at) for at in (NOW, NOW + DAY))
+    for written in count():
+        ssm = Ssm()
+        ssm.held["/zkboot/orders/ca"] = parameters.to_text(first)
+        node = Machine(tmp_path, ssm, f"10.0.0.{written}")
+        node.tls.prepare(Level.ALONE)
+        ssm.held["/zkboot/orders/ca"] = parameters.to_text(Authorities(first.known + second.known))
+        node.time += 40 * DAY
+        ended = not stopped(node, None, written)
+        assert trusts_itself(node)
+        assert node.tls.prepare(None) == "" and trusts_itself(node) and node.days == 30
+        assert second.known[0].pem in node.file("node.pem")
+        if ended:
+            break
+    assert written == FILES
+
+
+def test_a_renewal_that_has_written_only_the_authorities_goes_on() -> None:
+    """All CAs are lost, and the command is stopped before it writes the file for clients. Typed again, it writes it."""
+    old = parameters.client_file(parameters.new("orders", NOW), NOW)
+    text = next_step("orders", None, old, NOW).authorities
+    assert text is not None
+    known = parameters.of_text(text, "orders", "ca")
+    step = next_step("orders", known, old, NOW + KNOWN)
+    assert step.authorities is None and step.client is not None and known.known[1].pem in step.client

@@ -1,0 +1,160 @@
+"""A node's certificate. It is made from the CAs in SSM, renewed in time, and kept while SSM is away."""
+
+import json
+import ssl
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from cryptography import x509
+
+from tests.servers.tls.node import DAY, NOW, Machine, Ssm
+from zkboot.errors import UnknownFact
+from zkboot.loop.observe import learn
+from zkboot.model import Configuration, Level, Server
+from zkboot.tls import authority, parameters
+from zkboot.zookeeper import configuration, tls_folder
+
+
+@pytest.fixture
+def ssm() -> Ssm:
+    return Ssm()
+
+
+@pytest.fixture
+def node(tmp_path: Path, ssm: Ssm) -> Iterator[Machine]:
+    made = Machine(tmp_path, ssm, "10.0.0.1", tls_names=("zk.example.com",))
+    made.tls.prepare(Level.ALONE)
+    yield made
+
+
+def test_it_names_the_node_and_is_the_servers_alone_to_read(node: Machine) -> None:
+    names = node.certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    assert [str(name.value) for name in names] == [
+        "10.0.0.1",
+        "127.0.0.1",
+        "localhost",
+        "*.elb.eu-west-1.amazonaws.com",
+        "zk.example.com",
+    ]
+    assert node.days == 30 and node.certificate.not_valid_before_utc.timestamp() == NOW - 3600, "another's clock may be behind"
+    assert {path.stat().st_mode & 0o777 for path in (node.conf / "tls").iterdir()} == {0o600}
+
+
+def test_the_authorities_keys_are_in_the_parameter_alone(node: Machine, ssm: Ssm, tmp_path: Path) -> None:
+    keys = [block for block in parameters.BLOCK.finditer(ssm.held["/zkboot/orders/ca"]) if block[1] == "PRIVATE KEY"]
+    written = "".join(path.read_text() for path in tmp_path.rglob("*") if path.is_file())
+    assert len(keys) == 2 and not any(key.group().strip() in written for key in keys)
+    assert len(ssm.held["/zkboot/orders/ca"]) * 2 < 4096, "with a successor it still fits into a parameter"
+
+
+def test_another_node_is_of_the_same_authority(node: Machine, ssm: Ssm, tmp_path: Path) -> None:
+    other = Machine(tmp_path, ssm, "10.0.0.2")
+    other.tls.prepare(Level.ALONE)
+    assert other.file("members.pem") == node.file("members.pem") and other.certificate != node.certificate
+
+
+def test_a_client_reads_one_file(node: Machine, ssm: Ssm, tmp_path: Path) -> None:
+    path = tmp_path / "client.pem"
+    path.write_text(ssm.held["/zkboot/orders/client"])
+    context = ssl.create_default_context(cafile=path)
+    context.load_cert_chain(path)
+    client = x509.load_pem_x509_certificate(path.read_bytes())
+    assert client.subject.rfc4514_string() == "CN=client,O=orders"
+    assert client.issuer.rfc4514_string() == "CN=clients,O=orders", "and no member is"
+
+
+def test_it_is_renewed_at_half_its_life(node: Machine) -> None:
+    first = node.certificate
+    node.time += 14 * DAY
+    assert node.tls.prepare(None) == "" and node.certificate == first
+    node.time += 2 * DAY
+    assert node.tls.prepare(None) == "" and node.days == 30
+
+
+def test_half_its_life_is_left_without_ssm(node: Machine, ssm: Ssm) -> None:
+    ssm.away = True
+    node.time += 29 * DAY
+    assert "the present certificate stays in use, because of this error: ssm:GetParameter" in node.tls.prepare(None)
+    assert "stays in use" in node.tls.prepare(Level.ALONE), "a reboot starts"
+    node.time += 2 * DAY
+    with pytest.raises(UnknownFact, match="has expired, and there is no new one: ssm:GetParameter"):
+        node.tls.prepare(None)
+    ssm.away = False
+    assert node.tls.prepare(None) == "" and node.days == 30
+
+
+def test_without_ssm_a_first_start_waits(ssm: Ssm, tmp_path: Path) -> None:
+    ssm.away = True
+    with pytest.raises(UnknownFact, match="no answer"):
+        Machine(tmp_path, ssm, "10.0.0.1").tls.prepare(Level.ALONE)
+
+
+def test_a_new_node_that_stopped_before_its_first_start_connects_with_the_members_level(ssm: Ssm, tmp_path: Path) -> None:
+    """Its disk is built, so zoo.cfg names the configuration already. With `required`, no member answers in plain text."""
+    node = Machine(tmp_path, ssm, "10.0.0.2")
+    node.tls._of_newcomer = lambda: Level.ALONE  # type: ignore[method-assign]
+    node.conf.mkdir()
+    configuration.write(str(node.conf), Configuration(1, (Server(1, "10.0.0.1"),)))
+    assert node.tls.to_connect()["use_ssl"]
+    (node.conf / "zoo.cfg").write_text("dataDir=/var/lib/zookeeper/data\n")
+    assert node.tls.to_connect() == {}, "this server was started, and never with TLS"
+
+
+def test_a_level_outlives_a_start_that_knows_no_record(node: Machine) -> None:
+    node.tls.prepare(None)
+    assert json.loads(node.file("held.json"))["level"] == Level.ALONE
+    node.tls.prepare(Level.PLAIN)
+    held = tls_folder.read(str(node.conf))
+    assert held is not None and held.level is Level.PLAIN and node.tls.to_connect() == {}
+
+
+@pytest.mark.parametrize(
+    ("value", "says"),
+    [
+        ("a password", "does not hold zkboot's CAs: it has 0 PEM blocks"),
+        ("other", "holds the CAs of cluster other, not of orders"),
+        ("half", "holds no CA for clients"),
+        ("swapped", "does not belong to the key before it"),
+        (None, "the parameter /zkboot/orders/ca is missing, which has the CAs"),
+    ],
+)
+def test_a_parameter_that_is_wrong_is_told_and_nothing_changes(node: Machine, ssm: Ssm, value: str | None, says: str) -> None:
+    before, name = node.file("node.pem"), "/zkboot/orders/ca"
+    blocks = [block.group() for block in parameters.BLOCK.finditer(ssm.held[name])]
+    wrong = {
+        "other": parameters.to_text(parameters.new("other", NOW)),
+        "half": "".join(blocks[:2]),
+        "swapped": "".join((blocks[0], blocks[3], blocks[2], blocks[1])),
+    }
+    if value is None:
+        del ssm.held[name]
+    else:
+        ssm.held[name] = wrong.get(value, value)
+    assert says in node.tls.prepare(None) and node.file("node.pem") == before
+
+
+def test_an_operator_is_told_in_time_that_the_authorities_end(node: Machine, ssm: Ssm) -> None:
+    """The renewal of the CAs takes 60 days. Then the figure and its alarm tell it, too."""
+    seen = {}
+    for left in (100, 70, 0):
+        node.time = NOW + (authority.AUTHORITY_DAYS - left) * DAY
+        seen[left] = str(learn(lambda: node.tls.prepare(None))), tls_folder.days(str(node.conf), node.time)
+    assert seen[100] == ("", 30.0)
+    assert seen[70] == ("; WARNING: the CAs expire on 2037-01-12: run `zkboot authority renew`", 10.0)
+    assert "if this node's clock is right (chronyc tracking), run `zkboot authority renew`" in seen[0][0]
+
+
+def test_a_new_authority_is_trusted_first_then_used_then_the_old_one_forgotten(node: Machine, ssm: Ssm) -> None:
+    old, new = (parameters.new("orders", at) for at in (NOW, NOW + DAY))
+    ssm.held["/zkboot/orders/ca"] = parameters.to_text(parameters.Authorities(old.known + new.known))
+    node.time = NOW + DAY
+    seen = []
+    for _ in range(66):
+        node.tls.prepare(None)
+        trusts = [authority.pem in node.file("members.pem") for authority in (old.known[0], new.known[0])]
+        shows = next(i for i, a in enumerate((old, new)) if a.known[0].pem in node.file("node.pem"))
+        if seen[-1:] != [(trusts, shows)]:
+            seen.append((trusts, shows))
+        node.time += DAY
+    assert seen == [([True, True], 0), ([True, True], 1), ([False, True], 1)]

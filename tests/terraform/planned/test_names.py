@@ -1,0 +1,57 @@
+"""No member leaves in a planned change while a DNS record leads to it."""
+
+import pytest
+
+from tests.terraform.planned.stack import Stack, stack
+from zkboot.loop.memory import Notes
+
+
+def never_name_one_that_is_away(zk: Stack) -> None:
+    def check() -> None:
+        running = {node.address for node in zk.sim.living() if node.process()}
+        if away := zk.hosted.addresses - running:
+            zk.sim.ledger.broken(f"DNS leads to {away}, where no server runs")
+
+    zk.watch = check
+
+
+def failures(zk: Stack) -> set[str]:
+    return {failure for node in zk.sim.living() if (failure := Notes(node.world).state.get("dns_failure")) is not None}
+
+
+def test_the_records_change_before_a_member_leaves() -> None:
+    with stack(1, dns=True) as zk:
+        zk.scale(5)
+        never_name_one_that_is_away(zk)
+        zk.scale(3)
+        zk.begin_refresh()
+        zk.settle()
+        assert zk.hosted.addresses == {one.address for one in zk.voters()}
+        assert failures(zk) == {""}
+
+
+@pytest.mark.parametrize("what", [pytest.param("read", marks=pytest.mark.long), "write"])
+def test_a_refresh_keeps_the_named_members_while_route_53_refuses(what: str) -> None:
+    with stack(1, dns=True) as zk:
+        zk.scale(3)
+        old = zk.voters()
+        never_name_one_that_is_away(zk)
+        zk.rebalances, zk.hosted.refuses = False, {what}
+        zk.begin_refresh()
+        zk.directed.wait(lambda: {one.lifecycle for one in old} == {"Terminating:Wait"}, "all are terminating", 600)
+        zk.sim.run(120.0)
+        assert zk.hosted.addresses == {one.address for one in old} and not zk.sim.ledger.found
+        assert len(zk.voters()) == 6, "the successors vote, although the leader itself waits"
+        assert failures(zk) == {f"Route 53 refuses to {what}"}
+        zk.hosted.refuses = set()
+        zk.settle()
+        assert zk.hosted.addresses == {one.address for one in zk.voters()}
+        assert failures(zk) == {""}
+
+
+def test_a_group_shrinks_to_zero_without_route_53() -> None:
+    with stack(1, dns=True) as zk:
+        zk.scale(3)
+        zk.hosted.refuses = {"read", "write"}
+        zk.scale(0)
+        assert not zk.sim.living()

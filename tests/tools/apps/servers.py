@@ -1,0 +1,181 @@
+"""Kafka, Solr and ClickHouse. Each stores numbered items in `orders`, and must keep every item that it has acknowledged."""
+
+import itertools
+import json
+import shutil
+from abc import abstractmethod
+from collections.abc import Iterator
+from contextlib import closing
+from http.client import HTTPConnection, HTTPException
+from string import Template
+from typing import Any
+
+from tests.tools.apps.program import SOURCES, Failed, Place, Program, ask, free_port
+
+ORDERS = "orders"
+
+
+class Store(Program):
+    """Its tables, topics or collections are in ZooKeeper, and their items on its own disk."""
+
+    def __init__(self, place: Place) -> None:
+        super().__init__(place)
+        self.ports = [free_port() for _ in range(3)]
+        self._numbers = map(str, itertools.count())
+        self._acknowledged: set[str] = set()
+        self._created = False
+
+    @abstractmethod
+    def create(self, table: str) -> None: ...
+
+    @abstractmethod
+    def put(self, table: str, item: str) -> None: ...
+
+    @abstractmethod
+    def items(self) -> list[str]: ...
+
+    def work(self) -> None:
+        if not self._created:
+            try:
+                self.create(ORDERS)
+            except Failed as error:
+                if "already exists" not in str(error):
+                    raise
+            self._created = True
+        self.put(ORDERS, item := next(self._numbers))
+        self._acknowledged.add(item)
+
+    def change(self) -> None:
+        self.create(table := f"more{next(self._numbers)}")
+        self.put(table, "1")
+        self.work()
+
+    def faults(self) -> Iterator[str]:
+        if missing := self._acknowledged - set(self.items()):
+            yield f"{len(missing)} of {len(self._acknowledged)} acknowledged items are missing"
+
+    def post(self, path: str, body: str = "") -> str:
+        try:
+            with closing(HTTPConnection("127.0.0.1", self.ports[0], timeout=60)) as connection:
+                connection.request("POST", path, body, {"Content-Type": "application/json"})
+                answer = connection.getresponse()
+                text = answer.read().decode()
+        except (OSError, HTTPException) as error:
+            raise Failed(error) from None
+        if answer.status != 200:
+            raise Failed(" ".join(text.split())[:600])
+        return text
+
+
+class Kafka(Store):
+    name, title, source, steps = "kafka", "Kafka 3.9, two brokers", "kafka", "[steps](after-lost-writes.md#kafka)"
+
+    def start(self) -> None:
+        with self.place.operator() as client:  # the session of a broker that was killed lasts a while
+            client.delete("/kafka/brokers/ids", recursive=True)
+            client.delete("/kafka/controller", recursive=True)
+        for number, port in enumerate(self.ports[:2]):
+            settings = {
+                "broker.id": number,
+                "listeners": f"PLAINTEXT://127.0.0.1:{port}",
+                "log.dirs": f"broker-{number}",
+                "zookeeper.connect": f"{self.place.connect_string}/kafka",
+                "auto.create.topics.enable": "false",
+                "log.cleaner.enable": "false",
+            }
+            (self.folder / f"{number}.properties").write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
+            self.java("kafka.Kafka", f"{number}.properties")
+        brokers = ",".join(f"127.0.0.1:{port}" for port in self.ports[:2])
+        self._client = self.java("-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "Client", brokers, asked=True)
+
+    def create(self, table: str) -> None:
+        ask(self._client, f"create {table}")
+
+    def put(self, table: str, item: str) -> None:
+        ask(self._client, f"send {table} {item}")
+
+    def items(self) -> list[str]:
+        return ask(self._client, f"read {ORDERS}")
+
+    def mend(self) -> None:
+        with self.place.operator() as client:
+            add(client, "/kafka/latest_producer_id_block", block_start=1_000_000, block_end=1_000_000)
+            client.set("/kafka/controller_epoch", b"%d" % (int(client.get("/kafka/controller_epoch")[0]) + 1000))
+            topics = client.get_children("/kafka/brokers/topics")
+            for topic in topics:
+                add(client, f"/kafka/brokers/topics/{topic}/partitions/0/state", leader_epoch=1000)
+        for partition in self.folder.glob("broker-*/*-0"):
+            if partition.name.removesuffix("-0") not in topics:
+                shutil.rmtree(partition)
+
+
+def add(client: Any, path: str, **amounts: int) -> None:
+    """Raise numbers in a znode's JSON. Kafka writes some of them as strings."""
+    old = json.loads(client.get(path)[0])
+    client.set(path, json.dumps(old | {key: type(old[key])(int(old[key]) + more) for key, more in amounts.items()}).encode())
+
+
+class Solr(Store):
+    name, title, source, steps = "solr", "SolrCloud 9.9, one node", "solr", "[steps](after-lost-writes.md#solr)"
+
+    def __init__(self, place: Place) -> None:
+        super().__init__(place)
+        shutil.copy(SOURCES / "settings/solr.xml", self.folder)
+        with place.operator() as client:
+            for name in ("solrconfig.xml", "schema.xml"):
+                client.create(f"/solr/configs/plain/{name}", (SOURCES / "settings" / name).read_bytes(), makepath=True)
+
+    def start(self) -> None:
+        self.java(f"-DzkHost={self.place.connect_string}/solr", "Node", str(self.folder), str(self.ports[0]))
+
+    def create(self, table: str) -> None:
+        self.post(f"/solr/admin/collections?action=CREATE&name={table}&numShards=1&collection.configName=plain")
+
+    def put(self, table: str, item: str) -> None:
+        self.post(f"/solr/{table}/update", json.dumps([{"id": item}]))
+
+    def items(self) -> list[str]:
+        self.post(f"/solr/{ORDERS}/update?commit=true", "[]")
+        return self.post(f"/solr/{ORDERS}/select?q=*:*&fl=id&rows=1000000&wt=csv", "{}").split()
+
+    def mend(self) -> None:
+        with self.place.operator() as client:
+            collections = client.get_children("/solr/collections")
+        for core in self.folder.glob("*_shard1_*"):
+            if core.name.partition("_")[0] not in collections:
+                shutil.rmtree(core)
+
+
+class ClickHouse(Store):
+    name, title, source = "clickhouse", "ClickHouse (Debian's), one replica", "clickhouse"
+    steps = "[steps](after-lost-writes.md#clickhouse)"
+
+    def start(self) -> None:
+        hosts = (host.split(":") for host in self.place.connect_string.split(","))
+        nodes = "".join(f"<node><host>{name}</host><port>{port}</port></node>" for name, port in hosts)
+        settings = Template((SOURCES / "settings/clickhouse.xml").read_text())
+        (self.folder / "config.xml").write_text(
+            settings.substitute(nodes=nodes, http=self.ports[0], replicas=self.ports[1], tcp=self.ports[2])
+        )
+        self.native("usr/sbin/clickhouse-server", "--config-file=config.xml")
+
+    def create(self, table: str) -> None:
+        """Create the table, with the parts that `mend` has set aside."""
+        engine = f"ReplicatedMergeTree('/clickhouse/{table}', 'one')"
+        self.post("/", f"CREATE TABLE IF NOT EXISTS {table} (item UInt32) ENGINE = {engine} ORDER BY item")
+        for part in self.folder.glob(f"aside/data/default/{table}/all_*"):
+            part.rename(self.folder / f"db/data/default/{table}/detached/{part.name}")
+        self.post("/", f"ALTER TABLE {table} ATTACH PARTITION tuple()")
+
+    def put(self, table: str, item: str) -> None:
+        self.post("/", f"INSERT INTO {table} VALUES ({item})")
+
+    def items(self) -> list[str]:
+        return self.post("/", f"SELECT item FROM {ORDERS}").split()
+
+    def mend(self) -> None:
+        shutil.rmtree(self.folder / "aside", ignore_errors=True)
+        (self.folder / "db").rename(self.folder / "aside")
+        with self.place.operator() as client:
+            client.delete("/clickhouse", recursive=True)
+        self._created = False

@@ -1,0 +1,244 @@
+"""What zkboot assumes about AWS, and only AWS can answer. Each assumption is looked at, and its verdict is in the report.
+
+README.md lists the same sentences.
+"""
+
+import json
+from collections.abc import Callable, Iterator
+from datetime import UTC, datetime, timedelta
+from itertools import chain
+from typing import NamedTuple
+
+import boto3
+from botocore.exceptions import BotoCoreError, ClientError
+
+from tests.tools.aws_check.errors import CheckError
+from tests.tools.aws_check.laptop import OPERATOR, VIEWER
+from tests.tools.aws_check.leftovers import Item
+from tests.tools.aws_check.scene import Scene
+from zkboot.errors import HALTED
+from zkboot.monitoring import metrics
+from zkboot.record.store import report_key
+
+METADATA = "http://169.254.169.254/latest"
+TARGET_STATE = (
+    f"token=$(curl --silent --request PUT --header 'X-aws-ec2-metadata-token-ttl-seconds: 60' {METADATA}/api/token); "
+    f'curl --silent --header "X-aws-ec2-metadata-token: $token" {METADATA}/meta-data/autoscaling/target-lifecycle-state'
+)
+REFUSED = "the instance role needs"  # zkboot says so of each call that a policy refuses
+WELL = "done"
+# cloud-init is still busy for a moment after the server serves. "degraded done" and the warnings are only in the long form.
+BOOTED = (
+    "systemctl --failed --plain --no-legend | cut --delimiter=' ' --fields=1; "
+    "cloud-init status --wait --long | "  # before version 23.4 it has no extended status
+    r"sed --quiet '/^\(extended_\)\?status: /h; /^\(recoverable_\)\?errors:$/,$H; ${x; s/^[a-z_]*: //p}'"
+)
+CLOCK = "chronyc -n sources | grep '^\\^\\*' || echo 'no time source is selected'"
+VOLUME = "findmnt --noheadings --output=SOURCE /var/lib/zookeeper || echo 'no volume of its own'"
+LONGEST_WAIT, MOST_TIMEOUTS = 172_800, 100
+
+
+class Finding(NamedTuple):
+    """One row of the report. If it was not looked at, `holds` is None, and `found` says why."""
+
+    name: str
+    expected: str
+    found: str
+    holds: bool | None
+
+
+class Assumption(NamedTuple):
+    """`look` returns what was found, and whether this is as expected."""
+
+    name: str
+    expected: str
+    look: Callable[[Scene], tuple[str, bool | None]]
+
+
+def conditional_write(scene: Scene) -> tuple[str, bool]:
+    codes = []
+    for _ in range(2):
+        try:
+            scene.s3.put_object(Bucket=scene.bucket, Key="check/once", Body=b"", IfNoneMatch="*")
+            codes.append("accepted")
+        except ClientError as error:
+            codes.append(str(error.response["Error"]["Code"]))
+    return ", then ".join(codes), codes == ["accepted", "PreconditionFailed"]
+
+
+def second_plan(scene: Scene) -> tuple[str, bool]:
+    changes = scene.stack.changes()
+    return changes or "no changes", not changes
+
+
+def booted(scene: Scene) -> tuple[str, bool]:
+    told = each(scene, BOOTED)
+    return told, told == WELL
+
+
+def clock(scene: Scene) -> tuple[str, bool | None]:
+    if scene.stack.emulated:
+        return "an emulated region has no time service", None
+    told = each(scene, CLOCK)
+    return told, "169.254.169.123" in told and "no time source" not in told
+
+
+def volume(scene: Scene) -> tuple[str, bool]:
+    told = each(scene, VOLUME)
+    return told, "/dev/" in told and "no volume" not in told
+
+
+def target_state(scene: Scene) -> tuple[str, bool]:
+    told = each(scene, TARGET_STATE)
+    return told, told == "InService"
+
+
+def longest_wait(scene: Scene) -> tuple[str, bool]:
+    hooks = scene.autoscaling.describe_lifecycle_hooks(AutoScalingGroupName=scene.group_name)["LifecycleHooks"]
+    told = {hook["LifecycleHookName"]: (hook["GlobalTimeout"], hook["HeartbeatTimeout"]) for hook in hooks}
+    as_expected = all(longest == min(LONGEST_WAIT, MOST_TIMEOUTS * timeout) for longest, timeout in told.values())
+    return "; ".join(f"{name}: {longest} s" for name, (longest, _) in sorted(told.items())), bool(told) and as_expected
+
+
+def rights(scene: Scene) -> tuple[str, bool | None]:
+    """Look in the journals of all members, also of those that have left."""
+    told, arrived = journals(scene)
+    if not arrived:
+        return told, None
+    asked = {"logGroupName": f"/zkboot/{scene.stack.name}", "filterPattern": f'"{REFUSED}"'}
+    pages = scene.logs.get_paginator("filter_log_events").paginate(**asked)
+    refused = sorted({event["message"] for page in pages for event in page["events"]})
+    return "; ".join(refused) or "no call was refused", not refused
+
+
+def policies(scene: Scene) -> tuple[str, bool | None]:
+    """The stories have shown what the policies allow. These two commands only read."""
+    if scene.laptop.not_assumed:
+        return f"the commands ran with your own rights: {scene.laptop.not_assumed}", None
+    tries = ((VIEWER, "config"), (OPERATOR, "restore", "--dry-run"))
+    said = [scene.laptop.run(*one, codes=range(HALTED + 1)) for one in tries]
+    refused = sum("ssm:SendCommand" in text and "need this permission" in text for text in said)
+    return f"{refused} of {len(tries)} were refused", refused == len(tries)
+
+
+def journals(scene: Scene) -> tuple[str, bool]:
+    pages = scene.logs.get_paginator("describe_log_streams").paginate(logGroupName=f"/zkboot/{scene.stack.name}")
+    streams = [stream["logStreamName"] for page in pages for stream in page["logStreams"]]
+    silent = [one.id for one in scene.instances() if not any(stream.startswith(f"{one.id}/") for stream in streams)]
+    return f"nothing from {', '.join(silent)}" if silent else f"{len(streams)} streams", not silent
+
+
+def figures(scene: Scene) -> tuple[str, bool]:
+    """ListMetrics may know a new metric only after 15 minutes, and GetMetricStatistics at once."""
+    now = datetime.now(UTC)
+    told = scene.cloudwatch.get_metric_statistics(
+        Namespace=metrics.NAMESPACE,
+        MetricName="Quorum",
+        Dimensions=[{"Name": metrics.DIMENSION, "Value": scene.stack.name}],
+        StartTime=now - timedelta(hours=2),
+        EndTime=now + timedelta(minutes=1),
+        Period=60,
+        Statistics=["SampleCount"],
+    )
+    count = round(sum(point["SampleCount"] for point in told["Datapoints"]))
+    return f"{count} values of Quorum", count > 0
+
+
+def last_reports(scene: Scene) -> tuple[str, bool]:
+    """The new members may have deleted these reports already. The bucket keeps their versions, the newest first."""
+
+    def is_last(instance: str) -> bool:
+        key = report_key(scene.stack.name, instance)
+        newest = scene.s3.list_object_versions(Bucket=scene.bucket, Prefix=key).get("Versions", [])[:1]
+        reports = (scene.s3.get_object(Bucket=scene.bucket, Key=key, VersionId=version["VersionId"]) for version in newest)
+        return any(json.load(report["Body"]).get("last") for report in reports)
+
+    sent = sum(map(is_last, scene.ended))
+    return f"{sent} of {len(scene.ended)} sent it", sent == len(scene.ended)
+
+
+def successor_first(scene: Scene) -> tuple[str, bool]:
+    return f"never fewer than {scene.fewest} of 3 in service", scene.fewest >= 3
+
+
+def spread(scene: Scene) -> tuple[str, bool]:
+    zones = sorted(instance.zone for instance in scene.instances())
+    return ", ".join(zones), len(set(zones)) == len(zones)
+
+
+def names(scene: Scene) -> tuple[str, bool]:
+    """The emulated region has no resolver, so there the records count."""
+    name = f"zk.{scene.stack.name}.internal"
+    if scene.stack.emulated:
+        route53 = boto3.client("route53", region_name=scene.stack.region)
+        (zone,) = (one for one in route53.list_hosted_zones()["HostedZones"] if f"zk.{one['Name']}" == f"{name}.")
+        records = route53.list_resource_record_sets(HostedZoneId=zone["Id"])["ResourceRecordSets"]
+        found = {value["Value"] for one in records if one["Name"] == f"{name}." for value in one["ResourceRecords"]}
+    else:
+        found = {line.split()[0] for line in scene.shell.run(scene.client, f"getent ahostsv4 {name} || true").splitlines()}
+    return ", ".join(sorted(found)) or "no address", found == {instance.address for instance in scene.instances()}
+
+
+FRESH = (
+    Assumption("second-plan", "A second `terraform plan` changes nothing.", second_plan),
+    Assumption(
+        "conditional-write",
+        "S3 refuses a second write with `If-None-Match: *`, also in the first minutes after versioning was enabled.",
+        conditional_write,
+    ),
+    Assumption("boot", "cloud-init ends without a warning, and no unit fails.", booted),
+    Assumption("volume", "The data volume is found by the name that EC2 gives it, and is mounted.", volume),
+    Assumption("clock", "The clock follows AWS's time service at 169.254.169.123.", clock),
+    Assumption("target-state", "The metadata service tells an instance the lifecycle state that its group wants.", target_state),
+    Assumption("longest-wait", "A lifecycle hook waits at most 100 times its timeout, and at most 48 hours.", longest_wait),
+)
+AT_THE_END = (
+    Assumption("rights", "The policy that Terraform attaches is enough: no call of a member is refused.", rights),
+    Assumption("policies", "IAM refuses a viewer the commands of an operator, and an operator those of a rescuer.", policies),
+    Assumption("journals", "The journal of each member arrives in the log group.", journals),
+    Assumption("figures", "CloudWatch extracts the metrics from the journals.", figures),
+)
+AFTER = {  # the story of this name
+    "restore": (
+        Assumption(
+            "last-report",
+            "While EC2 terminates a member, time, network and credentials last until it has sent its last report.",
+            last_reports,
+        ),
+    ),
+    "change": (
+        Assumption("successor-first", "An instance refresh takes no member before its successor serves.", successor_first),
+        Assumption("zones", "After an instance refresh, Auto Scaling spreads three members over three zones.", spread),
+        Assumption("names", "After an instance refresh, a client's resolver finds the new members, and no others.", names),
+    ),
+    "halt": (Assumption("last-report-at-stop", "While EC2 stops a member, it sends its last report too.", last_reports),),
+}
+DESTROYED = "`terraform destroy` leaves nothing but the image and the parameters in Systems Manager."
+
+
+def look(assumptions: tuple[Assumption, ...], scene: Scene) -> Iterator[Finding]:
+    """Look at each of them."""
+    for name, expected, find in assumptions:
+        try:
+            found, holds = find(scene)
+        except (CheckError, BotoCoreError, ClientError) as error:
+            found, holds = str(error), None
+        yield Finding(name, expected, found, holds)
+
+
+def not_seen(findings: list[Finding], why: str) -> list[Finding]:
+    """Return a finding for each assumption that has none."""
+    every = {one.name: one.expected for one in chain(FRESH, *AFTER.values(), AT_THE_END)} | {"destroyed": DESTROYED}
+    seen = {finding.name for finding in findings}
+    return [Finding(name, expected, why, None) for name, expected in every.items() if name not in seen]
+
+
+def destroyed(left: list[Item]) -> Finding:
+    more = [f"{item.kind} {item.id}" for item in left if item.kind not in ("image", "snapshot", "parameter")]
+    return Finding("destroyed", DESTROYED, "; ".join(more) or "nothing else", not more)
+
+
+def each(scene: Scene, script: str) -> str:
+    """Run a script on each member, and return the different answers in one line."""
+    answers = {" ".join(scene.shell.run(instance.id, script).split()) for instance in scene.instances()}
+    return "; ".join(sorted(answers - {""}))

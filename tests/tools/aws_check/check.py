@@ -1,0 +1,235 @@
+"""One check from the question to the removal."""
+
+import secrets
+import sys
+from collections.abc import Callable, Iterable
+from datetime import UTC, datetime
+from typing import NamedTuple
+
+from botocore.exceptions import BotoCoreError, ClientError
+
+from tests.lab import interrupts
+from tests.lab.narrator import Narrator
+from tests.tools.aws_check import assumptions, before, credentials
+from tests.tools.aws_check.assumptions import Finding
+from tests.tools.aws_check.errors import CheckError
+from tests.tools.aws_check.estimate import estimate
+from tests.tools.aws_check.leftovers import TAG, Item, Region
+from tests.tools.aws_check.report import LOST, Played, Report
+from tests.tools.aws_check.scene import Scene
+from tests.tools.aws_check.stack import CHECKS, Stack, kept
+from tests.tools.aws_check.stories import Story, choose
+
+EMPTY = "Terraform applies the stack, and three empty instances become an ensemble"
+EXPECTED = (CheckError, BotoCoreError, ClientError)
+
+
+class Asked(NamedTuple):
+    """What the operator chose. `packer` are more arguments for Packer."""
+
+    only: str
+    ami: str
+    instance_type: str
+    packer: list[str]
+    yes: bool
+    tags: dict[str, str]
+    boundary: str | None
+
+
+def check(asked: Asked) -> bool:
+    """Run the whole check, and return whether every story ended well. Raises CheckError."""
+    stories = choose(asked.only)
+    who = before.account()
+    offer_removal(who, asked.yes)
+    missing = before.denied(who)
+    if found := list(before.problems(who, missing, before.room())):
+        raise CheckError("\n".join([*found, "Nothing was made."]))
+    before.time_enough(credentials.minutes_left(), stories, build=not asked.ami)
+    before.tools(build=not asked.ami)
+    cost = estimate(asked.instance_type, (story.minutes for story in stories), not asked.ami)
+    emulated = who.place()["endpoint"]
+    where = f"The emulated region at {emulated}" if emulated else f"Account {who.number}, region {who.region}"
+    print(f"{where}. The check makes all this in a network of its own, with the tag {TAG}:")
+    print(f"  {'' if asked.ami else 'an image, '}an ensemble of three to five {asked.instance_type}, and one more for a client")
+    print("  a bucket, a log group, and roles for the instances and the operator")
+    price = "It costs nothing here." if emulated else cost.sentence()
+    print(f"{price} At the end everything is removed, also after Ctrl-C.")
+    if missing is None:
+        print("IAM's policy simulator cannot confirm your permissions: if one is missing, the check ends there.")
+    if not agreed("Begin?", asked.yes):
+        raise CheckError("Nothing was made.")
+    name = f"check-{datetime.now(UTC):%Y%m%d}-{secrets.token_hex(3)}"
+    with Narrator(len(stories) + 4) as narrator:
+        return Check(narrator, Stack.create(name, who.place()), asked).run(stories)
+
+
+def agreed(question: str, yes: bool) -> bool:
+    """Ask. Without a terminal there is nobody to ask, so the answer is no."""
+    if yes or not sys.stdin.isatty():
+        if not yes:
+            print(f"{question} No, because there is no terminal to ask at. YES=1 answers yes.")
+        return yes
+    try:
+        return input(f"{question} [y/N] ").strip().lower() in ("y", "yes")
+    except EOFError:
+        return False
+
+
+def offer_removal(who: before.Account, yes: bool) -> None:
+    """Name the checks that were not removed to the end, and remove them if the operator agrees."""
+    old, _ = kept(who.place())
+    if old:
+        print(f"An earlier check was not removed to the end: {', '.join(stack.name for stack in old)}.")
+        if not agreed("Remove what it left?", yes):
+            raise CheckError("Nothing was made: remove it first (make aws-clean).")
+        for stack in old:
+            remove(stack, print)
+
+
+def remove(stack: Stack, tell: Callable[[str], None]) -> list[Item]:
+    """Remove everything of one check, and return what Terraform had left. Raises CheckError."""
+    try:
+        stack.destroy()
+    except CheckError as error:
+        tell(f"Terraform could not destroy the stack, so it is removed piece by piece: {str(error).splitlines()[0]}")
+    region = Region(stack.region)
+    left = [item for item in region.find([stack.name]) if item.name == stack.name]
+    region.remove(left, tell)
+    stack.forget()
+    return left
+
+
+def clean(yes: bool) -> bool:
+    """Show what checks have left in the region, and remove it. Returns whether nothing is left. Raises CheckError."""
+    who = before.account()
+    stacks, running = kept(who.place())
+    region = Region(who.region)
+    found = [item for item in region.find(stack.name for stack in stacks) if item.name not in running]
+    if running:
+        print(f"Still running, and left alone: {', '.join(sorted(running))}.")
+    if not found and not stacks:
+        print(f"Nothing of a check is left in {who.region}, account {who.number}. Other regions: set AWS_REGION.")
+        return True
+    print(f"Left in {who.region}, account {who.number}:")
+    print("\n".join(f"  {item.line()}" for item in found) or "  nothing in AWS, only a folder here")
+    if not agreed("Remove all this? If a check runs on another machine now, it ends too.", yes):
+        return False
+    for stack in stacks:
+        remove(stack, print)
+    removed = {stack.name for stack in stacks}
+    region.remove([item for item in found if item.name not in removed], print)
+    print("Everything is removed.")
+    return True
+
+
+class Check:
+    def __init__(self, narrator: Narrator, stack: Stack, asked: Asked) -> None:
+        self.narrator = narrator
+        self.stack = stack
+        self.asked = asked
+        stack.moves = narrator.moves
+        image, emulated = asked.ami or "a new image", stack.emulated
+        self.report = Report(stack.name, stack.region, asked.instance_type, image, [], [], [], emulated)
+        self.missing: set[int] = set()  # writes that an earlier story lost
+        self.chapter = 0
+
+    def run(self, stories: list[Story]) -> bool:
+        try:
+            self.play(stories)
+        except EXPECTED as error:
+            self.failed(str(error))
+        except BaseException as error:
+            self.failed("It was interrupted." if isinstance(error, KeyboardInterrupt) else f"The check itself failed: {error!r}")
+            raise
+        finally:
+            self.end()
+        return self.report.whole
+
+    def play(self, stories: list[Story]) -> None:
+        self.begin("The image")
+        self.stack.choose(instance_type=self.asked.instance_type, tags=self.asked.tags, permissions_boundary=self.asked.boundary)
+        ami = self.asked.ami or self.stack.build_image(*self.asked.packer)
+        self.report = self.report._replace(image=ami)
+        self.narrator.reached(ami)
+        self.begin(EMPTY)
+        began = self.narrator.seconds
+        outputs = self.stack.apply(ami=ami, dns=any(story.name == "change" for story in stories))
+        scene = Scene(self.stack, outputs, self.narrator.moves)
+        scene.start_client()
+        scene.until_done(3)
+        self.told(Played(EMPTY, self.narrator.seconds - began))
+        self.found(assumptions.look(assumptions.FRESH, scene))
+        try:
+            self.tell(stories, scene)
+        except EXPECTED as error:
+            self.failed(str(error))
+        self.begin("What AWS has seen meanwhile")
+        self.found(assumptions.look(assumptions.AT_THE_END, scene))
+
+    def tell(self, stories: list[Story], scene: Scene) -> None:
+        for story in stories:
+            self.begin(story.title[0].upper() + story.title[1:])
+            self.told(self.one(story, scene))
+            self.found(assumptions.look(assumptions.AFTER.get(story.name, ()), scene))
+
+    def one(self, story: Story, scene: Scene) -> Played:
+        story.prepare(scene)
+        since, began = scene.tell().now, self.narrator.seconds
+        scene.fewest = 3
+        story.tell(scene)
+        seconds, gap, lost = self.narrator.seconds - began, scene.tell(since).gap, scene.lost()
+        newly, self.missing = lost - self.missing, lost
+        return Played(story.title, seconds, gap, len(newly), story.may_lose)
+
+    def end(self) -> None:
+        """Remove everything. A second Ctrl-C ends even that, and `make aws-clean` removes the rest."""
+        interrupts.catch()
+        self.begin("Everything is removed (a few minutes)")
+        try:
+            left = remove(self.stack, self.narrator.moves)
+            if self.report.played:
+                self.found([assumptions.destroyed(left)])
+            self.narrator.reached("nothing of this check is left in AWS")
+        except BaseException as error:
+            self.failed(f"Not everything was removed, and AWS bills what is left. Remove it with `make aws-clean`. {error}")
+            if not isinstance(error, EXPECTED):
+                raise
+        finally:
+            why = "the check ended before" if self.report.failure else "its story was not played"
+            self.report.findings.extend(assumptions.not_seen(self.report.findings, why))
+            rows = [played.cells() for played in self.report.played]
+            self.narrator.table(
+                "What happened", ("event", "time to heal", "longest write gap", "writes lost"), rows, ("", "", "", "")
+            )
+            if any(played.lost and played.may_lose for played in self.report.played):
+                self.narrator.plain(LOST)
+            self.narrator.plain(f"{'Every story ended well' if self.report.whole else 'The check did not end well'}.")
+            self.narrator.plain(self.report.assumptions())
+            self.narrator.plain(f"The report: {self.report.write(CHECKS)}")
+
+    def begin(self, title: str) -> None:
+        self.chapter += 1
+        self.narrator.chapter(self.chapter, title)
+
+    def told(self, played: Played) -> None:
+        self.report.played.append(played)
+        self.report.write(CHECKS)
+        _, seconds, gap, lost = played.cells()
+        tell = self.narrator.reached if played.well else self.narrator.failed
+        tell(f"after {seconds}" + (f"; longest time without a write {gap}; acknowledged writes lost: {lost}" if gap else ""))
+
+    def found(self, findings: Iterable[Finding]) -> None:
+        for finding in findings:
+            self.report.findings.append(finding)
+            self.report.write(CHECKS)
+            if finding.holds:
+                self.narrator.reached(finding.expected)
+            elif finding.holds is None:
+                self.narrator.happens("", f"Not looked at: {finding.expected} Why: {finding.found}", quoted=False)
+            else:
+                self.narrator.does(f"OTHERWISE: {finding.expected} Found: {finding.found}")
+
+    def failed(self, why: str) -> None:
+        self.report.failure.append(why)
+        self.report.write(CHECKS)
+        self.narrator.failed(why)

@@ -1,0 +1,116 @@
+"""The stories that are told in AWS. Each is a fault or a change, and ends when the ensemble is whole again."""
+
+from collections.abc import Callable
+from functools import partial
+from typing import NamedTuple
+
+from tests.tools.aws_check import operating
+from tests.tools.aws_check.errors import CheckError
+from tests.tools.aws_check.operating import back_up
+from tests.tools.aws_check.scene import Instance, Scene, ids
+
+BOOT = "cat /proc/sys/kernel/random/boot_id"
+
+
+def nothing(scene: Scene) -> None:
+    """Prepare nothing."""
+
+
+class Story(NamedTuple):
+    """One story. `minutes` is how long it takes in AWS, about. With `may_lose`, lost writes are no failure.
+
+    The time of `prepare` does not count as healing.
+    """
+
+    name: str
+    title: str
+    minutes: int
+    tell: Callable[[Scene], None]
+    may_lose: bool = False
+    prepare: Callable[[Scene], None] = nothing
+
+
+def kill(scene: Scene) -> None:
+    scene.shell.run(scene.leader().id, "systemctl kill --signal=KILL zookeeper.service")
+    scene.until_serving(3)
+
+
+def terminate(scene: Scene) -> None:
+    lost = scene.followers()[:1]
+    end(scene, lost)
+    scene.until_serving(3, ids(lost))
+
+
+def early(scene: Scene) -> None:
+    """AWS does not document what becomes of an instance that ends during its launch hook. A successor must come."""
+    lost = scene.followers()[:1]
+    end(scene, lost)
+    new = scene.until(lambda: [one for one in scene.instances() if one.state == "Pending:Wait"], "a successor boots")
+    end(scene, new)
+    scene.until_serving(3, ids(lost + new))
+
+
+def reboot(scene: Scene) -> None:
+    """Reboot two at once. They keep their places in the group, or the story fails."""
+    before, two = ids(scene.instances()), [scene.leader(), scene.followers()[0]]
+    boots = {instance.id: scene.shell.run(instance.id, BOOT) for instance in two}
+    scene.ec2.reboot_instances(InstanceIds=ids(two))
+    for instance, boot in boots.items():
+        scene.until(partial(rebooted, scene, instance, boot), f"{instance} has rebooted")
+    scene.until_serving(3)
+    if ids(scene.instances()) != before:
+        raise CheckError("Auto Scaling has replaced an instance that only rebooted.")
+
+
+def rebooted(scene: Scene, instance: str, boot: str) -> bool:
+    return scene.shell.run(instance, BOOT) != boot
+
+
+def majority(scene: Scene) -> None:
+    two = [scene.leader(), scene.followers()[0]]
+    end(scene, two)
+    scene.until_serving(3, ids(two))
+
+
+def restore(scene: Scene) -> None:
+    """Lose all instances with their disks. The next ones restore the backup, and what the members sent after it."""
+    three = scene.instances()
+    end(scene, three)
+    scene.until_serving(3, ids(three))
+
+
+def end(scene: Scene, instances: list[Instance]) -> None:
+    scene.ended = ids(instances)
+    scene.ec2.terminate_instances(InstanceIds=scene.ended)
+
+
+STORIES = (
+    Story("kill", "the leader is killed", 1, kill),
+    Story("terminate", "an instance is terminated and replaced", 4, terminate),
+    Story("early", "a successor is terminated while it boots", 6, early),
+    Story("grow", "the group goes from 3 to 5", 4, partial(operating.scale, size=5)),
+    Story("shrink", "the group goes from 5 to 3", 4, partial(operating.scale, size=3)),
+    Story("reboot", "2 of 3 are rebooted at once", 3, reboot),
+    Story("majority", "2 of 3 are terminated at once", 6, majority, may_lose=True),
+    Story("restore", "all are terminated, and the data come back from the bucket", 7, restore, True, back_up),
+    Story("change", "a changed setting replaces all members, one by one", 18, operating.change),
+    Story("back", "a bad setting stops at the first instance, and the next apply goes back", 15, operating.back),
+    Story("look", "an operator finds who fills the tree", 1, operating.look, prepare=back_up),
+    Story("znode", "a deleted znode is brought back", 1, operating.znode, prepare=back_up),
+    Story("rewind", "all data goes back to an earlier moment", 4, operating.rewind, True, back_up),
+    Story("halt", "all are stopped, and an operator answers the halt", 9, operating.halt, True, operating.without_auto_restore),
+    Story("tls", "one apply requires TLS", 12, operating.require_tls),
+    Story("revoke", "a client gets a certificate, which is then revoked", 3, operating.revoke),
+    Story("restart", "the servers restart in order, with a new super password", 5, operating.restart),
+)
+
+
+def choose(only: str) -> list[Story]:
+    """Return the stories of these names (with commas), or all. Raises CheckError."""
+    names = [name for name in only.split(",") if name]
+    known = {story.name: story for story in STORIES}
+    if unknown := [name for name in names if name not in known]:
+        raise CheckError(f"There is no story {unknown[0]!r}: ONLY takes {', '.join(known)}.")
+    if ("grow" in names) != ("shrink" in names):
+        raise CheckError("The stories grow and shrink need each other: name both in ONLY.")
+    return [story for story in STORIES if not names or story.name in names]

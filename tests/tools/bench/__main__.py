@@ -1,0 +1,134 @@
+"""`python -m tests.tools.bench [names]`: measure, and print each figure as soon as it is there. An idle machine is best.
+
+Takes minutes; a Ctrl-C keeps what was measured. With `--json` standard output has all of it, at the end and nothing else.
+"""
+
+import argparse
+import json
+import logging
+import sys
+from collections.abc import Callable
+from contextlib import closing
+from typing import NamedTuple
+
+from rich.console import Console
+from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
+
+from tests.lab import interrupts
+from tests.lab.isolation import isolate
+from tests.tools.bench import backups, busy, ensembles, machine, majority, month, production, stream, tls, turns
+from tests.tools.bench.figures import Figure, Figures, Step, as_json, heading, row
+
+
+class Measurement(NamedTuple):
+    """One measurement. `steps` says how often `run` reports its progress for each sample."""
+
+    help: str
+    run: Callable[[int, Step], Figures]
+    steps: int
+
+
+def full_lab(samples: int, step: Step) -> Figures:
+    from tests.tools.bench.full import full
+
+    return full(samples, step)
+
+
+def of_stack(samples: int, step: Step) -> Figures:
+    from tests.tools.bench.stack import stack
+
+    return stack(samples, step)
+
+
+MEASUREMENTS = {
+    "start": Measurement("three machines to an ensemble", ensembles.start, 3),
+    "join": Measurement("one joins two", ensembles.join, 2),
+    "replace": Measurement("a terminated instance is replaced", ensembles.replace, 2),
+    "leader": Measurement("leader killed to the next acknowledged write", ensembles.leader, 2),
+    "majority": Measurement("a majority terminated to the next acknowledged write", majority.majority, 2),
+    "production": Measurement("the same at production's settings: minutes for each sample", production.production, 4),
+    "stream": Measurement("the stream: what is lost with all disks, and what it costs", stream.stream, 5),
+    "busy": Measurement("a million znodes at 5,000 transactions a second: restore, show, history, top", busy.busy, 5),
+    "huge": Measurement("the same with ten million znodes, without a server (8 GB of disk)", busy.huge, 5),
+    "tls": Measurement("what TLS costs: starts, writes, reads, connections, memory", tls.tls, 2),
+    "turn": Measurement("what a light and a whole turn cost", turns.turn, 5),
+    "month": Measurement("the calls to AWS of an idle ensemble in a month", month.month, 5),
+    "backup": Measurement("a backup, its reading back, what writers feel of it, and a restore", backups.backup, 20),
+    "full": Measurement("booted instances (root, Linux, Packer): launch, sizes, the server's start", full_lab, 2),
+    "stack": Measurement("the stack by Terraform (also its AWS provider): apply, plan, destroy", of_stack, 2),
+}
+
+
+def main() -> int:
+    options = parse()
+    isolate()
+    # kazoo warns of every lost connection, and these measurements lose connections on purpose.
+    logging.getLogger("kazoo").setLevel(logging.CRITICAL)
+    interrupts.catch()
+    console = Console(highlight=False, stderr=options.json)
+    if not console.is_terminal:
+        console.width = 160
+    figures: list[Figure] = []
+
+    def tell(figure: Figure) -> None:
+        figures.append(figure)
+        console.print(row(figure))
+
+    description = machine.describe()
+    for name, text in description.items():
+        console.print(f"{name}: {text}")
+    console.print(heading())
+    code = 0
+    try:
+        for name in options.names or MEASUREMENTS:
+            if not measured(name, options.samples, tell):
+                code = 1
+    except KeyboardInterrupt:
+        print("stopped: nothing that was started is left", file=sys.stderr)
+        code = 130
+    if options.json:
+        print(json.dumps({"machine": description, "figures": [as_json(figure) for figure in figures]}, indent=1))
+    return code
+
+
+def measured(name: str, samples: int, tell: Callable[[Figure], None]) -> bool:
+    """Run one measurement and return whether it succeeded.
+
+    A failure changes neither the figures before it nor the next measurements.
+    """
+    columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
+    errors = Console(stderr=True)
+    progress = Progress(*columns, console=errors, transient=True, disable=not errors.is_terminal)
+    task = progress.add_task(name, total=MEASUREMENTS[name].steps * samples)
+
+    def step(what: str) -> None:
+        progress.update(task, advance=1, description=what)
+
+    try:
+        with progress, closing(MEASUREMENTS[name].run(samples, step)) as figures:
+            for figure in figures:
+                progress.stop()  # otherwise the bar would cover the figure
+                tell(figure)
+                progress.start()
+    except Exception as error:
+        print("\n".join([f"{name} failed: {str(error) or repr(error)}", *getattr(error, "__notes__", ())]), file=sys.stderr)
+        return False
+    return True
+
+
+def parse() -> argparse.Namespace:
+    listing = "\n".join(f"{name:8}  {measurement.help}" for name, measurement in MEASUREMENTS.items())
+    parser = argparse.ArgumentParser(
+        prog="python -m tests.tools.bench",
+        description=__doc__,
+        epilog=listing,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("names", nargs="*", choices=[[], *MEASUREMENTS], metavar="name", help="measure these alone")
+    parser.add_argument("--json", action="store_true")
+    parser.add_argument("--samples", type=int, default=5, help="of each (5); a median of fewer says little")
+    return parser.parse_args()
+
+
+if __name__ == "__main__":
+    sys.exit(main())

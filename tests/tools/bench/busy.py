@@ -1,0 +1,198 @@
+"""A big, busy ensemble, from generated files: a restore, `show`, `history`, `top` and a backup, each in a process of its own.
+
+A folder is the bucket, so no figure has the network in it. Times are CPU seconds, unless they say otherwise.
+"""
+
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from collections import defaultdict
+from collections.abc import Iterator
+from itertools import islice
+from pathlib import Path
+from typing import NamedTuple
+from unittest.mock import patch
+
+from tests.lab.servers import IDENTITY, Machine
+from tests.lab.stream import BACKUPS, LARGEST, STREAMS, Bucket, back_up
+from tests.lab.zk_data import SEAL_END
+from tests.tools.bench import tables
+from tests.tools.bench.figures import Figure, Figures, Step
+from zkboot.backup import archive, survey, verify
+from zkboot.backup.store import Listing
+from zkboot.model import Configuration, Mode
+from zkboot.restore import history, moment, top
+from zkboot.restore.unpack import NodeBackups
+from zkboot.settings.keys import Backup
+from zkboot.stream import purge, segments, sent
+from zkboot.upkeep.schedule import TIMER_PERIOD
+from zkboot.zookeeper import formats, rewind
+from zkboot.zookeeper.znodes import Depth
+
+FIRST = (1 << 32) + 1_000_000
+EPOCH = rewind.EPOCH_MARGIN + 1
+LEAF = f"{tables.TABLES[7]}/pointer"
+JOBS = ("backup", "show", "history", "top", "restore")
+DISK, SYSTEM = 20 << 30, 3 << 30  # bytes of the default volume, and of the system on it
+WORST = int(TIMER_PERIOD) * tables.RATE  # transactions since the last backup, just before the next one
+LOADING = 1800  # seconds
+
+
+class Used(NamedTuple):
+    wall: float
+    cpu: float
+    mib: float = 0
+
+
+class Folder(Bucket):
+    """A bucket in a folder."""
+
+    def __init__(self, root: Path) -> None:
+        self.root = root
+
+    def list(self, prefix: str, after: str = "") -> Listing:
+        found = {str(path.relative_to(self.root)): path.stat().st_mtime for path in (self.root / prefix).rglob("*.*")}
+        return Listing({key: at for key, at in found.items() if key > after}, time.time())
+
+    def get(self, key: str) -> bytes:
+        return (self.root / key).read_bytes()
+
+    def put(self, key: str, body: bytes) -> None:
+        (self.root / key).parent.mkdir(parents=True, exist_ok=True)
+        (self.root / key).write_bytes(body)
+
+    def read(self, key: str) -> Iterator[bytes]:
+        with (self.root / key).open("rb") as file:
+            yield from iter(lambda: file.read(formats.PIECE), b"")
+
+
+def generate(root: Path, znodes: int, transactions: int) -> None:
+    (root / "data/version-2").mkdir(parents=True)
+    tables.write_snapshot(root / f"data/version-2/snapshot.{FIRST:x}", znodes)
+    bucket, made, records = Folder(root / "bucket"), Bucket(), tables.records(znodes, FIRST)
+    back_up(made, root / "data")
+    for key, body in made.objects.items():
+        bucket.put(key, body)
+    for after in range(FIRST, FIRST + transactions, tables.RATE):
+        bucket.put(segments.key_of(STREAMS, IDENTITY, after, after + tables.RATE, 1), segments.pack(islice(records, tables.RATE)))
+
+
+def seed(root: Path) -> Machine:
+    """Return a machine with the heap and the JVM of the default instance."""
+    machine = Machine(root, 1, heap="4g", jvm_flags=(), tick_time=2000)
+    machine.address = "127.0.0.1"
+    return machine
+
+
+def work(job: str, root: Path) -> None:
+    machine, bucket, cluster = seed(root), Folder(root / "bucket"), IDENTITY.cluster_id
+    settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
+    if job == "backup":
+        with survey.survey(survey.Source(*[f"{root}/data/version-2"] * 2, LARGEST), 0) as found:
+            archive.write(found, time.time(), LARGEST, lambda piece: None)
+        verify.verify(bucket, settings, verify.chosen(bucket, settings, None, ""), "", print, known=True)
+    elif job == "show":
+        assert moment.znodes_at(bucket, settings, moment.find(bucket, settings, moment.END, cluster), LEAF, Depth.NAMES)
+    elif job == "history":
+        assert history.read(bucket, settings, cluster, LEAF, below=False).events
+    elif job == "top":
+        assert top.read(bucket, settings, cluster).sessions
+    else:
+        backups, identity, disk = NodeBackups(bucket, settings, print), IDENTITY._replace(generation=2), machine.disk
+        newest = backups.newest(cluster)
+        assert newest and newest.streamed
+        backups.unpack(BACKUPS + newest.source, "restore", identity, 1, print, lambda: None)
+        disk.bring_back("restore")
+        disk.build_from_own(identity, 1, Configuration(EPOCH << 32, (machine.line(),)), EPOCH)
+        rewind.write(settings.node, LARGEST, EPOCH, time.time(), True, disk._contents.read())
+        disk.fence()
+        disk.prepare_start("super:none", False)
+
+
+def used(*command: object) -> Used:
+    child = [sys.executable, "-I", "-S", str(Path(__file__).with_name("child.py")), *map(str, command)]
+    code, wall, cpu, kib = map(float, subprocess.check_output(child).split())
+    assert code == 0, command
+    return Used(wall, cpu, kib / 1024)
+
+
+def loading(root: Path) -> Used:
+    """Measure a server from its start on the restored files until it leads."""
+    machine, began = seed(root), time.monotonic()
+    machine.server.start()
+    try:
+        while machine.mode() is not Mode.LEADER:
+            assert machine.server.process().running and time.monotonic() < began + LOADING, machine.last_words()
+            time.sleep(0.2)
+        pid = (machine.root / "run/zookeeper.pid").read_text().split()[0]
+        ticks = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+        return Used(time.monotonic() - began, sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK"))
+    finally:
+        machine.server.stop()
+
+
+def measured(root: Path, samples: int, step: Step, server: bool) -> dict[str, list[Used]]:
+    found = defaultdict[str, list[Used]](list)
+    for _ in range(samples):
+        for job in JOBS:
+            step(job)
+            found[job].append(used(sys.executable, "-m", "tests.tools.bench.busy", job, root))
+        if server:
+            found["gunzip"].append(used(shutil.which("gzip"), "-dc", *root.glob("bucket/**/*.gz")))
+            found["load"].append(loading(root))
+        shutil.rmtree(root / "1")
+    return found
+
+
+def fullest(root: Path, streaming: bool) -> float:
+    """Return how full the default disk gets in two hours, in percent. Sparse files stand for those of the server."""
+    snapshot = next(root.glob("data/version-2/snapshot.*")).stat().st_size
+    between = 75_000  # transactions from one snapshot to the next, on average
+    log = sum(map(len, islice(tables.records(0, FIRST), between)))
+    settings, levels = seed(root).settings, []
+    (folder := Path(settings.node.data_dir, "version-2")).mkdir(parents=True)
+    with patch.object(purge, "used", lambda _: (SYSTEM + sum(path.stat().st_size for path in folder.iterdir())) / DISK):
+        for written in range(0, 7200 * tables.RATE, between):
+            for name, size in ((f"snapshot.{FIRST + written:x}", snapshot), (f"log.{FIRST + written + 2:x}", log)):
+                with (folder / name).open("wb") as file:
+                    file.seek(size)
+                    file.write(SEAL_END)
+            if written % (60 * tables.RATE) == 0:
+                levels.append(purge.used(str(folder)))
+                sent.write(settings.node.run_dir, FIRST + written - between if streaming else 0)
+                purge.purge(settings)
+    shutil.rmtree(root / "1")
+    return 100 * max(levels)
+
+
+def of_size(znodes: int, transactions: int, samples: int, step: Step, server: bool) -> Figures:
+    with tempfile.TemporaryDirectory() as folder:
+        generate(Path(folder), znodes, transactions)
+        found = measured(Path(folder), samples, step, server)
+        if server:
+            yield Figure("fullest disk under steady writes (modelled)", "%", (fullest(Path(folder), streaming=True),))
+            yield Figure("  while the bucket is away", "%", (fullest(Path(folder), streaming=False),))
+    size, alone = f"{znodes:,} znodes, {transactions:,} transactions", "ZooKeeper loads the same files"
+    others = {"show": ("gunzip", "gunzip"), "history": ("gunzip", "gunzip"), "top": ("load", alone)} if server else {}
+    for job in JOBS:
+        other, against = others.get(job, ("", ""))
+        yield Figure(f"{job}, {size}", "s", *(tuple(one.cpu for one in found[name]) for name in (job, other)), against)
+        yield Figure("  its memory", "MiB", tuple(one.mib for one in found[job]))
+    for clock in ("cpu", "wall") if server else ():
+        ours, theirs = ([getattr(one, clock) for one in found[name]] for name in ("restore", "load"))
+        yield Figure(f"restore to serving, {clock}", "s", tuple(map(sum, zip(ours, theirs, strict=True))), tuple(theirs), alone)
+
+
+def busy(samples: int, step: Step) -> Figures:
+    return of_size(1_000_000, WORST, samples, step, server=True)
+
+
+def huge(samples: int, step: Step) -> Figures:
+    return of_size(10_000_000, 2_000_000, samples, step, server=False)
+
+
+if __name__ == "__main__":
+    work(sys.argv[1], Path(sys.argv[2]))

@@ -1,0 +1,1 @@
+"""Half-dead servers with production's timing."""

@@ -1,0 +1,80 @@
+"""Half-dead servers in an ensemble of three that zkboot runs."""
+
+import threading
+import time
+from collections import deque
+from collections.abc import Callable
+from contextlib import AbstractContextManager, ExitStack, suppress
+from functools import partial
+
+from kazoo.exceptions import KazooException
+from kazoo.handlers.threading import KazooTimeoutError
+
+from tests.lab import ensemble
+from tests.lab import gray as faults
+from tests.lab.group import Group
+from tests.lab.machines import Machine
+
+SECONDS = 400
+FAULTS: dict[str, tuple[str, Callable[[int], AbstractContextManager[None]]]] = {
+    "stuck-leader": ("leader", partial(faults.stuck, name=faults.REQUESTS_OF_A_LEADER)),
+    "stuck-commits": ("leader", partial(faults.stuck, name=faults.COMMITS)),
+    "stuck-follower": ("follower", partial(faults.stuck, name=faults.REQUESTS_OF_A_FOLLOWER)),
+    "hung-fsync": ("leader", partial(faults.stuck, name=faults.FSYNC)),
+    "closed-election-port": ("follower", faults.deaf),
+}
+SMALL_BATCHES = {"zookeeper": {"extra": {"maxBatchSize": 5}}}  # for `overload`: else one fsync empties the whole queue
+
+
+def heals(zk: Group, name: str) -> float:
+    """Only the server with the fault is restarted. Returns the seconds until a client of each member writes again."""
+    role, fault = FAULTS[name]
+    zk.wait_until(lambda: zk.in_service(3) and all_write(zk), "all take writes", SECONDS)
+    victim, before, began = zk.leader() if role == "leader" else zk.followers()[-1], servers(zk), time.monotonic()
+    with fault(victim.server_pid):
+        zk.wait_until(lambda: servers(zk) != before, "a server is stopped", SECONDS)
+        zk.wait_until(lambda: all_write(zk), "all take writes again", SECONDS)
+    assert [machine for machine, pid in servers(zk).items() if pid != before[machine]] == [victim]
+    return time.monotonic() - began
+
+
+def overload(zk: Group, seconds: float) -> int:
+    """Slow disks and long queues restart nothing. Returns how many test writes timed out meanwhile."""
+    before, over, late = servers(zk), threading.Event(), 0
+
+    def flood(machine: Machine) -> None:
+        while not over.wait(0.1):
+            with suppress(KazooException, KazooTimeoutError), ensemble.client(machine.address, 40) as client:
+                queue = deque(client.set_async("/", b"x") for _ in range(100))
+                while not over.is_set():
+                    queue.popleft().get(timeout=60)
+                    queue.append(client.set_async("/", b"x"))
+
+    with ExitStack() as slow:
+        for machine in zk.followers():
+            (thread := threading.Thread(target=flood, args=(machine,))).start()
+            slow.callback(thread.join)
+        slow.callback(over.set)
+        for pid in before.values():
+            slow.enter_context(faults.stuck(pid, faults.FSYNC, 0.01))
+        end = time.monotonic() + seconds
+        while time.monotonic() < end:
+            late += not writes(zk, zk.living[late % 3])
+            assert servers(zk) == before
+    return late
+
+
+def all_write(zk: Group) -> bool:
+    return all(writes(zk, machine) for machine in zk.living)
+
+
+def writes(zk: Group, machine: Machine) -> bool:
+    with suppress(KazooException, KazooTimeoutError):
+        if machine.answer():
+            with ensemble.client(machine.address, 5, **zk.client_options) as client:
+                return bool(client.set_async("/", b"").get(timeout=5))
+    return False
+
+
+def servers(zk: Group) -> dict[Machine, int]:
+    return {machine: machine.server_pid for machine in zk.living}

@@ -1,0 +1,66 @@
+"""The data of an ensemble without zkboot, for an import. A real server writes it, once in each process."""
+
+import atexit
+import shutil
+import subprocess
+import tempfile
+import time
+from contextlib import closing
+from functools import cache
+from pathlib import Path
+from typing import NamedTuple
+
+from tests.lab import ensemble
+from tests.lab.errors import NotReached
+from tests.lab.group import DEADLINE
+from tests.lab.servers import new_address
+from tests.lab.settings import SMALL_JVM, zookeeper_home
+from tests.tools.sequences.client import Connection
+
+ZNODES = 8
+ZOO_CFG = """\
+dataDir={data}
+tickTime=2000
+initLimit=10
+syncLimit=5
+standaloneEnabled=false
+admin.enableServer=false
+server.1={address}:2888:3888;{address}:2181
+"""
+
+
+class Foreign(NamedTuple):
+    folder: Path
+    names: frozenset[str]
+
+
+@cache
+def data(epoch: int) -> Foreign:
+    """Return the dataDir of a server that has led in this epoch."""
+    folder, address = Path(tempfile.mkdtemp(prefix="zkboot-foreign-")), new_address()
+    atexit.register(shutil.rmtree, folder)
+    (folder / "data/version-2").mkdir(parents=True)
+    (folder / "data/myid").write_text("1")
+    for name in ("acceptedEpoch", "currentEpoch"):
+        (folder / "data/version-2" / name).write_text(str(epoch - 1))
+    (folder / "zoo.cfg").write_text(ZOO_CFG.format(data=folder / "data", address=address))
+    java = ["java", *SMALL_JVM, "-Dzookeeper.preAllocSize=64", "-cp", f"{zookeeper_home()}/lib/*"]
+    command = [*java, "org.apache.zookeeper.server.quorum.QuorumPeerMain", str(folder / "zoo.cfg")]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
+        try:
+            return Foreign(folder / "data", fill(address, f"old{epoch}"))
+        finally:
+            server.kill()
+
+
+def fill(address: str, prefix: str) -> frozenset[str]:
+    until = time.monotonic() + DEADLINE
+    while not ensemble.ask(address):
+        if time.monotonic() > until:
+            raise NotReached("the server that writes the data for an import does not serve")
+        time.sleep(0.2)
+    with closing(Connection(address, None)) as connection:
+        connection.attach()
+        for number in range(ZNODES):
+            connection.create(f"{prefix}-{number}")
+        return connection.names()

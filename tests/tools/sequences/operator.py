@@ -1,0 +1,106 @@
+"""The operator after the last event, who waits until the ensemble is whole, and types only what zkboot prints."""
+
+import re
+import shlex
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from tests.lab.machines import Machine
+from tests.tools.sequences import events
+from tests.tools.sequences.scene import CONFIRM, Scene, Wrong, voters_of
+
+GLANCE = 8.0  # seconds without progress until the operator looks for a halt
+PATIENCE = 5  # glances until the command in a message that only waits is typed
+LIMIT = 14  # glances until a wait counts as one without a limit: longer than two of `timing.start_limit`, and what follows
+MOST_COMMANDS = 4
+PRINTED = re.compile(r"`(?:sudo )?((?:zkboot (?:restore|reseed|create|adopt)|aws ec2 \w+-instances)[^`]*)`(?: on (i-\w+))?")
+
+
+class Advice(NamedTuple):
+    """A command in the message of a machine."""
+
+    machine: Machine
+    words: list[str]
+    message: str
+
+    @property
+    def halted(self) -> bool:
+        return "halted:" in self.message or "which is terminated) is in progress" in self.message
+
+
+class NothingIsLeft(Exception):
+    """The bucket was deleted, and then all disks. zkboot has halted, which is all that it can do."""
+
+
+def settle(scene: Scene) -> list[Advice]:
+    """Wait until the ensemble is whole and takes writes. Returns what had to be typed. Raises Wrong and NothingIsLeft."""
+    typed: list[Advice] = []
+    seen: set[object] = set()
+    glances = 0
+    while not serves_whole(scene):
+        glances = glances + 1 if (now := progress(scene)) in seen else 0
+        seen.add(now)
+        if not glances:
+            continue
+        plans = {machine: machine.zkboot("plan").stdout.strip() for machine in scene.zk.living}
+        if is_nothing_left(scene, plans):
+            raise NothingIsLeft
+        advice = next((one for one in advised(scene, plans) if one.halted or glances >= PATIENCE), None)
+        if advice and len(typed) < MOST_COMMANDS and (glances >= PATIENCE or not scene.running()):
+            follow(scene, advice)
+            typed.append(advice)
+            glances = 0
+        elif glances >= LIMIT or (advice and len(typed) >= MOST_COMMANDS):
+            said = "".join(f"\n  {machine.instance_id}: {plan}" for machine, plan in plans.items())
+            raise Wrong(f"{'the printed commands do not help' if advice else 'it waits, and names no command'}:{said}")
+    return typed
+
+
+def serves_whole(scene: Scene) -> bool:
+    before = scene.writer.acknowledged
+
+    def there() -> bool:
+        if scene.writer.acknowledged <= before + 1:
+            return False
+        for machine in list(scene.parked):
+            events.start(scene, machine)
+        return scene.is_whole()
+
+    if not scene.within(GLANCE, there):
+        return False
+    before = scene.writer.acknowledged
+    return scene.within(GLANCE, there)
+
+
+def progress(scene: Scene) -> object:
+    """Return a value that is new if the ensemble has come further."""
+    members = ((one, mode, frozenset(voters_of(one)), scene.region.lifecycle(one)) for one, mode in scene.modes().items())
+    return scene.record["generation"], scene.record["state"], str(scene.record.get("restart")), frozenset(members)
+
+
+def is_nothing_left(scene: Scene, plans: dict[Machine, str]) -> bool:
+    holders = [one for one in [*plans, *scene.parked] if any((one.root / "vol").rglob("snapshot.*"))]
+    backups = [key for key in scene.bucket.keys if key.endswith(".manifest.json")]
+    return scene.bucket_was_deleted and not holders and not backups and any("halted:" in plan for plan in plans.values())
+
+
+def advised(scene: Scene, plans: dict[Machine, str]) -> Iterator[Advice]:
+    for machine, plan in plans.items():
+        for command, where in PRINTED.findall(plan):
+            yield Advice(scene.region.machine(where) if where else machine, shlex.split(command), plan)
+
+
+def follow(scene: Scene, advice: Advice) -> None:
+    """Type the command as it is printed, and answer its question."""
+    scene.tell(f"the operator reads: {advice.message}")
+    program, *words = advice.words
+    if words[0] == "create" and "--abort" not in words:
+        raise Wrong(f"it offers nothing but an empty tree: {advice.message}")
+    if program == "zkboot":
+        scene.type(advice.machine, *words, *(() if "--abort" in words else CONFIRM))
+        return
+    for machine in map(scene.region.machine, (word for word in words if word.startswith("i-"))):
+        if words[1] == "start-instances":
+            events.start(scene, machine)
+        else:
+            events.shut_down(scene, [machine], scene.region.terminate)

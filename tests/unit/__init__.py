@@ -1,0 +1,1 @@
+"""Single functions and commands, without a server."""

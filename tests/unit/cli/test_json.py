@@ -1,0 +1,103 @@
+"""The output of --json is what docs/json.schema.json says, and has all that 0.7.0 printed."""
+
+import json
+import os
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from jsonschema import Draft202012Validator
+
+from tests.lab.schema import CLOSED, SCHEMA, checked
+from tests.lab.situation import CONFIGURATION, DATA, FIGURES, IDENTITY, RECORD, SERVING, TURN
+from zkboot.__main__ import main
+from zkboot.aws.logs import StoredEvent
+from zkboot.cli import log_search, output
+from zkboot.cli.status import Next, Status, Stream
+from zkboot.loop.pause import Pause
+from zkboot.migrate import former_server
+from zkboot.model import Archive, Backup, Comparison, ConditionAge, Foreign, Holds, Intent, Loss, Origin, Report, Unknown
+from zkboot.tls.status import TlsStatus
+
+HERE = Path(__file__).parent
+
+
+def with_every_part() -> Status:
+    """A status in which no object is null or empty."""
+    data, archives = DATA._replace(pending=CONFIGURATION), (Archive("a", IDENTITY, 2, 7),)
+    seen = SERVING._replace(
+        record=RECORD._replace(intent=Intent("reseed", "i-1", "", 5.0), origin=Origin(0.0, 7), losses=(Loss(1, 0.0, 5),)),
+        reports={"i-1": Report("i-1", "10.0.0.1", Holds.DATA, IDENTITY, 1, 17, data, archives)},
+        backup=Backup("20261122T104700Z", IDENTITY, 3, 9, 60.0),
+        disk=SERVING.disk._replace(data=data, archives=archives),
+        foreign=Foreign("10.0.0.9", "c2"),
+        condition_ages={"no quorum": ConditionAge(3.0, 997.0)},
+        comparison=Comparison("3.9.7", "3.9.6", 0, 0),
+    )
+    tls, due = TlsStatus({1: 3}, "on", 29.0), Next(60.0, Unknown("no answer"), 0.0)
+    return Status(TURN._replace(observation=seen), FIGURES, tls, due, Stream(4.0, ""), Pause(2000.0, 1000.0, "i-1"))
+
+
+def leaves(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
+    if value and isinstance(value, dict | list):
+        for key, part in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from leaves(part, f"{path}.{key}")
+    else:
+        yield path, json.dumps(value)
+
+
+def test_the_status_has_each_key_and_value_that_0_7_0_printed_for_the_same_facts() -> None:
+    (now,) = checked(output.status_json(with_every_part()), "status", CLOSED)
+    assert set(leaves(json.loads((HERE / "status-0.7.0.json").read_text()))) - set(leaves(now)) == set()
+
+
+def test_the_plan_is_the_decision_of_the_status() -> None:
+    assert checked(output.plan_json(TURN), "decision", CLOSED) == [json.loads(output.status_json(Status(TURN)))["decision"]]
+    assert checked(output.why_json(TURN), "why", CLOSED)[0]
+
+
+@pytest.mark.parametrize(
+    ("quorum", "tolerance"),
+    [(SERVING.quorum._replace(serving=frozenset({1, 2, 3})), 1), (SERVING.quorum, 0), (None, None), (Unknown("silent"), None)],
+)
+def test_the_tolerance_tells_of_a_voter_that_is_down(quorum: Any, tolerance: int | None) -> None:
+    unknown = dict.fromkeys(("record", "reports", "group", "witnesses", "backup", "terminating"), Unknown("no answer"))
+    turn = TURN._replace(observation=SERVING._replace(quorum=quorum, **unknown))
+    (told,) = checked(output.status_json(Status(turn)), "status", CLOSED)
+    assert (told["tolerance"], told["observation"]["group"]) == (tolerance, {"unknown": "no answer"})
+
+
+@pytest.mark.parametrize(
+    ("command", "kind"), [("version", "version"), ("config", "setting"), ("ship", "message"), ("show", "error")]
+)
+def test_commands_that_need_no_ensemble(command: str, kind: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "zkboot.toml").write_text('cluster = "orders"\naws.bucket = "orders"')
+    main([command, "--json", "--config", f"{tmp_path}/zkboot.toml"])
+    assert checked("".join(capsys.readouterr()), kind, CLOSED)
+
+
+def test_a_log_message() -> None:
+    assert checked(log_search.as_json(StoredEvent("1", "i-1/zookeeper", 0, "two\nlines")), "log", CLOSED)
+
+
+def test_the_page_names_each_kind_of_line_with_keys_that_it_has() -> None:
+    Draft202012Validator.check_schema(SCHEMA)
+    rows = dict(re.findall(r"^\|.*\| \*(\w+)\* \|(.*)\|$", (HERE.parents[1] / "docs/json.md").read_text(), re.MULTILINE))
+    assert set(rows) == {kind["$ref"].rpartition("/")[2] for kind in SCHEMA["anyOf"]}
+    for kind, text in rows.items():
+        assert set(re.findall(r"`(\w+)`", text)) <= set(SCHEMA["$defs"]["unmet" if kind == "why" else kind]["properties"])
+
+
+def test_the_check_before_an_adoption(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "zkboot.toml").touch()
+    (tmp_path / "conf").mkdir()
+    (tmp_path / "conf/zoo.cfg").touch()
+    former = former_server.Former(1, os.geteuid(), (), f"{tmp_path}/conf/zoo.cfg", {"dataDir": f"{tmp_path}/data"}, "", "")
+    monkeypatch.setattr(former_server, "find", lambda node: former)
+    main(["adopt", "--check", "--json", "--config", f"{tmp_path}/zkboot.toml"])
+    (told,) = checked("".join(capsys.readouterr()), "adoption", CLOSED)
+    assert told["obstacles"] and "data_dir" in told["settings"]

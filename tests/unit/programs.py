@@ -1,0 +1,8 @@
+"""Stand-ins for the programs that zkboot calls."""
+
+from pathlib import Path
+
+
+def program(path: Path, text: str) -> None:
+    path.write_text(f"#!/bin/sh\n{text}\n")
+    path.chmod(0o755)

@@ -1,0 +1,139 @@
+"""A cluster's writes, backups and segments, made by the tests."""
+
+import random
+import struct
+from typing import NamedTuple
+
+from tests.lab.stream import BACKUPS, STREAMS, Bucket
+from tests.unit.backups import manifest_of
+from zkboot.backup import catalogue
+from zkboot.backup import manifest as manifests
+from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, File
+from zkboot.model import Identity
+from zkboot.settings.keys import Aws, Backup, Settings
+from zkboot.stream import segments
+from zkboot.zookeeper import formats
+
+BEGAN = 1_700_000_000  # seconds
+SETTINGS = Settings("test", Aws(bucket="b"), backup=Backup(prefix=BACKUPS, bucket="b"))
+NOTHING = {
+    "first": 1,
+    "largest": 1,
+    "size": 0,
+    "sha256": "0" * 64,
+    "pieces": (),
+    "files": (File("version-2/snapshot.1", 1, "0" * 64),),
+}
+
+
+class Written(NamedTuple):
+    """A transaction, and when it was written, in seconds."""
+
+    zxid: int
+    instant: int
+
+
+class State(NamedTuple):
+    """What was there before a transaction: by the transactions, and by the clock.
+
+    They differ after a restore: what it had given up was there until the new generation wrote.
+    """
+
+    one: Written
+    history: list[Written]
+    until_then: list[Written]
+
+
+class Cluster:
+    """A cluster's life, one transaction each ten seconds, and what it puts into the bucket."""
+
+    def __init__(self, seed: int) -> None:
+        self.random = random.Random(seed)
+        self.bucket = Bucket()
+        self.now, self.generation, self.epoch = BEGAN, 1, 1
+        self.history: list[Written] = []
+        self.states: list[State] = []
+        self.written = self.history  # the history when something was written last
+        self.log: list[Written] = []  # what the servers have logged and not sent yet
+        self.after = 0
+
+    def write(self, count: int) -> None:
+        for _ in range(count):
+            self.now += 10
+            last = self.history[-1].zxid if self.history else 0
+            zxid = last + 1 if last >> 32 == self.epoch else (self.epoch << 32) + 1
+            one = Written(zxid, self.now)
+            self.states.append(State(one, self.history, self.written))
+            self.history = self.written = [*self.history, one]
+            self.log.append(one)
+
+    def ship(self) -> None:
+        """Three servers send the same transactions, each in segments of its own. All together nothing is missing."""
+        for server in (1, 2, 3):
+            begin = 0
+            while begin < len(self.log):
+                end = min(begin + self.random.randint(1, 6), len(self.log))
+                after = self.log[begin - 1].zxid if begin else self.after
+                self.put(server, after, self.log[begin:end])
+                begin = end
+        self.after, self.log = self.log[-1].zxid if self.log else self.after, []
+
+    def put(self, server: int, after: int, found: list[Written], ending: str = "") -> None:
+        key = segments.key_of(STREAMS, Identity("c", self.generation), after, found[-1].zxid if found else after, server)
+        self.bucket.put(key + ending, segments.pack(map(record, found)))
+
+    def back_up(self) -> None:
+        self.put_backup(self.now + 1, self.generation, self.history[-1].zxid)
+
+    def put_backup(self, began: float, generation: int, last: int) -> None:
+        name = manifests.name_of(began)
+        made = manifest_of({**NOTHING, "last": last})._replace(name=name, generation=generation)
+        self.bucket.put(f"{BACKUPS}{name}{ARCHIVE}", b"")
+        self.bucket.put(f"{BACKUPS}{name}{MANIFEST}", manifests.to_json(made))
+
+    def lose_leader(self) -> None:
+        """The next leader has not got the last proposals of the former one, which sent them at its shutdown."""
+        self.ship()
+        last = self.history[-1].zxid
+        if last >> 32 == self.epoch and self.random.random() < 0.5:
+            dead = [Written(last + 1 + number, self.now + 1) for number in range(self.random.randint(1, 9))]
+            self.put(1, last, dead, segments.REST)
+        self.epoch += 1
+        self.write(1)  # this shows that the proposals were not committed
+
+    def restore(self) -> None:
+        """Go back to an earlier moment, as a new generation, which then has no backup of its own."""
+        self.ship()
+        kept = self.random.randint(self.backed_up, len(self.history))
+        self.history = self.history[:kept]
+        self.generation, self.epoch = self.generation + 1, self.epoch + 65_536
+        if self.random.random() < 0.5:  # the seed sends what its log has from before
+            self.after, self.log = 0, list(self.history)
+        else:
+            self.after = self.history[-1].zxid
+        self.put(1, self.history[-1].zxid, [])
+
+    @property
+    def backed_up(self) -> int:
+        """How many transactions each later history has at least."""
+        return next(number for number, one in enumerate(self.history, 1) if one.instant + 1 >= self.first_backup)
+
+    first_backup = 0
+
+
+def record(one: Written) -> bytes:
+    return formats.pack_record(struct.pack(">qiqqi", 7, 1, one.zxid, one.instant * 1000, 1) + b"x")
+
+
+def backed_up_twice() -> tuple[Cluster, str, str]:
+    """Return a cluster with two verified backups and a whole stream, and the names of the backups."""
+    cluster = Cluster(1)
+    for _ in range(2):
+        cluster.write(5)
+        cluster.back_up()
+    cluster.write(5)
+    cluster.ship()
+    first, second = (entry.name for entry in catalogue.read(cluster.bucket, BACKUPS).entries)
+    for name in (first, second):
+        cluster.bucket.put(f"{BACKUPS}{name}{VERIFIED}", b"")
+    return cluster, first, second

@@ -1,1 +1,0 @@
-"""Upgrades from a released version, on booted instances."""
