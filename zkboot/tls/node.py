@@ -96,12 +96,13 @@ class NodeTls(Tls):
     def _certify(self, level: Level | None, held: Held | None) -> str:
         """Update the files on the disk: renew the certificate if necessary, and write the CAs that are trusted now.
 
+        Without a `level`, this node only wants to reach members that speak TLS already.
         Returns an addition to the turn's sentence: which clients' certificates have changed, and whether the CAs must be renewed.
         """
         from zkboot.tls import authority, clients, parameters
 
         now = self._clock.now()
-        authorities = self._authorities(held, now)
+        authorities = self._authorities(held, now, in_use=held is not None or level is None)
         signing = authorities.signing(parameters.MEMBERS, now)
         ended = time.strftime("%Y-%m-%d", time.gmtime(signing.ends))
         if signing.ends <= now:
@@ -130,7 +131,7 @@ class NodeTls(Tls):
         name, server_id = self._settings.dns.name, configuration.own_id(self._settings.node.data_dir)
         return names_of(name, server_id) if name else ()
 
-    def _authorities(self, held: Held | None, now: float) -> "Authorities":
+    def _authorities(self, held: Held | None, now: float, in_use: bool) -> "Authorities":
         """The CAs from SSM. If there are none, this node creates them.
 
         But if this cluster already uses certificates, the CAs must have existed before. Then this raises UnknownFact,
@@ -142,7 +143,7 @@ class NodeTls(Tls):
         text = self._store.secret(at)
         client = self._store.secret(client_at) if text is None or held is None else ""
         if text is None:
-            if held is not None or client is not None:
+            if in_use or client is not None:
                 raise UnknownFact(
                     f"the parameter {at} is missing, which has the CAs: put its value back, or run `zkboot authority renew`"
                 )

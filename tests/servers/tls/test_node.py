@@ -92,6 +92,7 @@ def test_without_ssm_a_first_start_waits(ssm: Ssm, tmp_path: Path) -> None:
 
 def test_a_new_node_that_stopped_before_its_first_start_connects_with_the_members_level(ssm: Ssm, tmp_path: Path) -> None:
     """Its disk is built, so zoo.cfg names the configuration already. With `required`, no member answers in plain text."""
+    Machine(tmp_path, ssm, "10.0.0.1").tls.prepare(Level.ALONE)
     node = Machine(tmp_path, ssm, "10.0.0.2")
     node.tls._of_newcomer = lambda: Level.ALONE  # type: ignore[method-assign]
     node.conf.mkdir()
@@ -99,6 +100,16 @@ def test_a_new_node_that_stopped_before_its_first_start_connects_with_the_member
     assert node.tls.to_connect()["use_ssl"]
     (node.conf / "zoo.cfg").write_text("dataDir=/var/lib/zookeeper/data\n")
     assert node.tls.to_connect() == {}, "this server was started, and never with TLS"
+
+
+def test_a_new_node_makes_no_authorities_beside_members_that_use_the_lost_ones(node: Machine, ssm: Ssm, tmp_path: Path) -> None:
+    """The members would follow the new CAs, and no client would trust them."""
+    ssm.held.clear()
+    new = Machine(tmp_path, ssm, "10.0.0.2")
+    new.tls._of_newcomer = lambda: Level.ALONE  # type: ignore[method-assign]
+    with pytest.raises(UnknownFact, match=r"/zkboot/orders/ca is missing.*put its value back"):
+        new.tls.to_connect()
+    assert not ssm.held
 
 
 def test_a_level_outlives_a_start_that_knows_no_record(node: Machine) -> None:
