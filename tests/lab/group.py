@@ -1,6 +1,7 @@
 """One Auto Scaling group and the ensemble on its machines, with the methods that a scenario needs."""
 
 import sys
+from collections import Counter
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -161,7 +162,7 @@ class Group:
     def serving(self, size: int) -> bool:
         """Return whether exactly `size` machines live and all of them serve as members under one leader.
 
-        The number of voters must also be right, and no other member may be left.
+        The number of voters must also be right, no other member may be left, and no spare may be due to take a vote over.
         """
         modes = self.modes()
         leaders = list(modes.values()).count("leader")
@@ -170,7 +171,13 @@ class Group:
         members, most = self.members(), self.plan.settings.get("ensemble", {}).get("max_voters", Ensemble().max_voters)
         if [member.role for member in members].count("participant") != (target(size, most) if size else 0):
             return False
-        return {member.address for member in members} == {machine.address for machine in self.living}
+        zones = {machine.address: machine.zone for machine in self.living}
+        if {member.address for member in members} != zones.keys():
+            return False
+        voters = Counter(zones[member.address] for member in members if member.role == "participant")
+        spares = [zones[member.address] for member in members if member.role != "participant"]
+        fullest = max(voters.values(), default=0)
+        return 2 * fullest <= voters.total() or all(voters[zone] + 1 >= fullest for zone in spares)
 
     def in_service(self, size: int) -> bool:
         """Return whether the group has exactly `size` instances that EC2 has not ended, and all of them are InService."""

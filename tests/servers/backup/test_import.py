@@ -26,7 +26,7 @@ from zkboot.migrate.importing import bring
 from zkboot.migrate.loading import Asked
 from zkboot.migrate.needs import JAAS, SASL
 from zkboot.model import Configuration, Mode
-from zkboot.zookeeper import txnlog
+from zkboot.zookeeper import own_load, txnlog
 from zkboot.zookeeper.jvm import MAIN
 
 ZNODES = 60
@@ -91,6 +91,7 @@ def expect_restored(place: Place, manifest: Manifest, folder: Path) -> None:
     other.machine.start()
     try:
         other.machine.wait_for(Mode.LEADER)
+        assert own_load.is_over(str(other.machine.data)) and not other.disk.read().mismatch, "a right tree is not found wrong"
         with client(other.machine) as zk:
             assert zk.get("/last")[0] == b"the last write" and zk.get("/n2")[0] == b"new" and not zk.exists("/n1")
             assert all(zk.get(f"/n{number}")[0] == b"x" * number for number in range(3, ZNODES))
@@ -202,7 +203,14 @@ def test_a_log_that_a_full_disk_tore_is_mended_in_the_copy(place: Place, present
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("version", "snap_count"), [("3.4.14", 100_000), ("3.5.10", 40)], ids=["no-snapshot", "snapshots"])
+@pytest.mark.parametrize(
+    ("version", "snap_count"),
+    [
+        pytest.param("3.4.14", 100_000, id="no-snapshot"),
+        pytest.param("3.5.10", 40, id="snapshots"),
+        *(pytest.param(version, 40, id=f"digests-{version}", marks=pytest.mark.long) for version in ("3.6.4", "3.7.2", "3.8.4")),
+    ],
+)
 def test_the_files_of_older_versions(place: Place, tmp_path: Path, version: str, snap_count: int) -> None:
     data = older.data_of(older.jars(version), tmp_path / "old", fill, snap_count)
     (data / "version-2/currentEpoch").touch()  # a full disk leaves this file empty, and then no server starts
