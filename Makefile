@@ -129,6 +129,7 @@ lint: venv ## Check rules and format (ruff), layers (import-linter) and types (m
 	@$(RUN) ruff check
 	@$(RUN) ruff format --check
 	@$(VENV)/bin/lint-imports --no-cache --no-logo
+	@! grep -rnE --include='*.py' '^ *(from|import) tests.*[. ]test_' tests || { echo "Nothing may import a test file." >&2; exit 1; }
 	@$(RUN) mypy
 
 .PHONY: checkov

@@ -1,6 +1,6 @@
 """The order of the tests, and which tests one worker takes, if several workers share them (`pytest -n 3`).
 
-It also prints a failure when it happens, and not only at the end of the run.
+It also prints a failure when it happens, and not only at the end of the run. In CI it lets a skipped test fail.
 """
 
 import os
@@ -63,14 +63,35 @@ def pytest_sessionstart() -> None:
     os.environ |= {"AWS_CONFIG_FILE": os.devnull, "AWS_SHARED_CREDENTIALS_FILE": os.devnull}
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--allowed-skips", type=Path, metavar="FILE", help="a skipped test fails, unless FILE lists its reason")
+
+
+def refuse_skip(report: Any, config: pytest.Config) -> None:
+    """Turn a skip into a failure if --allowed-skips does not list it: a skipped test proves nothing."""
+    file = config.getoption("allowed_skips")
+    if file and report.skipped and not hasattr(report, "wasxfail"):
+        reason = report.longrepr[2]
+        if not any(line in reason for line in file.read_text().splitlines() if line.strip() and not line.startswith("#")):
+            report.outcome, report.longrepr = "failed", f"{reason}\n{file} does not allow this skip"
+
+
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport() -> Any:
+def pytest_make_collect_report(collector: pytest.Collector) -> Any:
+    report = yield
+    refuse_skip(report, collector.config)
+    return report
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Any:
     """After a failure, say the last words of the lab's machines, and keep a copy of their folders."""
     report = yield
     if report.failed:
         from tests.lab.kept import scenes
 
         report.sections += [("the lab", scene.left()) for scene in scenes]
+    refuse_skip(report, item.config)
     return report
 
 

@@ -1,0 +1,33 @@
+"""CI accepts only the skips that .ci/skips lists."""
+
+import subprocess
+import sys
+from pathlib import Path
+
+from tests.lab.machines import CHECKOUT
+
+SKIPPING = """
+import pytest
+
+def test_listed():
+    pytest.skip("SKIPPED, NOT PROVED: no zebra")
+
+def test_called():
+    pytest.skip("no lion")
+
+@pytest.mark.skipif(True, reason="no tiger")
+def test_marked():
+    pass
+"""
+
+
+def test_in_ci_only_a_listed_skip_passes(tmp_path: Path) -> None:
+    (tmp_path / "test_some.py").write_text(SKIPPING)
+    (tmp_path / "skips").write_text("# no lion\n\nno zebra\n")
+
+    def outcome(*options: str) -> str:
+        command = [sys.executable, "-m", "pytest", "-q", "-p", "tests.conftest", *options, tmp_path / "test_some.py"]
+        return subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, check=False).stdout.splitlines()[-1]
+
+    assert outcome().startswith("3 skipped")
+    assert outcome(f"--allowed-skips={tmp_path}/skips").startswith("1 failed, 1 skipped, 1 error")
