@@ -319,6 +319,7 @@ REST = (
         ({}, TROUBLE),
         ({"all": True}, TROUBLE + REST),
         ({"unit": "zookeeper"}, [line for line in TROUBLE + REST if line[0] == SERVER]),
+        ({"unit": "cloud-init-main"}, [line for line in TROUBLE + REST if line[0] in (BOOT, "i-1/cloud-final")]),
     ],
     ids=str,
 )

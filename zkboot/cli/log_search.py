@@ -31,6 +31,7 @@ CAUSE = re.compile(r"(Caused by: )?([a-z]\w*\.)+[\w$]*(Exception|Error)\b")  # t
 OWN_TIME = re.compile(r"^[-\d]{10}(T[:\d]{8}Z| [:\d]{8},\d{3}( \[myid:\S*\])?) ")
 # Of cloud-init's units only these lines matter: zkboot's own, its problems with the settings, and what sounds like trouble.
 OF_THE_BOOT = re.compile(r"^[-\d]+T[:\d]+Z |zkboot[:.]|warn|error|critical|fail|traceback|cannot|not found|denied|killed", re.I)
+BOOT, FORMER_BOOT = "cloud-init-main", "cloud-final"  # the unit that runs the user data: on Debian 13, and on older bases
 REQUEST = "zkboot-request"  # each command that comes through Run Command has its own unit, with a random end
 AGAIN = 2.0  # with --follow: seconds between two requests for new events
 LATE = 300_000  # with --follow: milliseconds by which an event may arrive late and still be shown
@@ -143,7 +144,7 @@ def _wanted(asked: Asked, told: StoredEvent) -> bool:
     if not instance.startswith(asked.instance):
         return False
     if asked.unit:
-        return unit == asked.unit
+        return unit == asked.unit or (asked.unit, unit) == (BOOT, FORMER_BOOT)
     routine = not OF_THE_BOOT.search(told.message) if unit.startswith("cloud-") else ASIDE.match(told.message)
     return unit != METRICS and (asked.all or not routine)
 
