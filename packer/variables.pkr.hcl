@@ -12,7 +12,7 @@ variable "region" {
 }
 
 variable "architecture" {
-  description = "x86_64 or arm64. The tests build and boot x86_64; arm64 is validated only."
+  description = "x86_64 or arm64."
   type        = string
   default     = "x86_64"
 
