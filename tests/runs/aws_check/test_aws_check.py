@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shlex
 import socket
 import subprocess
 import time
@@ -15,14 +16,18 @@ import boto3
 import pytest
 from moto import mock_aws
 
+from tests.lab import interrupts
 from tests.lab.full.figures import extracted
 from tests.lab.full.tags import ending
+from tests.lab.narrator import Narrator
 from tests.tools.aws_check import assumptions, before, client, estimate, scene, stack, stories
+from tests.tools.aws_check.assumptions import Finding
 from tests.tools.aws_check.before import Account, Room
+from tests.tools.aws_check.check import EMPTY, Asked, Check
 from tests.tools.aws_check.client import longest_gap, missing
 from tests.tools.aws_check.errors import CheckError, CommandFailed
 from tests.tools.aws_check.leftovers import TAG, Item, Region
-from tests.tools.aws_check.report import Played, Report
+from tests.tools.aws_check.report import Played, Report, public
 from tests.tools.aws_check.scene import Instance, Scene, Told, healed
 from tests.tools.aws_check.shell import Shell
 from zkboot.monitoring import metrics
@@ -169,29 +174,81 @@ def test_stories_are_chosen_by_name() -> None:
 # The report
 
 
+def new_report(*played: Played) -> Report:
+    return Report("2026-12-23", HERE, "t3.small", False, list(played), [], [], {})
+
+
 def test_the_report_tells_stories_and_wrong_assumptions_first(tmp_path: Path) -> None:
-    wrong = assumptions.destroyed([Item(NAME, "vpc", "vpc-1")])
-    report = Report(
-        NAME, HERE, "t3.small", "ami-1", [Played("the leader is killed", 12.3, 1.25, 0)], [assumptions.destroyed([]), wrong], []
-    )
-    page = report.write(tmp_path).read_text()
+    report = new_report(Played("the leader is killed", 12.3, 1.25, 0))
+    report.findings.extend([assumptions.destroyed([]), assumptions.destroyed([Item(NAME, "vpc", "vpc-1")])])
+    report.write(tmp_path / "report.md")
+    page = (tmp_path / "report.md").read_text()
     assert "| the leader is killed | 12 s | 1.2 s | 0 |" in page
-    assert page.index("**OTHERWISE**") < page.index("| as expected |")
-    assert "1 of 2 assumptions are as expected" in page
-    assert json.loads((tmp_path / f"{NAME}.json").read_text())["whole"]
+    assert page.index("| **did not hold** |") < page.index("| held |")
+    assert "1 of 2 assumptions held." in page and "did not end well" not in page
 
 
-def test_the_report_says_what_was_not_looked_at(tmp_path: Path) -> None:
-    findings = assumptions.not_seen([assumptions.destroyed([])], "the check ended before")
-    page = Report(NAME, HERE, "t3.small", "ami-1", [], findings, ["It was interrupted."]).write(tmp_path).read_text()
-    assert f"0 of {len(findings)} assumptions are as expected, and {len(findings)} were not looked at." in page
+PRIVATE = (
+    *(WHO.number, WHO.arn, "arn:aws:sts::123456789012:assumed-role/admin/ann@acme.com", "ann@acme.com"),
+    *(
+        "AKIAIOSFODNN7EXAMPLE",
+        "ASIAIOSFODNNXEXAMPLE",
+        "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY",
+        "user:Secret",
+    ),
+    *("10.87.0.12", "10.87.0.12:2181", "203.0.113.9/32", "2001:db8::7", "fe:ab::cd", "ip-10-87-0-12", "time.acme.com"),
+    *(f"zkboot-{NAME}-{WHO.number}-{HERE}", f"s3://zkboot-{NAME}/backups", "http://ann:secret@proxy:3128", "/home/ann/zkboot"),
+    *("i-0123456789abcdef0", "ami-0123456789abcdef0", "Team=payments", 'aws_vpc_security_group_ingress_rule.cidr["10.1.0.0/16"]'),
+)
+
+
+@pytest.mark.parametrize("around", ["{}", "({}),", '"{}":', "`{}`.", "id={}", '{{"Account":"{}"}}', "a|{}"])
+def test_a_word_that_may_be_private_is_hidden(around: str) -> None:
+    assert [word for word in PRIVATE if re.search(r"\w", public(around.format(word)))] == []
+
+
+@pytest.mark.parametrize(
+    "found",
+    [
+        "accepted, then PreconditionFailed",
+        "An error occurred (AccessDenied) when calling the PutObject operation: the instance role needs s3:PutObject",
+        "module.zookeeper.aws_autoscaling_group.this will be updated in-place; aws_subnet.this[0] must be replaced",
+        "zkboot-volume.service degraded done recoverable_errors: WARNING:",
+        "ZooKeeper 3.9.7 with zkboot 0.8.0 on Ubuntu 24.04 LTS (x86_64)",
+        "`zkboot status --wait` ended with 1: eu-west-1a, /dev/nvme1n1, 169.254.169.123, InService, 172800 s",
+    ],
+)
+def test_what_explains_a_finding_stays(found: str) -> None:
+    assert public(found) == found
+
+
+def test_a_check_that_fails_leaves_one_report_to_publish(aws: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Terraform says private things while it fails, and so does the finding. Only the log keeps them."""
+    monkeypatch.setattr(stack, "CHECKS", tmp_path / "checks")
+    monkeypatch.setattr(interrupts, "catch", lambda: None)
+    monkeypatch.setenv("AWS_DEFAULT_REGION", HERE)
+    monkeypatch.setenv("PATH", f"{program(tmp_path, 'terraform', f'echo {shlex.join(PRIVATE)} acme; exit 1')}:/bin")
+    ami = boto3.client("ec2").register_image(Name="ours", Description="zkboot 0.8.0 on Debian 13")["ImageId"]
+    with Narrator(4) as narrator:
+        one = Check(narrator, stack.Stack.create(NAME, WHO.place()), Asked("", ami, "t3.small", [], True, {}, None))
+        one.found([Finding("rights", "No call is refused.", f"AccessDenied: {' '.join(PRIVATE)}", False)])
+        assert not one.run([])
+    assert sorted(file.name for file in stack.CHECKS.iterdir()) == [f"{NAME}.log", f"{NAME}.md"]
+    page, log = one.page.read_text(), one.stack.log.read_text()
+    assert [word for word in (*PRIVATE, NAME, ami, "acme", str(tmp_path)) if word in page] == []
+    assert f"AccessDenied: {' '.join(PRIVATE)}" in log and "# terraform init ended with 1" in log
+    assert f"- {EMPTY}: terraform init ended with 1" in page and "The image: zkboot 0.8.0 on Debian 13." in page
+    assert re.search(r"Removing everything took \d+ s. The whole check took \d+ s.", page)
+    assert "| **did not hold** | No call is refused. | AccessDenied: … " in page
     assert "| not looked at | A second `terraform plan` changes nothing. | the check ended before |" in page
+    assert len(re.findall(r"(?m)^\| (\*\*did not hold|not looked at)", page)) == len(assumptions.not_seen([], ""))
 
 
 @pytest.mark.parametrize(("may_lose", "whole"), [(False, False), (True, True)])
-def test_a_lost_write_fails_the_check_unless_the_disks_were_lost(may_lose: bool, whole: bool) -> None:
-    played = Played("a story", 1.0, 1.0, 2, may_lose)
-    assert Report(NAME, HERE, "t3.small", "ami-1", [played], [], []).whole == whole
+def test_a_lost_write_fails_the_check_unless_the_disks_were_lost(may_lose: bool, whole: bool, tmp_path: Path) -> None:
+    report = new_report(Played("a story", 1.0, 1.0, 2, may_lose))
+    report.write(tmp_path / "report.md")
+    assert report.whole == whole == ("did not end well" not in (tmp_path / "report.md").read_text())
 
 
 def test_the_docs_list_each_assumption() -> None:

@@ -2,7 +2,7 @@
 
 import json
 import os
-import subprocess
+import re
 import sys
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
@@ -27,6 +27,7 @@ from tests.lab.programs import need
 from tests.lab.region import REGION, Region
 from tests.lab.terraform import NoTerraform, copied
 from tests.tools.aws_check import before, check, credentials, leftovers, scene, stack, stories
+from tests.tools.aws_check.__main__ import DISTRIBUTIONS, main
 from tests.tools.aws_check.errors import CheckError
 from tests.tools.aws_check.leftovers import TAG, Item
 
@@ -132,12 +133,28 @@ def test_what_others_added_does_not_stop_the_removal(aws: None) -> None:
 
 @pytest.mark.parametrize(
     ("wrong", "said"),
-    [("--tags=Team", "not KEY=VALUE"), (f"--tags={TAG}=x", "reserved"), ("--boundary=ours", "not a policy's ARN")],
+    [
+        ("--tags=Team", "not KEY=VALUE"),
+        (f"--tags={TAG}=x", "reserved"),
+        ("--boundary=ours", "not a policy's ARN"),
+        ("--base=hardened", "is no base: name one of debian"),
+        ("--base=amazon,ubuntu", "is no base"),
+        ("--base=ami-1", "is no base"),
+        ("--base=amazon --ami=ami-0123456789abcdef0", "not allowed with argument --base"),
+    ],
 )
-def test_wrong_tags_and_boundaries_are_refused(wrong: str, said: str) -> None:
-    command = [sys.executable, "-m", "tests.tools.aws_check", wrong]
-    done = subprocess.run(command, cwd=stack.CHECKOUT, capture_output=True, text=True, check=False)
-    assert done.returncode == 2 and said in done.stderr
+def test_a_wrong_choice_is_refused(
+    wrong: str, said: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(sys, "argv", ["aws_check", *wrong.split()])
+    with pytest.raises(SystemExit, match="2"):
+        main()
+    assert said in capsys.readouterr().err
+
+
+def test_each_distribution_of_the_template_is_a_base() -> None:
+    template = (stack.CHECKOUT / "packer/versions.pkr.hcl").read_text()
+    assert tuple(re.findall(r"(\S+) += \{ title = ", template)) == DISTRIBUTIONS
 
 
 @pytest.mark.slow

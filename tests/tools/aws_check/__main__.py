@@ -14,6 +14,7 @@ from packer.login import from_login
 from tests.tools.aws_check.errors import CheckError
 
 INTERRUPTED = 130
+DISTRIBUTIONS = ("debian", "debian-12", "ubuntu", "amazon")  # those of Packer's template
 
 
 def tags(text: str) -> dict[str, str]:
@@ -36,7 +37,15 @@ def boundary(text: str) -> str:
 
 def base(text: str) -> list[str]:
     """Return Packer's arguments for a distribution, an image of a company, or both."""
-    return [f"-var={'source_ami' if word.startswith('ami-') else 'distribution'}={word}" for word in text.split(",")]
+    chosen = {}
+    for word in (part.strip() for part in text.split(",")):
+        name = "distribution" if word in DISTRIBUTIONS else "source_ami" if re.fullmatch("ami-[0-9a-f]{8,17}", word) else ""
+        if not name or name in chosen:
+            raise argparse.ArgumentTypeError(
+                f"{text!r} is no base: name one of {', '.join(DISTRIBUTIONS)}, an image's id, or both: BASE=amazon,ami-…"
+            )
+        chosen[name] = word
+    return [f"-var={name}={word}" for name, word in chosen.items()]
 
 
 def main() -> int:
@@ -46,8 +55,9 @@ def main() -> int:
     parser.add_argument("--clean", action="store_true", help="only show what earlier checks left in this region, and remove it")
     parser.add_argument("--yes", action="store_true", help="ask no question")
     parser.add_argument("--only", default="", help="these stories alone, by name, with commas")
-    parser.add_argument("--ami", default="", help="an image that has Session Manager's agent; without it, one is built")
-    parser.add_argument(
+    image = parser.add_mutually_exclusive_group()
+    image.add_argument("--ami", default="", help="an image that has Session Manager's agent; without it, one is built")
+    image.add_argument(
         "--base", type=base, default=[], help="what to build from: a distribution, an image, or both: amazon,ami-…"
     )
     parser.add_argument("--type", default="t3.small", help="the type of all instances (t3.small)")

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from datetime import UTC, datetime
 from typing import NamedTuple
 
+import boto3
 from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.lab import interrupts
@@ -15,9 +16,9 @@ from tests.tools.aws_check.assumptions import Finding
 from tests.tools.aws_check.errors import CheckError
 from tests.tools.aws_check.estimate import estimate
 from tests.tools.aws_check.leftovers import TAG, Item, Region
-from tests.tools.aws_check.report import LOST, Played, Report
+from tests.tools.aws_check.report import LOST, Failure, Played, Report
 from tests.tools.aws_check.scene import Scene
-from tests.tools.aws_check.stack import CHECKS, Stack, kept
+from tests.tools.aws_check.stack import Stack, kept
 from tests.tools.aws_check.stories import Story, choose
 
 EMPTY = "Terraform applies the stack, and three empty instances become an ensemble"
@@ -122,16 +123,24 @@ def clean(yes: bool) -> bool:
     return True
 
 
+def described(ami: str) -> str:
+    """Return what EC2 says of the image. Packer's template writes its versions and its distribution there."""
+    images = boto3.client("ec2").describe_images(ImageIds=[ami])["Images"]
+    return "".join(image.get("Description") or "" for image in images)
+
+
 class Check:
     def __init__(self, narrator: Narrator, stack: Stack, asked: Asked) -> None:
         self.narrator = narrator
         self.stack = stack
         self.asked = asked
         stack.moves = narrator.moves
-        image, emulated = asked.ami or "a new image", stack.emulated
-        self.report = Report(stack.name, stack.region, asked.instance_type, image, [], [], [], emulated)
+        self.page = stack.log.with_suffix(".md")
+        self.report = Report(
+            f"{datetime.now(UTC):%Y-%m-%d}", stack.region, asked.instance_type, bool(stack.emulated), [], [], [], {}
+        )
         self.missing: set[int] = set()  # writes that an earlier story lost
-        self.chapter = 0
+        self.chapter, self.step = 0, ""
 
     def run(self, stories: list[Story]) -> bool:
         try:
@@ -149,7 +158,9 @@ class Check:
         self.begin("The image")
         self.stack.choose(instance_type=self.asked.instance_type, tags=self.asked.tags, permissions_boundary=self.asked.boundary)
         ami = self.asked.ami or self.stack.build_image(*self.asked.packer)
-        self.report = self.report._replace(image=ami)
+        if not self.asked.ami:
+            self.report.times["Building the image"] = self.narrator.seconds
+        self.report = self.report._replace(image=described(ami))
         self.narrator.reached(ami)
         self.begin(EMPTY)
         began = self.narrator.seconds
@@ -185,8 +196,10 @@ class Check:
         """Remove everything. A second Ctrl-C ends even that, and `make aws-clean` removes the rest."""
         interrupts.catch()
         self.begin("Everything is removed (a few minutes)")
+        began = self.narrator.seconds
         try:
             left = remove(self.stack, self.narrator.moves)
+            self.report.times["Removing everything"] = self.narrator.seconds - began
             if self.report.played:
                 self.found([assumptions.destroyed(left)])
             self.narrator.reached("nothing of this check is left in AWS")
@@ -195,7 +208,8 @@ class Check:
             if not isinstance(error, EXPECTED):
                 raise
         finally:
-            why = "the check ended before" if self.report.failure else "its story was not played"
+            why = "the check ended before" if self.report.failures else "its story was not played"
+            self.report.times["The whole check"] = self.narrator.seconds
             self.report.findings.extend(assumptions.not_seen(self.report.findings, why))
             rows = [played.cells() for played in self.report.played]
             self.narrator.table(
@@ -205,15 +219,17 @@ class Check:
                 self.narrator.plain(LOST)
             self.narrator.plain(f"{'Every story ended well' if self.report.whole else 'The check did not end well'}.")
             self.narrator.plain(self.report.assumptions())
-            self.narrator.plain(f"The report: {self.report.write(CHECKS)}")
+            self.report.write(self.page)
+            self.narrator.plain(f"The log has all details, also your account's id and addresses: {self.stack.log}")
+            self.narrator.plain(f"The report, which you can publish: {self.page}")
 
     def begin(self, title: str) -> None:
-        self.chapter += 1
+        self.chapter, self.step = self.chapter + 1, title
         self.narrator.chapter(self.chapter, title)
 
     def told(self, played: Played) -> None:
         self.report.played.append(played)
-        self.report.write(CHECKS)
+        self.report.write(self.page)
         _, seconds, gap, lost = played.cells()
         tell = self.narrator.reached if played.well else self.narrator.failed
         tell(f"after {seconds}" + (f"; longest time without a write {gap}; acknowledged writes lost: {lost}" if gap else ""))
@@ -221,15 +237,17 @@ class Check:
     def found(self, findings: Iterable[Finding]) -> None:
         for finding in findings:
             self.report.findings.append(finding)
-            self.report.write(CHECKS)
+            self.stack.note(f"{finding.expected} Found: {finding.found}")
+            self.report.write(self.page)
             if finding.holds:
                 self.narrator.reached(finding.expected)
             elif finding.holds is None:
                 self.narrator.happens("", f"Not looked at: {finding.expected} Why: {finding.found}", quoted=False)
             else:
-                self.narrator.does(f"OTHERWISE: {finding.expected} Found: {finding.found}")
+                self.narrator.does(f"DID NOT HOLD: {finding.expected} Found: {finding.found}")
 
     def failed(self, why: str) -> None:
-        self.report.failure.append(why)
-        self.report.write(CHECKS)
+        self.report.failures.append(Failure(self.step, why))
+        self.stack.note(why)
+        self.report.write(self.page)
         self.narrator.failed(why)

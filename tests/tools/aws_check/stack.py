@@ -125,6 +125,11 @@ class Stack:
         """Remove the folder, once nothing of the check is left in AWS."""
         shutil.rmtree(self.folder)
 
+    def note(self, text: str) -> None:
+        """Add to the log what the report cannot have in full."""
+        with open(self.log, "a", encoding="utf-8") as log:
+            log.write(f"\n# {text}\n")
+
     def _terraform(self, *arguments: str, accepted: Container[int] = (0,)) -> str:
         return self.run(f"terraform {arguments[0]}", ["terraform", *arguments], accepted, where=self._root)
 
