@@ -161,6 +161,9 @@ class ServerApi(Protocol):
     def pulse(self, address: str) -> Pulse | None:
         """Send a test write through that server, which changes no znode. None if the server does not say that it serves."""
 
+    def watch_connections(self) -> None:
+        """Let the kernel end the server's connections to other members if their hosts become silent."""
+
     def view(self, address: str) -> View:
         """The configuration and the identity znode, read through that server."""
 

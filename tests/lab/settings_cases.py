@@ -68,6 +68,7 @@ WRONG: Mapping[str, tuple[Any, str]] = {
     "timing.report_interval": (0, "must be at least 0.1, not 0 (how often a node writes"),
     "timing.consistency": (-300, "must be at least 0.1, not -300 (how long EC2"),
     "timing.start_limit": (0, "must be at least 1, not 0 (how long a server's start"),
+    "timing.silence_limit": (0.5, "must be 0 or from 1 to 600, not 0.5 (how long a member's host"),
     "timing.canary": (3600, "must be from 0 to 900, not 3600 (how long the first"),
     "timing.turn_pause": (90, "turn_pause (90 s) must not be above recover_interval (60 s)"),
     "timing.audit_interval": (0, "must be at least 1, not 0 (the time between two full"),

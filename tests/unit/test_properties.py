@@ -44,6 +44,7 @@ def test_zkboot_writes_what_the_table_says_that_it_writes() -> None:
     timeouts = Zookeeper(min_session_timeout=5000, max_session_timeout=50000)
     text, arguments, _ = told(SETTINGS._replace(zookeeper=timeouts, node=SETTINGS.node._replace(data_log_dir="/log")))
     written = properties.FROM_SETTINGS.keys() | properties.FIXED.keys() | properties.UNLESS_GIVEN.keys()
+    written |= properties.QUICK_VOTES.keys()
     assert configuration.properties(text).keys() | {"jute.maxbuffer"} == written
     refused = properties.refused_as_flags() | {f"-dzookeeper.{name}": refusal for name, refusal in properties.refused().items()}
     options = [argument.partition("=")[0] for argument in arguments if argument.startswith("-D")]

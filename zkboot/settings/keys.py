@@ -196,6 +196,15 @@ class Timing(NamedTuple):
     audit_interval: Annotated[
         float, Rule("the time between two full checks by the leader; other members make one six times less often", low=1)
     ] = 600
+    silence_limit: Annotated[
+        float,
+        Rule(
+            "how long a member's host may be silent before its leader or followers give it up; 0 leaves that to syncLimit,"
+            " and is the default if you change zookeeper.tick_time or sync_limit",
+            least=1,
+            high=600,
+        ),
+    ] = 1.5
     client_timeout: Annotated[float, Rule("the time limit of one ZooKeeper client operation", low=0.1)] = 10
     ask_timeout: Annotated[float, Rule("the time limit of one four-letter command", low=0.05)] = 1
 

@@ -5,14 +5,14 @@
 
 import os
 import tomllib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from typing import Any, NamedTuple
 
 from zkboot.errors import SettingsError
 from zkboot.settings import aws_keys, secrets
 from zkboot.settings import problems as known_problems
 from zkboot.settings.contradictions import between
-from zkboot.settings.keys import EXTRA, KEYS, SECTIONS, Settings
+from zkboot.settings.keys import EXTRA, KEYS, SECTIONS, Settings, Zookeeper
 
 __all__ = ["DEFAULT_PATH", "Loaded", "Settings", "line_of", "load", "load_with_origins", "missing"]
 
@@ -69,7 +69,7 @@ def load_with_origins(path: str | None, overrides: Mapping[str, str]) -> Loaded:
 
     if found:
         raise SettingsError(_complaint([f"{origin(key)}: {secrets.without(key)}: {problem}" for key, problem in found]))
-    return Loaded(_resolve(settings), origin, path, keys_of_aws)
+    return Loaded(_resolve(settings, given), origin, path, keys_of_aws)
 
 
 def missing(path: str | None, overrides: Mapping[str, str]) -> tuple[str, ...]:
@@ -154,10 +154,14 @@ def _build(given: Mapping[str, Any], extra: Mapping[str, Any], problems: Mapping
     return Settings(given.get("cluster", ""), any_age="ensemble.auto_restore" not in given, **sections)
 
 
-def _resolve(settings: Settings) -> Settings:
-    """Replace empty strings by their defaults, if these defaults depend on other settings."""
+def _resolve(settings: Settings, given: Container[str]) -> Settings:
+    """Put in the defaults that depend on other settings."""
+    timing, zookeeper, usual = settings.timing, settings.zookeeper, Zookeeper()
+    # An operator who has changed these has chosen how long the members wait for each other.
+    own_patience = (zookeeper.tick_time, zookeeper.sync_limit) != (usual.tick_time, usual.sync_limit)
     node, aws, backup, prefix = settings.node, settings.aws, settings.backup, f"/zkboot/{settings.cluster}/"
     return settings._replace(
+        timing=timing._replace(silence_limit=0) if own_patience and "timing.silence_limit" not in given else timing,
         node=node._replace(data_log_dir=node.log_dir),
         aws=aws._replace(secret=aws.secret or prefix + "super", witness=aws.witness or prefix + "cluster-id"),
         backup=backup._replace(prefix=backup.prefix or f"backups/{settings.cluster}/", bucket=backup.bucket or aws.bucket),

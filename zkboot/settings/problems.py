@@ -149,10 +149,9 @@ def _of_value(key: Key, value: Any) -> str:
     if key.type in (int, float):
         if rule.low <= value <= rule.high and value != float("inf") and not 0 < value < rule.least:
             return ""
-        bounds = f"at least {rule.low:g}" if rule.high == float("inf") else f"from {rule.low:g} to {rule.high:g}"
-        if rule.least:
-            bounds = f"0 or at least {rule.least:g}"
-        return f"must be {bounds}, not {value} ({rule.help})"
+        low = rule.least or rule.low
+        bounds = f"at least {low:g}" if rule.high == float("inf") else f"from {low:g} to {rule.high:g}"
+        return f"must be {'0 or ' if rule.least else ''}{bounds}, not {value} ({rule.help})"
     if rule.form is not None:
         for number, item in enumerate(value if key.type is tuple else [value], 1):
             if not rule.form.fits(item) or (key.type is str and not item.isprintable()):

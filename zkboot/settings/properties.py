@@ -190,6 +190,10 @@ UNLESS_GIVEN: Mapping[str, str] = {
     "connectToLearnerMasterLimit": "10",
     "leader.maxTimeToWaitForEpoch": "2000",
 }
+# A server that looks for a leader doubles its wait between two votes, up to the longest wait. With `timing.silence_limit`, one
+# follower can begin 8 s before another one. Its wait would have grown so much by then that the election takes 10 s more.
+SHORTEST_WAIT, LONGEST_WAIT = "fastleader.minNotificationInterval", "fastleader.maxNotificationInterval"
+QUICK_VOTES: Mapping[str, str] = {LONGEST_WAIT: "500"}
 
 
 def refused() -> dict[str, Refusal]:
@@ -236,6 +240,7 @@ NOTES: Mapping[str, str] = {
     "admin.enableServer": "default: false, because /commands/system_properties shows all users of the machine the super digest",
     "connectToLearnerMasterLimit": "default: 10 ticks, because initLimit grows with the data; only from `[zookeeper.extra]`",
     "leader.maxTimeToWaitForEpoch": "default: 2000 ms, because initLimit grows with the data",
+    LONGEST_WAIT: f"default: 500 ms with `timing.silence_limit`, unless you set {SHORTEST_WAIT}",
     "digest.enabled": "with false, zkboot also writes serializeLastProcessedZxid.enabled=false, so that you can change it back",
     "emulate353TTLNodes": "server ids must then stay below 128 (`ensemble.id_offset`)",
     "extendedTypesEnabled": "server ids must then stay below 255 (`ensemble.id_offset`)",

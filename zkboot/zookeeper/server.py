@@ -10,7 +10,7 @@ from zkboot.errors import SettingsError, UnknownFact
 from zkboot.model import Change, Comparison, Configuration, Identity, Mode, Process, Pulse
 from zkboot.settings.keys import Settings
 from zkboot.world import PLAIN, Peer, Tls, View
-from zkboot.zookeeper import configuration, fourletter, membership, own_load, pulse, service
+from zkboot.zookeeper import configuration, fourletter, membership, own_load, pulse, service, silence
 
 T = TypeVar("T")
 GLANCES = 50  # at the trail of a load, between two looks at the process
@@ -45,6 +45,9 @@ class NodeServer:
     def pulse(self, address: str) -> Pulse | None:
         with files.unknown_on_error():
             return pulse.take(self._settings, address)
+
+    def watch_connections(self) -> None:
+        silence.watch(self._settings)
 
     def start(self) -> None:
         self._service.start()

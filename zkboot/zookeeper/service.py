@@ -52,6 +52,9 @@ class Service(Protocol):
     def age(self) -> float | None:
         """For how many seconds the server has been running; None if it is not running."""
 
+    def pid(self) -> int | None:
+        """The server's process id; None if it is not running."""
+
     def moved(self) -> int:
         """The bytes that the running server has read and written, of files and connections; 0 if that is unknown."""
 
@@ -100,8 +103,11 @@ class Supervised:
             return None
         return max(time.clock_gettime(time.CLOCK_BOOTTIME) - running.started / os.sysconf("SC_CLK_TCK"), 0.0)
 
+    def pid(self) -> int | None:
+        return running.pid if (running := self._recorded()) else None
+
     def moved(self) -> int:
-        return _moved(running.pid) if (running := self._recorded()) else 0
+        return _moved(pid) if (pid := self.pid()) else 0
 
     def out_of_memory(self) -> bool:
         with suppress(OSError), open(f"{self._settings.node.state_dir}/zookeeper.log", "rb") as log:
@@ -268,9 +274,12 @@ class Systemd:
     def age(self) -> float | None:
         return parse_show(self._systemctl("show", f"--property={','.join(SHOWN)}", UNIT), time.monotonic())
 
+    def pid(self) -> int | None:
+        shown = self._systemctl("show", "--property=MainPID", "--value", UNIT).strip()
+        return int(shown) if shown.isdecimal() and shown != "0" else None
+
     def moved(self) -> int:
-        pid = self._systemctl("show", "--property=MainPID", "--value", UNIT).strip()
-        return _moved(int(pid)) if pid.isdecimal() else 0
+        return _moved(pid) if (pid := self.pid()) else 0
 
     def out_of_memory(self) -> bool:
         """The JVM exits with 3 (-XX:+ExitOnOutOfMemoryError), or the kernel kills it."""

@@ -51,7 +51,12 @@ def render(settings: Settings, init_limit: int, digest: str, dynamic_file: str |
         data_log_dir=settings.node.data_log_dir,
         init_limit=settings.zookeeper.init_limit or init_limit,
         words=_words(settings.zookeeper),
-        extra={**passed_on(settings.zookeeper), **_tls(settings), **metrics_properties.lines(settings.zookeeper.metrics_port)},
+        extra={
+            **passed_on(settings.zookeeper),
+            **_votes(settings),
+            **_tls(settings),
+            **metrics_properties.lines(settings.zookeeper.metrics_port),
+        },
         digest=digest,
         dynamic_file=dynamic_file,
     )
@@ -132,6 +137,14 @@ def passed_on(zookeeper: Zookeeper) -> dict[str, str]:
     if passed.get(TREE_DIGESTS, flags.get(f"-Dzookeeper.{TREE_DIGESTS}", "true")).lower() != "true":
         passed[LAST_ZXID] = "false"
     return passed
+
+
+def _votes(settings: Settings) -> Mapping[str, str]:
+    """The lines of zoo.cfg for the waits between two votes, unless the operator has set one of these waits."""
+    zookeeper = settings.zookeeper
+    given = {*zookeeper.extra, *(flag.partition("=")[0].removeprefix("-Dzookeeper.") for flag in zookeeper.jvm_flags)}
+    own = given & {properties.SHORTEST_WAIT, properties.LONGEST_WAIT}
+    return properties.QUICK_VOTES if settings.timing.silence_limit and not own else {}
 
 
 def _words(zookeeper: Zookeeper) -> str:

@@ -249,6 +249,9 @@ class Link:
             raise UnknownFact(f"{address}:2181 does not serve")
         return found
 
+    def watch_connections(self) -> None:
+        """The simulation has no connections."""
+
     def pulse(self, address: str) -> model.Pulse | None:
         """Its transactions are left out of the logs."""
         self.node.point("pulse")

@@ -1,11 +1,13 @@
 """Half-dead servers in an ensemble of three that zkboot runs."""
 
+import os
 import threading
 import time
 from collections import deque
 from collections.abc import Callable
 from contextlib import AbstractContextManager, ExitStack, suppress
 from functools import partial
+from typing import NamedTuple
 
 from kazoo.exceptions import KazooException
 from kazoo.handlers.threading import KazooTimeoutError
@@ -14,6 +16,7 @@ from tests.lab import ensemble
 from tests.lab import gray as faults
 from tests.lab.group import Group
 from tests.lab.machines import Machine
+from tests.lab.quorum import elections, watched_connections
 
 SECONDS = 400
 FAULTS: dict[str, tuple[str, Callable[[int], AbstractContextManager[None]]]] = {
@@ -38,9 +41,19 @@ def heals(zk: Group, name: str) -> float:
     return time.monotonic() - began
 
 
-def overload(zk: Group, seconds: float) -> int:
-    """Slow disks and long queues restart nothing. Returns how many test writes timed out meanwhile."""
-    before, over, late = servers(zk), threading.Event(), 0
+class Overload(NamedTuple):
+    """What happened during an overload."""
+
+    late: int  # test writes that timed out
+    elections: int  # how often a server looked for a leader, also if it only found the same one again
+    load: float  # the machine's highest load average
+
+
+def overload(zk: Group, seconds: float) -> Overload:
+    """Slow disks and long queues restart nothing."""
+    zk.wait_until(lambda: sum(map(watched_connections, zk.living)) == 4, "both ends of both connections are watched", SECONDS)
+    before, over, late, load = servers(zk), threading.Event(), 0, 0.0
+    earlier = sum(map(elections, zk.living))
 
     def flood(machine: Machine) -> None:
         while not over.wait(0.1):
@@ -60,8 +73,9 @@ def overload(zk: Group, seconds: float) -> int:
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             late += not writes(zk, zk.living[late % 3])
+            load = max(load, os.getloadavg()[0])
             assert servers(zk) == before
-    return late
+    return Overload(late, sum(map(elections, zk.living)) - earlier, load)
 
 
 def all_write(zk: Group) -> bool:

@@ -95,6 +95,9 @@ class Members:
     def ask(self, addresses: frozenset[str]) -> dict[str, Peer | None]:
         return {address: self._answer(address) for address in addresses} if self.serves else dict.fromkeys(addresses)
 
+    def watch_connections(self) -> None:
+        """That asks AWS nothing."""
+
     def pulse(self, address: str) -> None:
         """A pulse asks AWS nothing."""
 

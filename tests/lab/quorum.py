@@ -1,0 +1,22 @@
+"""The connections between a leader and its followers, and the elections, as a machine shows them without zkboot."""
+
+from pathlib import Path
+
+from tests.lab.machines import Machine
+
+QUORUM_PORT = f":{2888:04X}"
+
+
+def watched_connections(machine: Machine) -> int:
+    """Return how many of the machine's quorum connections send keep-alive probes. It needs a network namespace of its own.
+
+    A connection does not count in the moment in which it waits for an acknowledgement.
+    """
+    tables = (Path(f"/proc/{machine.server_pid}/net/{name}") for name in ("tcp", "tcp6"))
+    rows = [line.split() for table in tables if table.exists() for line in table.read_text().splitlines()[1:]]
+    return sum(QUORUM_PORT in row[1] + row[2] and row[3] == "01" and row[5].startswith("02") for row in rows)
+
+
+def elections(machine: Machine) -> int:
+    """Return how often the machine's server has looked for a leader since its start."""
+    return (machine.root / "run/zkboot/elections").read_text().count("LOOKING")

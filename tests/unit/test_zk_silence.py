@@ -1,0 +1,104 @@
+"""`timing.silence_limit`: its default, its line in zoo.cfg, and the options on real sockets. This process plays the server."""
+
+import os
+import socket
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from zkboot.errors import UnknownFact
+from zkboot.model import Mode
+from zkboot.settings import loading, properties
+from zkboot.settings.keys import Settings
+from zkboot.world import Peer
+from zkboot.zookeeper import configuration, fourletter, service, silence, zoo_cfg
+
+OFF, ON = (0, 0), (1, 1500)
+
+
+def loaded(**given: object) -> Settings:
+    overrides = {name.replace("__", "."): str(value) for name, value in given.items()}
+    return loading.load(None, {"cluster": "demo", "aws.bucket": "demo-bucket", **overrides})
+
+
+def lines(settings: Settings) -> dict[str, str]:
+    return dict(configuration.properties(zoo_cfg.render(settings, 10, "super:abc=", None)))
+
+
+@pytest.mark.parametrize(
+    ("given", "limit"),
+    [
+        ({}, 1.5),
+        ({"zookeeper__tick_time": 2000, "zookeeper__sync_limit": 5, "zookeeper__init_limit": 30}, 1.5),
+        ({"zookeeper__tick_time": 3000}, 0),
+        ({"zookeeper__sync_limit": 20}, 0),
+        ({"zookeeper__tick_time": 500, "zookeeper__sync_limit": 20}, 0),
+        ({"zookeeper__sync_limit": 20, "timing__silence_limit": 1.5}, 1.5),
+        ({"timing__silence_limit": 0}, 0),
+    ],
+)
+def test_an_operators_own_timeout_is_kept(given: dict[str, object], limit: float) -> None:
+    assert loaded(**given).timing.silence_limit == limit
+
+
+def test_zoo_cfg_gains_only_the_wait_between_votes() -> None:
+    assert lines(loaded()) == lines(loaded(timing__silence_limit=0)) | {"fastleader.maxNotificationInterval": "500"}
+    assert properties.LONGEST_WAIT not in lines(loaded(zookeeper__sync_limit=20))
+
+
+@pytest.mark.parametrize("name", [properties.SHORTEST_WAIT, properties.LONGEST_WAIT])
+def test_an_operators_own_wait_between_votes_is_kept(name: str) -> None:
+    for given in ({f"zookeeper.extra.{name}": 900}, {"zookeeper.jvm_flags": f'["-Dzookeeper.{name}=900"]'}):
+        assert lines(loaded(**given)) == lines(loaded(**given, timing__silence_limit=0))
+
+
+class Ends(NamedTuple):
+    settings: Settings
+    of_follower: socket.socket
+    of_leader: socket.socket
+    of_client: socket.socket
+
+
+@pytest.fixture
+def ends(tmp_path: Path) -> Iterator[Ends]:
+    (tmp_path / "zookeeper.pid").write_text(f"{os.getpid()} {service._started(os.getpid())}")
+    with ExitStack() as stack:
+        quorum, clients = (stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(2))
+        follower, client = (stack.enter_context(socket.create_connection(one.getsockname())) for one in (quorum, clients))
+        settings = loaded(node__service="process", node__run_dir=tmp_path, zookeeper__quorum_port=quorum.getsockname()[1])
+        yield Ends(settings, follower, stack.enter_context(quorum.accept()[0]), client)
+
+
+def options(end: socket.socket) -> tuple[int, int]:
+    return end.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE), end.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT)
+
+
+def test_the_leaders_end_gets_the_options_only_when_the_other_server_serves(ends: Ends, monkeypatch: pytest.MonkeyPatch) -> None:
+    for answer, of_leader in ((None, OFF), (Peer(Mode.NONE, 0), OFF), (Peer(Mode.FOLLOWER, 1), ON)):
+        monkeypatch.setattr(fourletter, "ask", lambda asked, _, answer=answer: dict.fromkeys(asked, answer))
+        silence.watch(ends.settings)
+        assert [options(end) for end in ends[1:]] == [ON, of_leader, OFF]
+    ends.of_follower.sendall(b"still open")
+    assert ends.of_leader.recv(100) == b"still open" and os.get_blocking(ends.of_leader.fileno())
+
+
+def test_nothing_is_set_without_a_limit_or_a_server(ends: Ends) -> None:
+    silence.watch(ends.settings._replace(timing=ends.settings.timing._replace(silence_limit=0)))
+    Path(ends.settings.node.run_dir, "zookeeper.pid").unlink()
+    silence.watch(ends.settings)
+    assert options(ends.of_follower) == OFF
+
+
+def test_a_kernel_without_the_system_call_is_named(ends: Ends, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(silence, "PIDFD_GETFD", 100_000)
+    with pytest.raises(UnknownFact, match=r"connections: Function not implemented; it needs Linux 5\.6.*silence_limit = 0"):
+        silence.watch(ends.settings)
+
+
+def test_the_unit_may_borrow_sockets() -> None:
+    unit = (Path(__file__).parents[2] / "packer/files/zkboot-recover.service").read_text().splitlines()
+    assert "pidfd_getfd" in [line for line in unit if line.startswith("SystemCallFilter=")][-1]
+    assert any(line.startswith("CapabilityBoundingSet=") and "CAP_SYS_PTRACE" in line for line in unit)

@@ -1,0 +1,116 @@
+"""Lets the kernel end the connection between a leader and a follower if the other host is silent (`timing.silence_limit`).
+
+ZooKeeper notices a dead host only after tickTime × syncLimit. That timeout cannot be short: a leader also drops each follower
+that needs longer to log a write, so overload would cause elections. The kernel knows better. A host whose server is slow or
+stalled still acknowledges packets, and a dead host does not.
+
+ZooKeeper has no setting for this. So zkboot borrows the server's sockets (pidfd_getfd(2)), and sets their options (tcp(7)).
+The options last as long as the connection. A connection without them has ZooKeeper's own timeout.
+
+The leader's end needs them too. A leader that is cut off must stop serving before its successor can end a session.
+
+The quick check of each minute calls this module, so it imports slow modules only if there is a new connection.
+"""
+
+import os
+import socket
+from collections.abc import Iterator
+from contextlib import suppress
+
+from zkboot import files
+from zkboot.errors import UnknownFact
+from zkboot.model import SERVING
+from zkboot.settings.keys import Settings
+from zkboot.zookeeper import fourletter
+
+PIDFD_GETFD = 438  # the number of the system call, on x86 and on Arm
+ESTABLISHED, KEEP_ALIVE = "01", "02"  # in /proc/net/tcp: a state, and the timer that runs
+PROBE_SECONDS = 1  # the shortest time between two keep-alive probes that Linux offers
+
+
+def watch(settings: Settings) -> None:
+    """Set the options on the server's new connections to or from the quorum port. Raises UnknownFact."""
+    limit, port = settings.timing.silence_limit, settings.zookeeper.quorum_port
+    try:
+        if not limit or not (new := _without_keep_alive(port)):
+            return
+        from zkboot.zookeeper import service
+
+        if (pid := service.of(settings).pid()) is None:
+            return
+        with suppress(ProcessLookupError, FileNotFoundError):  # the server has just ended
+            for connection in _borrowed(pid, new):
+                if _is_ready(connection, settings):
+                    _limit(connection, limit)
+    except OSError as error:
+        raise UnknownFact(
+            f"zkboot cannot set the options of the server's connections: {error.strerror}",
+            "it needs Linux 5.6, CAP_SYS_PTRACE and pidfd_getfd; or set timing.silence_limit = 0",
+        ) from error
+
+
+def _without_keep_alive(port: int) -> set[str]:
+    """This machine's connections to or from the port that may lack the options, named as in /proc/PID/fd.
+
+    While a connection waits for an acknowledgement, it shows another timer. It then gets the same options again.
+    """
+    found, ending = set(), f":{port:04X}"
+    for table in ("tcp", "tcp6"):
+        for line in (files.read_text(f"/proc/net/{table}") or "").splitlines()[1:]:
+            _, local, remote, state, _, timer, _, _, _, inode, *_ = line.split()
+            if state == ESTABLISHED and ending in (local[-5:], remote[-5:]) and not timer.startswith(KEEP_ALIVE):
+                found.add(f"socket:[{inode}]")
+    return found
+
+
+def _borrowed(pid: int, names: set[str]) -> Iterator[socket.socket]:
+    """Copies of those sockets of the process that have these names. Closing a copy does not end its connection."""
+    import ctypes
+    import errno
+
+    call, process = ctypes.CDLL(None, use_errno=True).syscall, os.pidfd_open(pid)
+    try:
+        for number in os.listdir(f"/proc/{pid}/fd"):
+            if _name(f"/proc/{pid}/fd/{number}") not in names:
+                continue
+            if (copy := call(PIDFD_GETFD, process, int(number), 0)) < 0:
+                if (code := ctypes.get_errno()) != errno.EBADF:  # else the server has just closed it
+                    raise OSError(code, os.strerror(code))
+            elif _name(f"/proc/self/fd/{copy}") not in names:  # the server has just used the number again
+                os.close(copy)
+            else:
+                with socket.socket(fileno=copy) as connection:
+                    yield connection
+    finally:
+        os.close(process)
+
+
+def _name(link: str) -> str:
+    with suppress(FileNotFoundError):
+        return os.readlink(link)
+    return ""
+
+
+def _is_ready(connection: socket.socket, settings: Settings) -> bool:
+    """Whether the connection may get the options. At the leader's end, the other server must serve.
+
+    The kernel also ends a connection whose receiver reads nothing for so long that its buffer is full. A server that copies the
+    leader's data does that while it writes its snapshot.
+    """
+    try:
+        address, port, *_ = connection.getpeername()
+    except OSError:  # it has just ended
+        return False
+    if port == settings.zookeeper.quorum_port:
+        return True
+    other = (address.removeprefix("::ffff:"), settings.zookeeper.client_port)
+    answer = fourletter.ask([other], settings.timing.ask_timeout)[other]
+    return answer is not None and answer.mode in SERVING
+
+
+def _limit(connection: socket.socket, seconds: float) -> None:
+    """The user timeout ends a connection whose data or probes get no acknowledgement. An idle connection sends the probes."""
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, round(seconds * 1000))
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, PROBE_SECONDS)
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, PROBE_SECONDS)
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
