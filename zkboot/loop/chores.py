@@ -26,6 +26,11 @@ class Chore(NamedTuple):
 
 
 CHORES = {
+    "watch for silent hosts": Chore(
+        "Any node lets the kernel end its server's connections to members whose hosts are silent for `timing.silence_limit`.",
+        lambda a: a.world.server.watch_connections(),
+        always=True,
+    ),
     "report the members": Chore(
         "A member writes its report if the voters, its archives or its TLS level have changed.",
         lambda a: report_membership(a.world, a.settings, a.seen, a.view),

@@ -26,7 +26,7 @@ from zkboot.settings.loading import load
 from zkboot.stream.purge import purge
 from zkboot.tls.status import is_late
 from zkboot.world import Peer
-from zkboot.zookeeper import configuration, fourletter, own_load, pulse, state_file, tls_folder
+from zkboot.zookeeper import configuration, fourletter, own_load, pulse, silence, state_file, tls_folder
 
 TIMER = ["recover", "--quiet"]
 OTHERS_AUDIT = 6  # the other members do a full turn this many times less often than the leader
@@ -65,6 +65,8 @@ def healthy(settings: Settings) -> str:
             if purged := purge(settings):
                 print(purged, file=sys.stderr)
         facts = _gather(settings)
+        with suppress(ZkbootError):  # the next full turn reports it
+            silence.watch(settings)
         if doubt(facts) or facts.answer is None or not _writes_come_back(settings, facts):
             return ""
         figures.write(settings, figures.HEALTHY)
