@@ -1,4 +1,4 @@
-# Alerts for Prometheus, with the names of the CloudWatch alarms. operations.md says under "Alarms" what to do.
+# Alerts for Prometheus, with the names of the CloudWatch alarms. troubleshooting.md#alarms says what to do.
 groups:
   - name: zkboot
     rules:

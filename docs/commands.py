@@ -9,9 +9,7 @@ HEAD = """\
 <!-- Written from the definitions in zkboot/cli/: change them there, then run `make docs`. -->
 
 Run them on an instance, with `sudo`. Those with `--cluster` also run [on your own machine](remote.md), and take `--region`.
-`zkboot COMMAND --help` explains each option.
-Every command takes `--json` ([the keys](json.md)), `--debug`, `--config FILE` and `--set KEY=VALUE`
-([settings](settings.md))."""
+All take `--help`, `--debug`, [`--json`](json.md), and [`--config FILE` and `--set KEY=VALUE`](settings.md)."""
 
 
 def page() -> str:

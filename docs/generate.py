@@ -5,7 +5,8 @@ is not what its function returns.
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from itertools import pairwise
 from pathlib import Path
 from textwrap import indent
 
@@ -30,26 +31,24 @@ PARTS = {
     "build_seed": "A generation is beginning",
     "await_election": "The quorum is lost",
 }
-POLICY = f"""# The policy
+POLICY = f"""# The decision table
 
 {NOTE}
 
-Each turn takes **the first row whose conditions all hold** ([table.py](../zkboot/policy/table.py)). `sudo zkboot plan --why`
-shows that row, and why each row above it does not match. JSON and metrics have the row's number, which never changes.
-The terms are in the [glossary](glossary.md).
+Each [turn](glossary.md) takes **the first row whose conditions all hold** ([table.py](../zkboot/policy/table.py)).
+`zkboot plan --why` shows that row, and why each row above it does not match. A row's number never changes.
 
 - Without a quorum, a turn first writes this node's report if one is due ([reports.py](../zkboot/policy/reports.py)).
 - An action stops and says why if the facts have changed, or if something that it needs is not there yet.
-- `conflict`, `record_lost` and `operator_chooses` [halt](halted.md). So does `build_seed` if SSM names another cluster."""
+- `build_seed` also [halts](halted.md), if SSM names another cluster."""
 
 
 def policy() -> str:
     """The tables of zkboot/policy/table.py and zkboot/loop/chores.py."""
     lines = [POLICY]
-    for row in ROWS:
-        if row.name in PARTS:
-            lines += ["", f"## {PARTS[row.name]}", "", "| row | number | if | then | why |", "|---|---|---|---|---|"]
-        lines.append(f"| {link(row.name, row.then)} | {row.number} | {conditions(row)} | {row.does} | {row.why} |")
+    starts = [index for index, row in enumerate(ROWS) if row.name in PARTS]
+    for start, end in pairwise([*starts, len(ROWS)]):
+        lines += ["", f"## {PARTS[ROWS[start].name]}", "", *part(ROWS[start:end])]
     lines += ["", "## Rules for every row", ""]
     lines += [f"- {link(rule.__name__, rule)}: {does}" for rule, does in RULES.items()]
     lines += ["", "## Chores", "", "They follow the action. If one fails, the log message says `could not …`.", ""]
@@ -59,9 +58,20 @@ def policy() -> str:
     return "\n".join(lines) + "\n"
 
 
-def conditions(row: Row) -> str:
+def part(rows: Sequence[Row]) -> list[str]:
+    """The table of these rows. What all of them ask stands once, above it."""
+    shared = [text for text in conditions(rows[0]) if all(text in conditions(row) for row in rows)]
+    lines = [f"In each of these rows, {' and '.join(shared)}.", ""] if shared else []
+    lines += ["| row | if | then | why |", "|---|---|---|---|"]
+    for row in rows:
+        own = "<br>and ".join(text for text in conditions(row) if text not in shared) or "no row above applies"
+        lines.append(f"| {link(row.name, row.then)} ({row.number}) | {own} | {row.does} | {row.why} |")
+    return lines
+
+
+def conditions(row: Row) -> list[str]:
     assert isinstance(row.when, When)
-    return "<br>and ".join(condition.text for condition in row.when)
+    return [condition.text for condition in row.when]
 
 
 def link(name: str, function: Callable[..., object]) -> str:
@@ -71,7 +81,6 @@ def link(name: str, function: Callable[..., object]) -> str:
 # The examples come from the tests' situations, with the names that the other pages use.
 NAMES = {
     "keepers": "orders",
-    "/zkboot/x/": "/zkboot/orders/",
     "cluster-of-ours": "3f0c…",
     "cluster-of-others": "9b7e…",
     "backup-1": name_of(1_795_000_000),
@@ -97,21 +106,9 @@ HALTS = {
         too_few="long",
         backup="ahead, too old",
     ),
-    "record": Alone(record="absent"),
-    "parameter": Alone(
-        record="absent",
-        disk="empty",
-        own="empty",
-        promise=True,
-        other=("runs", "empty"),
-        third=("runs", "empty"),
-        witnesses="one",
-    ),
-    "old record": Alone(disk="data of a newer generation"),
     "disk": Alone(disk="data of another cluster"),
     "scope": Alone(conflict="scope"),
     "address": Alone(conflict="foreign"),
-    "command": Alone(conflict="intent"),
 }
 
 
@@ -124,7 +121,7 @@ def halted() -> str:
     return re.sub(r"(<!-- halt: (.*) -->\n)(?:>.*\n)+", said, (HERE / "halted.md").read_text(encoding="utf-8"))
 
 
-def operations() -> str:
+def troubleshooting() -> str:
     """The page with its example of `zkboot status`, typed on the leader while the server of member 2 is down."""
     seen = observe(Among(server="leads", voters=("silent", "serves")))
     decision = decide(seen)
@@ -132,7 +129,7 @@ def operations() -> str:
     due = Next(backup=3600 * 13, drill=86_400 * 4, audit=240)
     told = output.status(Status(Turn(seen, decision, decision.reason), figures, next=due, stream=Stream(4.0, "")))
     shown = indent(example(told), "    ") + "\n"
-    page = (HERE / "operations.md").read_text(encoding="utf-8")
+    page = (HERE / "troubleshooting.md").read_text(encoding="utf-8")
     return re.sub(r"(<!-- status, written by `make docs` -->\n\n)(?:    .*\n)*", lambda mark: mark[1] + shown, page)
 
 
@@ -140,9 +137,9 @@ PAGES: dict[str, Callable[[], str]] = {
     "commands.md": commands.page,
     "halted.md": halted,
     "monitoring.md": lambda: tables.page("monitoring.md"),
-    "operations.md": operations,
     "policy.md": policy,
     "settings.md": lambda: tables.page("settings.md"),
+    "troubleshooting.md": troubleshooting,
 }
 
 

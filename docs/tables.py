@@ -4,22 +4,28 @@ import json
 import re
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
-from typing import Any
 
 from zkboot.monitoring.metrics import METRICS
-from zkboot.settings.keys import KEYS, SECTIONS, Key, Rule
-from zkboot.settings.properties import rows
+from zkboot.settings import forms
+from zkboot.settings.keys import KEYS, SECTIONS, Key
+from zkboot.settings.properties import FROM_SETTINGS, MISNAMED, rows
 
 HERE = Path(__file__).resolve().parent
 MARKED = re.compile(r"(<!-- table (\w+), written by `make docs` -->\n).*?(<!-- end of table -->)", re.DOTALL)
-KINDS: Mapping[Any, str] = {
-    bool: "true or false",
-    int: "whole number",
-    float: "number",
-    str: "text",
-    tuple: "list of texts",
-    Mapping: "table",
-}
+# A setting's name and help imply these forms, and a wrong value is refused with their words.
+PLAIN = (
+    forms.WORD,
+    forms.LINE,
+    forms.PATH,
+    forms.URL,
+    forms.BUCKET,
+    forms.METADATA,
+    forms.SERVICE,
+    forms.FLAG,
+    forms.MODE,
+    forms.SSE,
+)
+TREATMENTS = {"zkboot writes it": "Set by zkboot", "restricted": "Restricted", "refused": "Refused", "passed on": "Passed on"}
 
 
 def page(name: str) -> str:
@@ -32,44 +38,60 @@ def settings() -> str:
     """Every key of zkboot.toml, by section."""
     parts = [[key for name, key in KEYS.items() if name.startswith(f"{section}.")] for section in SECTIONS]
     return "\n".join(
-        f"### {section}\n\n{table(('key', 'what it is', 'default', 'allowed'), map(setting, keys))}"
+        f"### {section}\n\n{table(('key', 'default', 'what it is'), map(setting, keys))}"
         for section, keys in zip(SECTIONS, parts, strict=True)
     )
 
 
 def setting(key: Key) -> tuple[str, ...]:
     default = "required" if key.default is None else f"`{json.dumps(key.default)}`"
-    return f"`{key.name.partition('.')[2]}`", key.rule.help, default, allowed(key.type, key.rule)
+    limits = allowed(key)
+    return f"`{key.name.partition('.')[2]}`", default, f"{key.rule.help} ({limits})" if limits else key.rule.help
 
 
-def allowed(kind: Any, rule: Rule) -> str:
-    if kind not in (int, float):
-        return rule.form.words if rule.form else KINDS[kind]
-    low = f"0, or from {rule.least:g}" if rule.least else f"from {rule.low:g}"
-    return f"{KINDS[kind]} {low}" + (f" to {rule.high:.0f}" if rule.high != float("inf") else "")
+def allowed(key: Key) -> str:
+    """The limits of a setting, unless they go without saying."""
+    rule = key.rule
+    if key.type not in (int, float):
+        words = rule.form.words.removeprefix('"" or ') if rule.form else ""
+        return "" if words in {form.words for form in PLAIN} else words
+    if rule.least:
+        return f"otherwise at least {rule.least:g}"
+    if rule.high != float("inf"):
+        return f"{rule.low:g} to {rule.high:.0f}"
+    return f"at least {rule.low:g}" if rule.low else ""
 
 
 def properties() -> str:
-    """The properties of ZooKeeper that zkboot does not simply pass on. Those with the same treatment share a row."""
-    names: dict[tuple[str, str], list[str]] = {}
+    """The properties of ZooKeeper that zkboot does not simply pass on, by their treatment. Those with one reason share a line."""
+    names: dict[str, dict[str, list[str]]] = {does: {} for does in TREATMENTS}
     for row in rows():
-        if row.why or row.does != "passed on":
-            names.setdefault((row.does, row.why), []).append(f"`{row.name}`")
-    return table(("property", "zkboot", ""), ((", ".join(same), *treatment) for treatment, same in names.items()))
+        if row.name not in FROM_SETTINGS and row.name not in MISNAMED and (row.why or row.does != "passed on"):
+            names[row.does].setdefault(row.why, []).append(f"`{row.name}`")
+    lines = [
+        "A property that has a setting above, such as `tickTime`, is refused with that setting's name.",
+        "A name that ZooKeeper would ignore, such as `requestThrottleLimit`, is refused with the right one.",
+    ]
+    for does, reasons in names.items():
+        lines += ["", f"### {TREATMENTS[does]}", ""]
+        lines += [f"- {', '.join(same)}: {escaped(why)}" for why, same in reasons.items()]
+    return "\n".join(lines) + "\n"
 
 
 def metrics() -> str:
     def one(name: str) -> tuple[str, ...]:
         metric = METRICS[name]
-        unit = "" if metric.unit == "None" else metric.unit.lower()
-        return f"`{name}`", metric.help, unit, "each" if metric.each else ""
+        unit = "" if metric.unit in ("None", "Count") else f" ({metric.unit.lower()})"
+        return f"`{name}`{unit}", metric.help
 
-    return table(("metric", "what it is", "unit", ""), map(one, METRICS))
+    whole, each = ([name for name, metric in METRICS.items() if metric.each == wanted] for wanted in (False, True))
+    header = ("metric", "what it is")
+    return f"{table(header, map(one, whole))}\nThese also have the dimension `Instance`:\n\n{table(header, map(one, each))}"
 
 
 def table(header: tuple[str, ...], lines: Iterable[tuple[str, ...]]) -> str:
-    cells = [header, ("---",) * len(header), *lines]
-    return "".join(f"| {' | '.join(map(escaped, row))} |\n" for row in cells)
+    first, *others = (f"| {' | '.join(map(escaped, row))} |\n" for row in (header, *lines))
+    return "".join([first, "|---" * len(header) + "|\n", *others])
 
 
 def escaped(cell: str) -> str:

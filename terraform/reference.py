@@ -25,6 +25,14 @@ OBJECTS = HERE / "objects/variables.tf"
 GENERATED = "# Written by reference.py from objects/variables.tf: change it there.\n"
 BEGIN = "<!-- Written by reference.py from variables.tf and outputs.tf: change it there. -->"
 END = "<!-- End of what reference.py writes. -->"
+TOPICS = {
+    "The ensemble": "cluster ami settings initial_size desired_capacity min_size max_size observers adopting",
+    "Network": "subnet_ids min_zones clients load_balancer load_balancer_addresses dns security_group_ids egress_cidrs dns_cidrs "
+    "vpc_endpoints http_proxy",
+    "Instances": "instance_type root_volume data_volume log_volume spot spread instance_refresh launch_timeout "
+    "termination_timeout",
+    "Storage and access": "bucket bucket_owners read_backups kms_key_arn role session_manager key_name",
+}
 
 
 def blocks(kind: str, *paths: Path) -> dict[str, Mapping[str, Any]]:
@@ -120,14 +128,27 @@ def contradictions() -> str:
 
 def reference() -> str:
     declaring = sorted(path for path in HERE.glob("*.tf") if path.name != "objects.tf")
-    lines = ["| argument | type | default | |", "|---|---|---|---|"]
-    for name, variable in blocks("variable", *declaring, OBJECTS).items():
-        default = json.dumps(variable["default"]) if "default" in variable else "required"
-        lines.append(f"| `{name}` | `{of_type(variable['type'])}` | `{default}` | {variable['description']} |")
-    lines += ["", "| output | |", "|---|---|"]
+    variables = blocks("variable", *declaring, OBJECTS)
+    grouped = {name for names in TOPICS.values() for name in names.split()}
+    lines = []
+    for topic, names in {**TOPICS, "Other arguments": " ".join(name for name in variables if name not in grouped)}.items():
+        lines += [f"### {topic}", "", "| argument | default | what it is |", "|---|---|---|"]
+        lines += [*(argument(name, variables[name]) for name in names.split()), ""]
+    lines += ["### Outputs", "", "| output | what it is |", "|---|---|"]
     for name, output in blocks("output", *declaring).items():
         lines.append(f"| `{name}` | {output['description']} |")
     return "\n".join(lines) + "\n"
+
+
+def argument(name: str, variable: Mapping[str, Any]) -> str:
+    """A row of the reference. An object's keys follow its description."""
+    default = f"`{json.dumps(variable['default'])}`" if "default" in variable else "required"
+    written, keys = of_type(variable["type"]), []
+    if written.startswith("object("):
+        defaults = dict(re.findall(r'(\w+) = optional\(\w+(?:\(\w+\))?, (\[.*?\]|".*?"|[^)]+)\)', written))
+        for key, required in keys_of(name, variable).items():
+            keys.append(f"**`{key}`**" if required else f"`{key}`" + (f" (`{defaults[key]}`)" if key in defaults else ""))
+    return f"| `{name}` | {default} | {variable['description']}{' Keys: ' + ', '.join(keys) + '.' if keys else ''} |"
 
 
 def of_type(written: str) -> str:

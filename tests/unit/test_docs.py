@@ -1,4 +1,4 @@
-"""The pages match the code, and every link has a target."""
+"""The pages match the code, every link has a target, and the manual stays short."""
 
 import re
 from pathlib import Path
@@ -9,6 +9,15 @@ from docs.generate import PAGES
 
 CHECKOUT = Path(__file__).parents[2]
 TEXTS = sorted((*CHECKOUT.glob("*.md"), *(CHECKOUT / "docs").glob("*.md"), *CHECKOUT.glob("*/README.md")))
+MOST_WORDS = 32_000
+# What the messages and alarms of released versions name. Those versions still run somewhere.
+RELEASED = (
+    "after-lost-writes.md",
+    "backup-and-recovery.md#a-drill-failed-or-a-tree-differs",
+    "coming-from.md",
+    "operations.md#alarms",
+    "remote.md",
+)
 
 
 @pytest.mark.parametrize("name", PAGES)
@@ -30,6 +39,22 @@ def test_each_link_leads_to_a_file_and_a_heading(page: Path) -> None:
 def test_the_readme_names_every_page() -> None:
     named = re.findall(r"\]\(docs/([a-z-]+\.md)\)", (CHECKOUT / "README.md").read_text(encoding="utf-8"))
     assert {path.name for path in (CHECKOUT / "docs").glob("*.md")} <= set(named)
+
+
+def test_each_page_that_the_product_names_exists() -> None:
+    sources = (*CHECKOUT.glob("zkboot/**/*.py"), *CHECKOUT.glob("terraform/*.tf"), *CHECKOUT.glob("terraform/*/*.tf"))
+    named = {link for path in sources for link in re.findall(r"docs/([a-z-]+\.md(?:#[a-z0-9-]+)?)", path.read_text("utf-8"))}
+    assert named
+    for link in (*named, *RELEASED):
+        name, _, heading = link.partition("#")
+        found = headings(CHECKOUT / "docs" / name)
+        assert not heading or heading in found, link
+
+
+def test_the_manual_stays_short() -> None:
+    pages = ("README.md", "CONTRIBUTING.md", "terraform/README.md", "packer/README.md", "docs/*.md")
+    words = sum(len(path.read_text(encoding="utf-8").split()) for pattern in pages for path in CHECKOUT.glob(pattern))
+    assert words <= MOST_WORDS, "cut repetition before you add; keep each reason, limit and upgrade step"
 
 
 def headings(page: Path) -> set[str]:

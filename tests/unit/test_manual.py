@@ -5,10 +5,7 @@ import re
 from functools import cache
 from pathlib import Path
 
-import pytest
-
 CHECKOUT = Path(__file__).parents[2]
-QUOTING = {"operations.md": "## Log messages that last", "backup-and-recovery.md": "## Special cases"}
 
 
 @cache
@@ -24,9 +21,14 @@ def said() -> str:
     return "\n".join(texts)
 
 
-@pytest.mark.parametrize("page", QUOTING)
-def test_each_quoted_sentence_is_said(page: str) -> None:
-    table = (CHECKOUT / "docs" / page).read_text(encoding="utf-8").partition(QUOTING[page])[2].partition("\n## ")[0]
+def section(heading: str) -> str:
+    return (
+        (CHECKOUT / "docs/troubleshooting.md").read_text(encoding="utf-8").partition(f"\n## {heading}")[2].partition("\n## ")[0]
+    )
+
+
+def test_each_quoted_sentence_is_said() -> None:
+    table = section("Log messages that last")
     quotes = [quote for row in re.findall(r"^\| (`.*?) \|", table, re.MULTILINE) for quote in re.findall("`(.+?)`", row)]
     assert quotes
     parts = [part.strip() for quote in quotes for part in quote.split("…") if part.strip()]
@@ -39,5 +41,11 @@ def test_each_alarm_is_explained() -> None:
         *re.findall(r"^      ([a-z-]+) = \{$", stack, re.MULTILINE),
         *re.findall(r'alarm_name .*"\$\{local\.name\}-([a-z-]+)"', stack),
     }
-    table = (CHECKOUT / "docs/operations.md").read_text(encoding="utf-8").partition("## Alarms")[2].partition("\n## ")[0]
-    assert made == set(re.findall(r"^\| `([a-z-]+)` \|", table, re.MULTILINE))
+    made |= set(re.findall(r"- alert: (.*)", (CHECKOUT / "docs/alerts.yml").read_text(encoding="utf-8")))
+    assert made == set(re.findall(r"^\| `([a-z-]+)` \|", section("Alarms"), re.MULTILINE))
+
+
+def test_the_readme_quotes_the_boot_log() -> None:
+    """Another test compares docs/booting.md with real boots."""
+    quoted = re.findall(r"^    20.*", (CHECKOUT / "README.md").read_text(encoding="utf-8"), re.MULTILINE)
+    assert quoted and set(quoted) <= set((CHECKOUT / "docs/booting.md").read_text(encoding="utf-8").splitlines())
