@@ -82,7 +82,7 @@ output "settings" {
 }
 
 output "commands" {
-  description = "Commands to copy: show the members' addresses, show those of the observers' group, show the load balancer's fixed addresses, scale the group, list its instances and activities, read the logs (with zkboot, or only with the AWS CLI), open a shell on an instance, get a client certificate."
+  description = "Commands to copy: `addresses`, `observers` and `load_balancer_addresses` print addresses; `instances`, `activities` and `scale` are for the group; `story`, `boots` and `logs` (without zkboot) print logs; `shell` opens one on an instance; `client_certificate` fetches the shared certificate."
   value = {
     addresses = "aws ec2 describe-instances --region ${local.region} --filters Name=tag:aws:autoscaling:groupName,Values=${local.name} Name=instance-state-name,Values=running --query 'join(`,`, Reservations[].Instances[].join(`:`, [PrivateIpAddress, to_string(`${local.ports.client}`)]))' --output text"
     observers = (

@@ -185,7 +185,7 @@ variable "session_manager" {
 }
 
 variable "spot" {
-  description = "Whether some members run on spot instances. These cost much less, and AWS can end them at any moment. There are only so many of them that the ensemble keeps its quorum if AWS ends them all, at any size up to `max_size`. With five instances and `max_size = 6` there is one. With seven instances, `max_size = 8` and `settings.ensemble.max_voters = 7` there are two. With three instances there can be none. Never tried in an AWS account."
+  description = "Whether some members run on spot instances. These cost much less, and AWS can end them at any moment. There are only so many of them that the ensemble keeps its quorum if AWS ends them all, at any size up to `max_size`. With five instances and `max_size = 6` there is one. With seven instances, `max_size = 8` and `settings.ensemble.max_voters = 7` there are two. With three instances there can be none."
   type        = bool
   default     = false
   nullable    = false

@@ -208,7 +208,7 @@ def test_instances_show_the_tag_that_names_their_group(planned: dict[str, dict[s
 
 
 def test_the_first_apply_of_the_readme_lets_clients_and_operators_in() -> None:
-    first = (MODULE / "README.md").read_text().partition("terraform.tfvars`:")[2].partition("Then:")[0]
+    first = (CHECKOUT / "README.md").read_text().partition("> terraform/terraform.tfvars")[0]
     given = set(re.findall(r"^    (\w+) +=", first, re.MULTILINE))
     assert {"alarms", "ami", "clients", "dns", "session_manager"} < given <= dict(blocks("variable")).keys()
 

@@ -215,8 +215,8 @@ def top(options: Namespace) -> int:
     """Show the largest and fastest-growing subtrees, and who writes most.
 
     It reads the newest backup and the stream, so it works while the ensemble is down and costs the servers nothing. On a member
-    it adds the addresses of the sessions. Without --since, growth and writes are those of the last hour, as far as the newest
-    backup reaches back. Sizes are estimates.
+    it adds the addresses of the sessions, except with tls = "required". Without --since, growth and writes are those of the last
+    hour, as far as the newest backup reaches back. Sizes are estimates.
     """
     from zkboot.cli import past
     from zkboot.restore import moment, top
@@ -273,7 +273,8 @@ def restore(options: Namespace) -> int:
     this name has existed here, it gets a new id, and needs --from or --adopt-cluster-id.
 
     With --path, nothing stops: it shows how one znode and everything below it differ from what they were, asks, and writes the
-    differences into the ensemble. If a client changes one of these znodes meanwhile, nothing is written.
+    differences into the ensemble. If a client changes one of these znodes meanwhile, the command stops. Up to 1 MB is
+    written in one transaction; of a larger subtree, the earlier parts stay written.
     """
     from zkboot.cli import question
     from zkboot.restore import whole

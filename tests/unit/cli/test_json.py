@@ -84,7 +84,7 @@ def test_a_log_message() -> None:
 
 def test_the_page_names_each_kind_of_line_with_keys_that_it_has() -> None:
     Draft202012Validator.check_schema(SCHEMA)
-    rows = dict(re.findall(r"^\|.*\| \*(\w+)\* \|(.*)\|$", (HERE.parents[1] / "docs/json.md").read_text(), re.MULTILINE))
+    rows = dict(re.findall(r"^\|.*\| \*(\w+)\* \|(.*)\|$", (HERE.parents[2] / "docs/json.md").read_text(), re.MULTILINE))
     assert set(rows) == {kind["$ref"].rpartition("/")[2] for kind in SCHEMA["anyOf"]}
     for kind, text in rows.items():
         assert set(re.findall(r"`(\w+)`", text)) <= set(SCHEMA["$defs"]["unmet" if kind == "why" else kind]["properties"])
