@@ -3,9 +3,9 @@
 # The build job runs in a checkout of zkboot, with policies/build.json:
 #
 #   make ami ARGS="-var session_manager=true"
-#   .venv/bin/python terraform/examples/pipeline/publish.py build/ami.json
+#   build/tools/bin/python terraform/examples/pipeline/publish.py build/ami.json
 #
-# Each deploy job runs here, with policies/apply.json and apply-network.json. Its last command needs the output `policies.viewer`:
+# Each deploy job runs here, with policies/apply.json and apply-network.json. Its last command needs the policy `policies.viewer`:
 #
 #   terraform init && terraform apply -var-file=staging.tfvars
 #   zkboot status --cluster staging --wait
@@ -73,32 +73,7 @@ module "zookeeper" {
   session_manager = true
 }
 
-output "connect_string" {
-  description = "What clients connect to."
-  value       = module.zookeeper.connect_string
-}
-
-output "java_connect_string" {
-  description = "What Java clients connect to."
-  value       = module.zookeeper.java_connect_string
-}
-
-output "bucket" {
-  description = "The bucket for the cluster record, the reports and the backups."
-  value       = module.zookeeper.bucket
-}
-
-output "policies" {
-  description = "IAM policies for those who type `zkboot COMMAND --cluster`."
-  value       = module.zookeeper.policies
-}
-
-output "settings" {
-  description = "The settings, so that a plan shows which of them changes."
-  value       = module.zookeeper.settings
-}
-
-output "commands" {
-  description = "Commands to copy."
-  value       = module.zookeeper.commands
+output "zookeeper" {
+  description = "All outputs of the module. With `settings` among them, a plan shows which setting changes."
+  value       = module.zookeeper
 }
