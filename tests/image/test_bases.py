@@ -1,6 +1,7 @@
 """The image on other bases than the plain Debian 13: the real Packer builds it, and instances boot from it."""
 
 import re
+import shlex
 import socket
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,6 +12,7 @@ from tests.image.full.conftest import FRESH
 from tests.lab.errors import LabError
 from tests.lab.full import hardened, image
 from tests.lab.full.base import BASES, PLAIN, cache
+from tests.lab.full.check import play
 from tests.lab.full.ec2 import Image
 from tests.lab.full.machine import FullMachine
 from tests.lab.full.proxy import Proxy
@@ -19,6 +21,7 @@ from tests.lab.group import Group
 from tests.lab.isolation import download
 from tests.lab.programs import ROOT, need, run
 from tests.lab.story import every_write_kept
+from tests.tools.aws_check.stack import CHECKS
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(3600)]
 METRICS = 7000
@@ -160,3 +163,21 @@ def test_a_wrong_login_user_ends_the_build_without_the_long_wait_for_ssh(tmp_pat
     with pytest.raises(LabError):
         image.build(image.source_of(PLAIN, print), tmp_path, told.append, "-var", "ssh_username=nobody-here")
     assert "unable to authenticate" in "\n".join(told), told
+
+
+def test_the_base_of_the_check_in_aws_chooses_the_source_and_the_login_user(tmp_path: Path) -> None:
+    """The only image with Amazon Linux's name is a Debian with its login user. The operator's script ends the build early."""
+    (tmp_path / "layer/etc/cloud/cloud.cfg.d").mkdir(parents=True)
+    (tmp_path / "layer/etc/cloud/cloud.cfg.d/96_user.cfg").write_text("system_info: {default_user: {name: ec2-user}}\n")
+    (tmp_path / "before").mkdir()
+    (tmp_path / "before/who.sh").write_text('echo "logged in as $SUDO_USER"; exit 1')
+    debian, earlier = image.source_of(PLAIN, print), set(CHECKS.glob("*.log"))
+    with FullRegion() as region, image.building(region, debian, print) as chosen:
+        amazon = region.register(
+            Image("al2023-ami-2023.9-kernel-6.12-x86_64", "amazon", (*debian.layers, tmp_path / "layer"), {})
+        )
+        packer = shlex.join([*chosen, "-var", f"scripts_before={tmp_path}/before"])
+        assert play(region, ["--base=amazon", "--only=kill", f"--packer={packer}"]) == 1
+    (log,) = set(CHECKS.glob("*.log")) - earlier
+    assert re.search(f"Found Image ID: {amazon}.*logged in as ec2-user", log.read_text(), re.DOTALL), log.read_text()
+    assert "- The image: packer build ended with 1" in log.with_suffix(".md").read_text()
