@@ -32,7 +32,7 @@ def an_instance_is_terminated_and_replaced(zk: Group, reused: bool) -> None:
         new = launched(zk)
         zk.region.lose(dead)
         replacement = zk.wait_until(new, "a replacement is launched")[0]
-        zk.wait_serving(3)
+        zk.wait_serving(3, LONG)
         zk.wait_until(lambda: not zk.region.lifecycle(dead), "Auto Scaling no longer waits for its termination hook")
     assert (replacement.address == dead.address) is reused
     assert replacement.said(rf"joined as server \d, replacing {dead_id} \({dead.instance_id} is terminated\)")
@@ -92,7 +92,7 @@ def three_to_five_and_two_of_five_terminated_at_once_and_back_to_three(zk: Group
     with every_write_kept(zk) as ledger:
         with ledger.event("3 to 5"):
             zk.scale(5)
-            zk.wait_serving(5)
+            zk.wait_serving(5, LONG)
         wait_roles(zk, 5, 0)
         with ledger.event("two of five terminated"):
             new = launched(zk, 2)

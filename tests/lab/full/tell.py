@@ -19,12 +19,11 @@ from tests.lab.group import Group
 from tests.lab.machines import CHECKOUT
 from tests.lab.narrator import SHORT, Narrator
 from tests.lab.settings import FASTER
-from tests.lab.story import created_once, every_write_kept
+from tests.lab.story import LONG, created_once, every_write_kept
 from tests.lab.witness import Witness
 
 PYTHON = sys.executable.removeprefix(f"{CHECKOUT}/")
 LOOK_EVERY = 0.3  # seconds
-FRESH = 240.0  # seconds until three instances must serve
 # cloud-init prints these lines on every machine: addresses, host keys.
 CHATTER = re.compile(
     r"ci-info: |Cloud-init v\. |Generating public/private |Your (identification|public key) |The key|SHA256:|[+|].*[+|]$"
@@ -118,20 +117,20 @@ class Telling:
             self.stack.apply()
         self.zk = zk = self.stack.group if self.stack else self.region.group(3)
         with every_write_kept(zk):
-            zk.wait_serving(3, FRESH)
-        zk.wait_until(lambda: all(machine.said("finished at") for machine in zk.living), "cloud-init has ended", FRESH)
+            zk.wait_serving(3, LONG)
+        zk.wait_until(lambda: all(machine.said("finished at") for machine in zk.living), "cloud-init has ended", LONG)
         created_once(zk)
 
     def story(self, story: Story) -> None:
         story.tell(self.zk)
-        self.zk.wait_serving(3, FRESH)
+        self.zk.wait_serving(3, LONG)
 
     def end(self, stack: Applied) -> None:
         with every_write_kept(self.zk):
             stack.apply("-var=desired_capacity=5")
-            self.zk.wait_serving(5, FRESH)
+            self.zk.wait_serving(5, LONG)
             stack.scale_by_hand(3)
-            self.zk.wait_serving(3, FRESH)
+            self.zk.wait_serving(3, LONG)
         assert (changes := stack.plan()) == {}, changes
         assert stack.destroyed() == [stack.BUCKET], "destroy leaves what it must not, or takes what it must keep"
 
