@@ -18,6 +18,7 @@ from tests.lab import interrupts
 from tests.lab.isolation import isolate
 from tests.tools.bench import backups, busy, ensembles, machine, majority, month, production, stream, tls, turns
 from tests.tools.bench.figures import Figure, Figures, Step, as_json, heading, row
+from tests.tools.bench.silent import silent
 
 
 class Measurement(NamedTuple):
@@ -45,6 +46,7 @@ MEASUREMENTS = {
     "join": Measurement("one joins two", ensembles.join, 2),
     "replace": Measurement("a terminated instance is replaced", ensembles.replace, 2),
     "leader": Measurement("leader killed to the next acknowledged write", ensembles.leader, 2),
+    "silent": Measurement("the leader's host dies silently, at production's settings, against etcd (root)", silent, 2),
     "majority": Measurement("a majority terminated to the next acknowledged write", majority.majority, 2),
     "production": Measurement("the same at production's settings: minutes for each sample", production.production, 4),
     "stream": Measurement("the stream: what is lost with all disks, and what it costs", stream.stream, 5),

@@ -1,7 +1,7 @@
 """What an ensemble of three feels at production's settings: a tick of two seconds, a timer each minute, real pauses.
 
 The other measurements use the lab's faster settings. Each sample has an ensemble of its own. Every member's host fails with its
-connections closed. If a host vanishes without that, the others notice it after `sync_limit` ticks (10 s) at the latest.
+connections closed. The measurement `silent` has a host that vanishes without that.
 """
 
 from functools import partial
