@@ -10,6 +10,7 @@ from zkboot.errors import Denied, Stale, UnknownFact
 from zkboot.model import Configuration, DiskState, Identity, Mode, Replacement
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.configurations import address_of, configuration_of_seed, with_me_as_observer
+from zkboot.policy.joining import is_in_the_way
 from zkboot.policy.terminating import is_dispensable
 from zkboot.policy.terms import majority
 from zkboot.policy.trust import damaged_if_foreign
@@ -26,9 +27,7 @@ def join(a: ActionContext) -> str | None:
     secret = password(a)
     # Read the disk again: data that the running server was still copying may have looked damaged.
     disk = damaged_if_foreign(a.world.disk.read(), a.record, a.me.instance_id)
-    usable = a.view.of_generation and not a.view.epoch_ahead and not disk.mismatch
-    foreign = disk.state is DiskState.DAMAGED or (disk.state is DiskState.DATA and not usable)
-    if foreign:
+    if archived := is_in_the_way(a.view, disk):
         archive(a)
     report_joining(a)
     record, server_id = claim(a)
@@ -40,7 +39,7 @@ def join(a: ActionContext) -> str | None:
     release(a)  # last: without the report that it stays stopped, an old volume could be started while AWS cannot be asked
     start(a, secret)
     lacks = f"; {disk.why}" if disk.state is DiskState.EMPTY and disk.why else ""
-    return f"{a.decision.reason}: server {server_id} started{' (old data archived)' if foreign else ''}{lacks}{kept}"
+    return f"{a.decision.reason}: server {server_id} started{' (old data archived)' if archived else ''}{lacks}{kept}"
 
 
 def rejoin(a: ActionContext) -> str | None:

@@ -37,6 +37,7 @@ from zkboot.model import (
 )
 from zkboot.policy import canary, losses, plan, reported, rolling
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.ranking import Rank
 from zkboot.policy.table import BY_NUMBER
 from zkboot.policy.terminating import asks_dns
 from zkboot.policy.terms import PARAMETER, majority, unclaimed
@@ -194,7 +195,7 @@ def with_backup(world: World, seen: Observation) -> Observation:
 def best_backup(world: World, view: ClusterView, record: Record) -> Backup | None:
     """The state in the bucket that is proved to have every acknowledged write; else the newest one. Raises UnknownFact."""
 
-    def reaching(ends: list[losses.Rank]) -> Backup | None:
+    def reaching(ends: list[Rank]) -> Backup | None:
         states = ((epoch, world.backups.reaching(record.cluster_id, zxid)) for epoch, zxid in ends)
         return next((found._replace(epoch=epoch) for epoch, found in states if found), None)
 

@@ -1,6 +1,6 @@
 """A quorum serves, and this node joins it."""
 
-from zkboot.model import Action, Change, Decision, DiskState, Role, Server, Unknown
+from zkboot.model import Action, Change, Decision, Disk, DiskState, Role, Server, Unknown
 from zkboot.policy.canary import no_longer_wanted
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.pending import without_lost_proposal
@@ -34,6 +34,12 @@ def undecided(w: ClusterView) -> str:
     if isinstance(w.seen.reports, Unknown):
         return f"what this node last reported ({w.seen.reports.why})"
     return ""
+
+
+def is_in_the_way(w: ClusterView, disk: Disk) -> bool:
+    """Whether what this node's disk holds is archived before it joins. `disk` may have been read after the observation."""
+    usable = w.of_generation and not w.epoch_ahead and not disk.mismatch
+    return disk.state is DiskState.DAMAGED or (disk.state is DiskState.DATA and not usable)
 
 
 def what_is_archived(w: ClusterView) -> str:
@@ -79,10 +85,7 @@ def older_members(w: ClusterView) -> tuple[Server, ...]:
 
 def begin(w: ClusterView, text: str) -> Decision:
     """Join, or join again. If this disk has accepted a later epoch, the leader must first prove its quorum."""
-    state = w.seen.disk.state
-    usable = w.of_generation and state is not DiskState.DAMAGED and not w.epoch_ahead and not w.seen.disk.mismatch
-    kept = state is DiskState.EMPTY or usable
-    text += "" if kept else f"; {what_is_archived(w)} is archived first"
+    text += f"; {what_is_archived(w)} is archived first" if is_in_the_way(w, w.seen.disk) else ""
     if w.epoch_ahead:
         return say(Action.REJOIN, f"{text}; {why_it_cannot_follow(w)}")
     if w.seen.disk.mismatch and w.of_generation:

@@ -13,10 +13,10 @@ earlier generations have lost stays in the record.
 from zkboot.model import Backup, Configuration, DiskState, Holds, Loss, Record, Server, State
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.conflicts import conflict
-from zkboot.policy.terms import majority, rank
+from zkboot.policy.ranking import Rank, wins
+from zkboot.policy.terms import rank
 from zkboot.text import instant
 
-Rank = tuple[int, int]  # epoch and zxid
 KEPT = 5  # losses of earlier generations in the record
 
 
@@ -84,15 +84,10 @@ def electorates(w: ClusterView) -> list[Configuration]:
 
 def has_all(w: ClusterView, held: Rank) -> bool:
     """Whether data that is so new is proved to have every acknowledged write: it would win an election."""
-
-    def wins(voters: tuple[Server, ...]) -> bool:
-        known = filter(None, (final(w, voter) for voter in voters))
-        return sum(held >= theirs and held[1] >= theirs[1] for theirs in known) >= majority(len(voters))
-
     if (end := proved_end(w.record)) is not None:
         return held[1] >= end
-    found = electorates(w)
-    return bool(found) and all(wins(configuration.voters) for configuration in found)
+    found = [configuration.voters for configuration in electorates(w)]
+    return bool(found) and all(wins(held, filter(None, (final(w, v) for v in voters)), len(voters)) for voters in found)
 
 
 def loses_nothing(w: ClusterView, backup: Backup) -> bool:

@@ -1,8 +1,50 @@
-"""The record is lost with its bucket, and the quorum too, before a member could write the record again. Only disks are left."""
+"""The record is lost with its bucket. It is written again from the live ensemble, or from a disk if the quorum is lost too."""
 
-from zkboot.model import Claim, DiskState, Intent, Quorum, Record, State, Unknown
+from collections.abc import Collection
+
+from zkboot.model import Claim, DiskState, Holds, Intent, Level, Quorum, Record, Report, State, Unknown
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.terms import rank
+from zkboot.policy.ranking import Holding, newest_first
+from zkboot.policy.terms import majority, rank
+
+
+def of_ensemble(w: ClusterView, reports: Collection[Report], level: Level) -> Record:
+    """The record of the live ensemble: ids and addresses from its configuration, instances by address.
+
+    `level` is this node's. A member that has not reported its own level gets it, because it is at most one step away.
+    """
+    quorum, group, identity = w.quorum, w.group, w.seen.disk.identity
+    assert quorum is not None and group is not None and identity is not None
+    living = {i.address: i for i in group.instances.values() if i.address and i.state in ("pending", "running")}
+    members = {}
+    for server in quorum.configuration.servers:
+        # A server's own report names its instance, even if that is gone; else the address does, which only living instances
+        # have. Ids and addresses are reused, so the report of a living instance counts first.
+        instance = living.get(server.address)
+        own = [r for r in reports if (r.server_id, r.address) == (server.id, server.address)]
+        of_living = next((r for r in own if instance is not None and r.instance_id == instance.id), None)
+        report = of_living or max(own, key=lambda r: r.modified, default=None)
+        if report is not None:
+            tls = report.tls if report.holds is Holds.DATA else level
+            members[server.id] = Claim(report.instance_id, server.address, instance.zone if instance else "", group.date, tls)
+        elif instance is not None:
+            members[server.id] = Claim(instance.id, server.address, instance.zone, group.date, level)
+    epochs = (w.seen.disk.data.current_epoch, w.seen.disk.data.accepted_epoch) if w.seen.disk.data else (0,)
+    # The generation counts as created only if enough voters serve; else a later turn sets that.
+    whole = len(w.voters_serving) >= majority(w.target)
+    return Record(
+        revision=max((r.revision for r in reports), default=0),
+        nonce="",
+        cluster_id=identity.cluster_id,
+        scope=w.seen.me.scope,
+        generation=identity.generation,
+        state=State.CREATED if whole else State.RESEEDING,
+        seed=w.seen.me.instance_id,
+        started=True,
+        created=(identity.generation,) if whole else (),
+        zk_epoch=max(*epochs, quorum.configuration.version >> 32),
+        members=members,
+    )
 
 
 def newest_disk(w: ClusterView) -> str:
@@ -10,8 +52,8 @@ def newest_disk(w: ClusterView) -> str:
     disk = w.seen.disk
     disks = {i: (report.identity, report.data) for i, report in w.reports.items() if not w.terminated(i)}
     disks[w.seen.me.instance_id] = disk.identity, disk.data if disk.state is DiskState.DATA else None
-    held = [(identity.generation, rank(data), i) for i, (identity, data) in disks.items() if identity and data]
-    return max(held)[-1] if held else ""
+    found = [(identity, Holding(rank(data), i, None)) for i, (identity, data) in disks.items() if identity and data]
+    return newest_first(found, None, w.observers)[0].instance_id if found else ""
 
 
 def why_no_reseed(w: ClusterView, witness: str | None) -> str:

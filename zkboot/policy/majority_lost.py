@@ -3,7 +3,8 @@
 from zkboot.model import Action, Backup, Data, Decision, DiskState, Holds, Report, Server, State
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.creating import adopting
-from zkboot.policy.losses import Rank, has_all, loses_nothing
+from zkboot.policy.losses import has_all, loses_nothing
+from zkboot.policy.ranking import Rank
 from zkboot.policy.shared import TERMINATING, halt, lasting, say
 from zkboot.policy.terms import NO_QUORUM, majority, rank
 

@@ -1,22 +1,14 @@
 """Without a quorum: which voters are lost or remain, and which living members have the newest data. Pure.
 
-`ClusterView` has these properties. `holdings` sorts the data, so it decides who reseeds after a lost majority.
+`ClusterView` has these properties. The first of the `holdings` reseeds after a lost majority.
 """
 
 from functools import cached_property
-from typing import NamedTuple
 
-from zkboot.model import Archive, ConditionAge, Configuration, Data, DiskState, Holds, Identity, Mode, Report, Role, Server, State
+from zkboot.model import ConditionAge, Configuration, Data, DiskState, Holds, Identity, Mode, Report, Role, Server, State
 from zkboot.policy.node_view import NodeView
-from zkboot.policy.terms import ADOPTED, majority, rank, too_few_at
-
-
-class Holding(NamedTuple):
-    """Data of a living member, on its disk or in an archive."""
-
-    rank: tuple[int, int]  # (epoch, zxid): the higher, the newer
-    instance_id: str
-    archive: Archive | None  # None for the disk itself
+from zkboot.policy.ranking import Candidate, Holding, in_archives, newest_first, on_disk
+from zkboot.policy.terms import ADOPTED, majority, too_few_at
 
 
 class Survivors(NodeView):
@@ -219,25 +211,15 @@ class Survivors(NodeView):
     def holdings(self) -> tuple[Holding, ...]:
         """The data of the living members, newest first. The first one's member reseeds.
 
-        Data from before the last created generation does not count, because that generation has replaced it. If several have the
-        same data, an instance that can go on voting comes before an observer, then a disk before an archive.
+        Data from before the last created generation does not count, because that generation has replaced it.
         """
-        assert self.record is not None
-        found = [held for i in self.living if i in self.reports for held in self.held_by(self.reports[i])]
-        found.sort(key=lambda held: held.instance_id)
-        found.sort(key=lambda held: held.archive is not None)
-        found.sort(key=lambda held: held.instance_id in self.observers)
-        found.sort(key=lambda held: held.rank, reverse=True)  # the last one counts most; equal ones keep their order
-        return tuple(found)
+        found = (held for i in self.living if i in self.reports for held in self.held_by(self.reports[i]))
+        return newest_first(found, self.record, self.observers)
 
-    def held_by(self, report: Report) -> list[Holding]:
+    def held_by(self, report: Report) -> list[Candidate]:
         """The data that counts in one report, on the disk and in archives."""
-        assert self.record is not None
-        found = []
-        if report.holds is Holds.DATA and report.data is not None and self.counts(report.identity):
-            found.append(Holding(rank(report.data), report.instance_id, None))
-        kept = (a for a in report.archives if not a.damaged and self.counts(a.identity))
-        return found + [Holding((a.current_epoch, a.zxid), report.instance_id, a) for a in kept]
+        disk = on_disk(report) if report.holds is Holds.DATA else []
+        return [(identity, held) for identity, held in disk + in_archives(report) if self.counts(identity)]
 
     @cached_property
     def older_archives(self) -> tuple[Holding, ...]:
@@ -248,11 +230,9 @@ class Survivors(NodeView):
         assert self.record is not None
         if self.holdings:
             return ()
-        reports = [self.reports[i] for i in self.living if i in self.reports]
-        whole = [(r.instance_id, a, a.identity) for r in reports for a in r.archives if not a.damaged]
-        ours = [(i, a, identity) for i, a, identity in whole if identity and identity.cluster_id == self.record.cluster_id]
-        ours.sort(key=lambda kept: (kept[2].generation, kept[1].current_epoch, kept[1].zxid), reverse=True)
-        return tuple(Holding((a.current_epoch, a.zxid), i, a) for i, a, _ in ours)
+        kept = (held for i in self.living if i in self.reports for held in in_archives(self.reports[i]))
+        ours = ((identity, held) for identity, held in kept if identity.cluster_id == self.record.cluster_id)
+        return newest_first(ours, self.record, self.observers)
 
     @cached_property
     def within_reach(self) -> tuple[Holding, ...]:

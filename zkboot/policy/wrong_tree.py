@@ -7,8 +7,8 @@ same finding. An only voter has no other copy, so an operator decides.
 from zkboot.model import Action, Decision, DiskState, State
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.no_quorum import record_lets
+from zkboot.policy.ranking import newest_first, on_disk
 from zkboot.policy.shared import halt, say
-from zkboot.policy.terms import rank
 
 
 def finding(w: ClusterView) -> str:
@@ -34,10 +34,10 @@ def stop_and_halt(w: ClusterView) -> Decision:
         return say(Action.STOP, f"{finding(w)}: stopped, so that no member copies it")
     me, zxid = w.seen.me.instance_id, w.seen.disk.mismatch
     reports = [report for i, report in w.reports.items() if i != me and w.counts(report.identity) and not w.terminated(i)]
-    others = sorted(((rank(report.data), report.instance_id) for report in reports if report.data), reverse=True)
+    others = newest_first((held for report in reports for held in on_disk(report)), w.record, w.observers)
     return halt(
         f"{finding(w)}. It is the only voter, and stays stopped. An operator must choose:",
-        *(f"`zkboot reseed --replace-live` on {i} continues from its data ({last:#x})" for (_, last), i in others[:1]),
+        *(f"`zkboot reseed --replace-live` on {i} continues from its data ({last:#x})" for (_, last), i, _ in others[:1]),
         f"`zkboot restore --replace-live --before {zxid:#x}` goes back to the tree before that, and loses all later writes",
         f"`zkboot reseed --replace-live` on {me} accepts this tree, in which writes are missing or changed",
     )

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 
 from zkboot.errors import UsageError, ZkbootError
 from zkboot.model import Report, State
+from zkboot.policy.ranking import in_archives, newest_first, on_disk
 from zkboot.remote.facts import FRESH, Facts, Member
 
 
@@ -40,20 +41,12 @@ def with_newest_data(facts: Facts, reports: Mapping[str, Report]) -> str:
     halted = any(member.metrics.get("Halted") for member in members)
     if not (halted or fresh) or facts.record is None:
         raise UsageError("it is not known which instance has the newest data", "name one with --instance; see `zkboot plan`")
-    # Of equal data the policy's choice comes first: a voter before an observer, a disk before an archive, the lowest id.
-    held = [
-        ((identity.generation, data.current_epoch, data.zxid, not member.observer, data is report.data), member.id)
-        for member in members
-        if (report := reports.get(member.id))
-        for identity, data in [
-            (report.identity, report.data),
-            *((one.identity, one) for one in report.archives if not one.damaged),
-        ]
-        if data and identity and identity.cluster_id == facts.record.cluster_id
-    ]
-    if not held:
+    reported = (reports[member.id] for member in members if member.id in reports)
+    found = (held for report in reported for held in on_disk(report) + in_archives(report))
+    ours = [(identity, held) for identity, held in found if identity.cluster_id == facts.record.cluster_id]
+    if not ours:
         raise UsageError("no instance has reported data to continue from", "`zkboot restore` continues from the backups")
-    return max(held, key=lambda one: one[0])[1]
+    return newest_first(ours, facts.record, {member.id for member in members if member.observer})[0].instance_id
 
 
 def _staying(facts: Facts) -> list[Member]:
