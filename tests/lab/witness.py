@@ -14,7 +14,7 @@ STAMP = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ (.*)")
 # tries again at once. A turn ends when its machine is shut down.
 LEFT_OUT = re.compile(
     r"waiting|healthy|recovery every|serving as|not serving|gave up|no ensemble to join was found|nobody leads yet"
-    r"|.*(looking|checking) again$|.*changed meanwhile$|zkboot: ended by|no last report"
+    r"|.*(looking|checking) again$|.*changed meanwhile$|zkboot: ended by|no last report|zkboot \S+ sets up"
 )
 OF_THE_REGION = re.compile(
     r"(?P<who>i-\w+):? (?P<what>launched at .*|is in service|is being terminated.*|is shutting down|is terminated)$"

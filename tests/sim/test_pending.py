@@ -24,7 +24,7 @@ def test_power_is_lost_right_after_one_voter_became_three(directed: Director) ->
     [first] = directed.grow(1)
     alone = first.files.committed
     others = [directed.another(3), directed.another(3)]
-    directed.wait(lambda: any("in the same call" in node.said for node in others), "they have joined")
+    directed.wait(lambda: any("together with server" in node.said for node in others), "they have joined")
     for node in (first, *others):
         sim.power_off(node)
     first.files.committed = alone

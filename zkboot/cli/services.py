@@ -5,6 +5,7 @@ import sys
 from argparse import Namespace
 from typing import TYPE_CHECKING
 
+from zkboot import __version__
 from zkboot.cli.command import Group, command, option
 from zkboot.cli.shared import loop, settings_of, speaker, stopped_by_signal, world
 from zkboot.errors import DONE, SettingsError
@@ -29,7 +30,11 @@ def bootstrap(options: Namespace) -> int:
     """
     from zkboot.loop import repeat
 
-    return loop(options, repeat.bootstrap)
+    def run(world: "World", settings: Settings, tell: "Say") -> int:
+        speaker(options)(f"zkboot {__version__} sets up this instance for cluster {settings.cluster}")
+        return repeat.bootstrap(world, settings, tell)
+
+    return loop(options, run)
 
 
 @command(Group.SYSTEMD, "zkboot wait")

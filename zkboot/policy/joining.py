@@ -155,7 +155,7 @@ def enter(w: ClusterView) -> Decision:
     if len(configuration.voters) == 1 and not terminated and w.target >= 3 and w.claimants:
         second = w.claimants[0]
         change = Change((me, second), out, configuration.version)
-        return say(Action.RECONFIGURE, f"joined as server {me.id}, with {w.name(second)} in the same call", change)
+        return say(Action.RECONFIGURE, f"joined as server {me.id}, together with {w.name(second)}", change)
     replaced = next((v for v in terminated if v.id in out), terminated[0] if terminated else None)
     leaving = tuple(sorted({*out, replaced.id})) if replaced else out
     text = f", replacing {replaced.id} ({w.instance_of(replaced)} is terminated)" if replaced else ""

@@ -77,7 +77,7 @@ def joined_beside(seed: str, me: int) -> tuple[Line, ...]:
             rf"waiting: server {me} copies the data from server 1",
             rf"waiting: server {me} has all data; a second new server joins with it, so that one voter becomes three",
         ),
-        may(rf"joined as server {me}, with server {5 - me} \(i-\w+, [\d.]+\) in the same call; voters now 1, 2, 3"),
+        may(rf"joined as server {me}, together with server {5 - me} \(i-\w+, [\d.]+\); voters now 1, 2, 3"),
         any_of(
             *OVERTAKEN,
             rf"waiting: server {me} runs but does not serve yet",

@@ -6,11 +6,13 @@ from datetime import datetime
 from typing import NamedTuple
 
 from tests.lab.machines import Machine
+from zkboot import __version__
 from zkboot.loop.say import REPEAT
 
 STAMP = re.compile(r"(?P<at>\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ) (?P<sentence>.*?)(?P<again> \(for \d+ s\))?")
 # A real cloud-init also writes these lines.
 CLOUD_INIT = re.compile(r"$|Cloud-init v\.|ci-info: |\S+ \S+ - \w+\.py\[WARNING\]: ")
+BEGINS = rf"zkboot {re.escape(__version__)} sets up this instance for cluster [\w-]+"
 END = re.compile(r"; recovery every|`zkboot config` names each problem")
 COMPLAINT = re.compile(r"(?P<at>)zkboot: (?P<sentence>.*)(?P<again>)")
 # `bootstrap` is another process after `wait`, and may have to repeat these sentences.
@@ -70,7 +72,9 @@ def told(lines: list[str]) -> Iterator[Said]:
 
 
 def hold_to(machine: Machine, *story: Line) -> None:
-    hold(log_of(machine), *story)
+    """The boot begins with zkboot's version, unless the settings cannot be read."""
+    lines = log_of(machine)
+    hold(lines, *([] if COMPLAINT.fullmatch(lines[0]) else [says(BEGINS)]), *story)
 
 
 def hold(lines: list[str], *story: Line) -> None:

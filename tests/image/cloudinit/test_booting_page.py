@@ -5,7 +5,7 @@ from pathlib import Path
 
 from tests.image.cloudinit.in_vain import FULL, third_missing
 from tests.image.cloudinit.members import joined_beside
-from tests.image.cloudinit.story import hold
+from tests.image.cloudinit.story import BEGINS, hold, says
 
 PAGE = Path(__file__).resolve().parents[3] / "docs/booting.md"
 
@@ -18,5 +18,6 @@ def logs() -> list[list[str]]:
 
 def test_each_line_is_one_that_zkboot_says() -> None:
     joined, in_vain = logs()
-    hold(joined, *joined_beside("i-0b2", 3))
-    hold(in_vain, *third_missing(r"i-0a1 \(10\.0\.1\.4\), i-0b2 \(10\.0\.2\.4\)", rf"; the group's activity log says: {FULL}"))
+    hold(joined, says(BEGINS), *joined_beside("i-0b2", 3))
+    both = r"i-0a1 \(10\.0\.1\.4\), i-0b2 \(10\.0\.2\.4\)"
+    hold(in_vain, says(BEGINS), *third_missing(both, rf"; the group's activity log says: {FULL}"))

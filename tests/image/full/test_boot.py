@@ -10,6 +10,7 @@ from tests.lab.full.machine import FullMachine
 from tests.lab.full.region import FullRegion
 from tests.lab.group import Group
 from tests.lab.settings import FASTER
+from zkboot import __version__
 from zkboot.host import timers
 
 BOOT = 240.0  # seconds
@@ -39,6 +40,7 @@ def test_the_commands_run_again_change_nothing(zk: Group) -> None:
     done = machine.run("sh", "/var/lib/cloud/instance/scripts/runcmd", timeout=300)
     assert done.returncode == 0, done.stdout
     assert [line.split(" ", 1)[1].split(":")[0].split(",")[0] for line in done.stdout.splitlines()] == [
+        f"zkboot {__version__} sets up this instance for cluster {zk.plan.name}",
         "healthy",
         "serving as follower",
     ]

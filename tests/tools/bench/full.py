@@ -85,7 +85,7 @@ def split(machine: FullMachine) -> Launch:
     on = (machine.root / "machine.log").read_text().split()[0]
     power = datetime.combine(began.date(), datetime.strptime(on, "%H:%M:%S.%f").time())
     lines = [(stamp, text) for stamp, text in re.findall(r"^(\S+)Z (.*)$", told(machine), re.MULTILINE)]
-    met = next(stamp for stamp, text in lines if "registered" not in text or text.startswith("all "))
+    met = next(stamp for stamp, text in lines[1:] if "registered" not in text or text.startswith("all "))
     done = next(stamp for stamp, text in lines if "may put this instance into service" in text)
     met_at, done_at = (max(datetime.fromisoformat(stamp), called) for stamp in (met, done))
     steps = (power, began, called, met_at, done_at)
