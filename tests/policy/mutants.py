@@ -6,12 +6,14 @@ unknown facts and kind of reason. Only decisions that differ from the real polic
 tests.policy.mutants` prints the table.
 """
 
+import gc
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import cached_property
 from inspect import getattr_static
 from itertools import islice
+from random import Random
 from typing import Any, NamedTuple
 from unittest.mock import patch
 
@@ -34,7 +36,7 @@ from tests.policy.space import (
     piece,
 )
 from zkboot import policy
-from zkboot.model import Action, Backup, DiskState, Holds, Mode, Observation, Record, Unknown
+from zkboot.model import Action, Backup, Decision, DiskState, Holds, Mode, Observation, Record, Unknown
 from zkboot.policy import decide, health, majority_lost, member, no_quorum, terminating
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.shared import not_adopted, say
@@ -42,6 +44,7 @@ from zkboot.policy.table import BY_NUMBER, ROWS, Row
 from zkboot.policy.terms import ADOPTED, TOO_FEW, absent
 
 STRIDE, MOST, DRAWN = 67, 45, 3_000
+AT_ONCE = 100  # decisions between two patches: a patch takes longer than a decision
 SMALL = (
     among_restarting,
     among_ailing,
@@ -524,23 +527,33 @@ def bent(mutant: Mutant) -> Iterator[None]:
         yield
 
 
+def decisions(mutant: Mutant, sample: list[Tried]) -> Iterator[tuple[Tried, Decision | None]]:
+    """Yield what the mutant decides, or None if it asks for an unknown fact. The policy is whole again at each yield."""
+
+    def decided(tried: Tried) -> Decision | None:
+        try:
+            return decide(tried.seen, mutant.rows)
+        except (AssertionError, LookupError):
+            return None
+
+    for first in range(0, len(sample), AT_ONCE):
+        with bent(mutant):
+            some = [(tried, decided(tried)) for tried in sample[first : first + AT_ONCE]]
+        yield from some
+
+
 def attempt(mutant: Mutant, sample: list[Tried]) -> Trial:
     """Let the mutant decide the sample until it breaks an invariant. The real policy breaks none."""
     asked, raised, changed = by_action(), 0, 0
-    for tried in sample:
-        try:
-            with bent(mutant):
-                decision = decide(tried.seen, mutant.rows)
-        except (AssertionError, LookupError):  # the mutant asked for an unknown fact; the table shows how often
+    for tried, decision in decisions(mutant, sample):
+        if decision is None:
             raised += 1
-            continue
-        if decision == tried.decision:
-            continue
-        changed += 1
-        facts = Facts(tried.seen)
-        killer = next((i.name for i in asked[decision.action] if breaks(i, facts, decision)), "")
-        if killer:
-            return Trial(mutant.name, killer, raised, changed)
+        elif decision != tried.decision:
+            changed += 1
+            facts = Facts(tried.seen)
+            killer = next((i.name for i in asked[decision.action] if breaks(i, facts, decision)), "")
+            if killer:
+                return Trial(mutant.name, killer, raised, changed)
     return Trial(mutant.name, "", raised, changed)
 
 
@@ -569,9 +582,15 @@ def attempt_all() -> list[Trial]:
     from concurrent.futures import ProcessPoolExecutor
     from multiprocessing import get_context
 
-    SAMPLE[:] = subsample()
-    with ProcessPoolExecutor(2, mp_context=get_context("fork")) as pool:
-        return list(pool.map(attempt_numbered, range(len(MUTANTS))))
+    gc.disable()  # it would walk the growing sample again and again
+    try:
+        SAMPLE[:] = subsample()
+        Random(1).shuffle(SAMPLE)  # so a mutant meets each part of the space early
+        with ProcessPoolExecutor(2, mp_context=get_context("fork")) as pool:
+            return list(pool.map(attempt_numbered, range(len(MUTANTS))))
+    finally:
+        SAMPLE.clear()
+        gc.enable()
 
 
 if __name__ == "__main__":
