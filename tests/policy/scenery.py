@@ -415,9 +415,10 @@ BACKUP: dict[str, Backup | None | Unknown] = {
     "ahead, of an older generation": Backup("backup-1", OLDER, 2, 0x2000000FF, 100.0),
     "unknown": Unknown("S3: AccessDenied listing the backups"),
 }
+PARAMETER = "the parameter /zkboot/x/cluster-id (cluster cluster-of-ours)"
 WITNESSES: dict[str, tuple[str, ...] | Unknown] = {
     "none": (),
-    "one": ("the parameter /zkboot/x/cluster-id (cluster cluster-of-ours)",),
+    "one": (PARAMETER,),
     "unknown": Unknown("SSM: timed out"),
 }
 TAKEN: dict[str, bool | Unknown] = {"no": False, "yes": True, "unknown": Unknown("the metadata service does not answer")}
@@ -497,6 +498,7 @@ def observe_alone(s: Alone) -> Observation:
         reports=Unknown("S3: 503 listing the reports") if s.reports == "unknown" else reports,
         group=group_of(s.group, s.desired, tuple(lives), s.never_vote),
         witnesses=WITNESSES[s.witnesses],
+        parameter=PARAMETER if s.witnesses == "one" else "",
         backup=BACKUP[s.backup],
         disk=disk_of(s.disk, s.configuration, s.promise, s.archive, 1),
         server=PROCESSES[s.server],

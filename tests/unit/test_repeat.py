@@ -25,12 +25,16 @@ SETTINGS = Settings("demo", Aws("bucket"))
 def test_a_member_that_is_taken_out_by_hand_does_not_say_that_it_is_terminated(monkeypatch: pytest.MonkeyPatch) -> None:
     """The policy decides in the same way in both cases. Here the ensemble needs the member."""
     two_of_three = SERVING.quorum._replace(serving=frozenset({1, 3}))
-    needed = decide(SERVING._replace(terminating=True, quorum=two_of_three))
     said: list[str] = []
-    monkeypatch.setattr(repeat, "turn", lambda *_: Turn(None, needed, needed.reason))
+
+    def turn(world: World, *_: object) -> Turn:
+        needed = decide(SERVING._replace(terminating=True, asked_to_leave=world.asked_to_leave, quorum=two_of_three))
+        return Turn(None, needed, needed.reason)
+
+    monkeypatch.setattr(repeat, "turn", turn)
     now = iter((0, 0, 10_000))
     clock = SimpleNamespace(monotonic=lambda: next(now), sleep=lambda seconds: None)
-    world = World(*(None,) * 2, SimpleNamespace(me=None), *(None,) * 2, clock, None)  # type: ignore[arg-type]
+    world = World(*(None,) * 5, clock, None)  # type: ignore[arg-type]
     assert repeat.leave(world, SETTINGS, lambda latest: said.append(latest.sentence)) == 3
     assert all("`zkboot leave` takes out this instance, which stays until" in text for text in said)
     assert "Auto Scaling" not in "".join(said) and said[-1].startswith("gave up after 1800 s: healthy")

@@ -180,17 +180,17 @@ def _unknown(problem: str, error: Exception, action: str) -> UnknownFact:
         if isinstance(error, SSLError):
             return UnknownFact(problem, "check this machine's clock; if a proxy decrypts TLS, name its CA in AWS_CA_BUNDLE")
         return UnknownFact(problem, own_machine.NETWORK if isinstance(error, NO_CONNECTION) else own_machine.AGAIN)
-    code, cure = code_of(error), _after_refusal(error, action)
+    code = code_of(error)
     kind = Denied if code in DENIED else UnknownFact
     if not own_machine.is_here():
-        return kind(problem, cure)
+        return kind(problem, _after_refusal(error, action, "zkboot asks again"))
     if code in own_machine.REFUSALS:
         return own_machine.lasting(kind(problem, own_machine.REFUSALS[code]))
     if code in NOT_BELIEVED:
         return own_machine.lasting(kind(problem, f"AWS does not accept your credentials: {own_machine.SIGN_IN}"))
     if code in DENIED or (status_of(error) == 403 and code != "InvalidObjectState"):
         return own_machine.lasting(kind(problem, "your credentials need this permission (docs/remote.md lists the policies)"))
-    return kind(problem, cure.replace("zkboot asks again", own_machine.AGAIN))
+    return kind(problem, _after_refusal(error, action, own_machine.AGAIN))
 
 
 def is_passing(error: ClientError) -> bool:
@@ -249,7 +249,7 @@ def _refusal(error: ClientError) -> str:
     return f"{code_of(error) or status_of(error)}" + (f": {message.rstrip('.')}" if message else "")
 
 
-def _after_refusal(error: ClientError, action: str) -> str:
+def _after_refusal(error: ClientError, action: str, again: str) -> str:
     code, status = code_of(error), status_of(error)
     if code == "InvalidObjectState":
         return "a rule of the bucket has archived the object: restore it (aws s3api restore-object), and delete that rule"
@@ -260,14 +260,14 @@ def _after_refusal(error: ClientError, action: str) -> str:
     if code in NOT_BELIEVED:
         return "AWS does not accept the credentials: check the instance role, and the node's clock (chronyc tracking)"
     if code in TOO_MANY or status == 429:
-        return "AWS limits the rate of calls; zkboot asks again"
+        return f"AWS limits the rate of calls; {again}"
     if status >= 500:
-        return "this is an error of AWS; zkboot asks again"
+        return f"this is an error of AWS; {again}"
     if code == "NoSuchBucket":
         return "create the bucket, or correct aws.bucket (for backups: backup.bucket, backup.copy_bucket)"
     if code == "ResourceNotFoundException":
         return "create the log group, or correct its name (aws.log_group; for zkboot logs: --cluster, --region, --log-group)"
-    return "AWS refused the call; zkboot asks again"
+    return f"AWS refused the call; {again}"
 
 
 HINTS = {

@@ -5,7 +5,7 @@ from typing import Any
 
 from zkboot.cli.hints import AS_SAID, Place
 from zkboot.cli.schema import plain
-from zkboot.errors import UnknownFact
+from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.policy import losses
 from zkboot.remote import verdict
 from zkboot.remote.clusters import Cluster
@@ -42,7 +42,7 @@ def status(facts: Facts, place: Place = AS_SAID) -> str:
     for metric, warning in WARNINGS.items():
         if senders := [member.id for member in facts.members if member.metrics.get(metric)]:
             lines.append(f"WARNING: {warning}; `zkboot status --instance {senders[0]}` has the details")
-    lines += [_in_lines(problem["error"]) for problem in told["problems"]]
+    lines += [_in_lines(problem, place) for problem in _problems(facts)]
     serving = f"{sum(member.serves for member in facts.members)} of {facts.desired} instances are known to serve"
     more = "" if told["tolerance"] is None else f"; {told['tolerance']} more may fail"
     if told["health"] is verdict.Health.UNKNOWN:
@@ -50,10 +50,17 @@ def status(facts: Facts, place: Place = AS_SAID) -> str:
     return readable(place.text("\n".join([*lines, f"{told['health']}: {serving}{more}"])), "\n")
 
 
-def _in_lines(problem: str) -> str:
-    """A halt's choices, one on each line. A metric has them in one."""
-    why, chooses, choices = readable(problem).partition(" must choose: ")
-    return f"{why} must choose:\n  - " + choices.replace("; `", "\n  - `") if chooses else why
+def _in_lines(problem: ZkbootError, place: Place) -> str:
+    """A halt has one choice on each line."""
+    if not isinstance(problem, verdict.MemberHalted) or not problem.choices:
+        return place.text(readable(str(problem)))
+    why, _, rest = str(problem).partition("; ".join(problem.choices))
+    return place.text("\n  - ".join(map(readable, (why.rstrip(), *problem.choices))) + readable(rest))
+
+
+def _problems(facts: Facts) -> list[ZkbootError]:
+    obstacles = {error.next_step: error for error in verdict.obstacles(facts)}  # all members tell of the same halt
+    return [*obstacles.values(), *(UnknownFact(f"some facts are missing: {why}") for why in facts.unknown)]
 
 
 def status_json(facts: Facts, place: Place = AS_SAID) -> str:
@@ -62,8 +69,6 @@ def status_json(facts: Facts, place: Place = AS_SAID) -> str:
 
 def _status(facts: Facts, place: Place) -> dict[str, Any]:
     ensemble = verdict.of_ensemble(facts)
-    obstacles = {error.next_step: error for error in verdict.obstacles(facts)}  # all members tell of the same halt
-    missing = [UnknownFact(f"some facts are missing: {why}") for why in facts.unknown]
     return {
         "cluster": facts.cluster,
         "health": verdict.health(facts),
@@ -76,7 +81,7 @@ def _status(facts: Facts, place: Place) -> dict[str, Any]:
         "paused_for": round(facts.pause.left) if facts.pause else None,
         "versions": list(facts.versions),
         "changes": list(verdict.changes(facts)),
-        "problems": [place.error(error).facts for error in (*obstacles.values(), *missing)],
+        "problems": [place.error(error).facts for error in _problems(facts)],
         "members": [_member(member, facts.now) for member in facts.members],
     }
 

@@ -98,8 +98,7 @@ def loop(
             measured = clock.monotonic()
             _write_figures(settings, turn)
         terminating = turn.observation is not None and turn.observation.terminating is True
-        warns = any(sign in turn.sentence for sign in ("WARNING", "; could not ", "; client certificates "))
-        quiet = quiet and turn.decision.action == "healthy" and not terminating and not warns
+        quiet = quiet and turn.decision.action == "healthy" and not terminating and not turn.warns
         if quiet:
             return
         speak(turn.sentence, row=turn.decision.row, action=str(turn.decision.action))
@@ -137,9 +136,8 @@ def _write_figures(settings: Settings, turn: "Turn") -> None:
     quorum = None if seen is None or isinstance(seen.quorum, Unknown) else seen.quorum is not None
     reason = "" if decision.action is Action.HEALTHY else turn.sentence
     unknown = seen is not None and isinstance(seen.record, Unknown)
-    figures.write(
-        settings, figures.Verdict(decision.row, decision.action, quorum, decision.action is Action.HALT, reason, unknown)
-    )
+    verdict = figures.Verdict(decision.row, decision.action, quorum, decision.action is Action.HALT, reason, unknown)
+    figures.write(settings, verdict._replace(code=decision.code, detail=decision.detail, choices=decision.choices))
 
 
 @contextmanager

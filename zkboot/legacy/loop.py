@@ -57,3 +57,13 @@ def hook_to_keep(settings: Settings, view: ClusterView, decision: Decision) -> s
 
 def launching(settings: Settings, seen: Observation) -> str:
     return settings.aws.launch_hook if (view := ClusterView(seen)).group and member.launching(view) else ""
+
+
+class Leaving:
+    """Instance metadata that says that this instance is terminating, for `zkboot leave`."""
+
+    def __init__(self, world: World) -> None:
+        self.me = world.metadata.me
+
+    def terminating(self) -> bool:
+        return True

@@ -86,8 +86,10 @@ loop.observe loop.observe behind=is_outdated look=find_quorum looks_for_another=
 loop.pause legacy.loop holding
 loop.pause policy.rules HELD
 loop.quick_check legacy.loop Command understood
+loop.repeat legacy.loop Leaving
 loop.repeat loop.repeat gone=has_left news=without_repeats reported=may_go_on
 loop.repeat loop.rest *
+loop.repeat policy.shared TAKEN_OUT
 loop.say text instant instant_in_ms of_instant readable
 loop.turn legacy.loop hook_to_keep launching mark_over mended register why_not_started
 loop.turn loop.chores keep_names
@@ -141,6 +143,7 @@ policy.no_quorum legacy.policy too_soon_to_tell
 policy.shared policy.pending may_have_committed pending_is_over without_lost_proposal
 policy.shared policy.shared silence=not_serving_for over=replaced_generation promised_later=why_it_cannot_follow
 policy.shared policy.shared untaken=not_adopted
+policy.terms legacy.policy PARAMETER
 reconcile loop.turn * silence=say_nothing
 record record.store *
 record.documents record.fields HIGHEST_ZXID

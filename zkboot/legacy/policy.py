@@ -7,6 +7,7 @@ from zkboot.policy.shared import lasting
 from zkboot.policy.table import MEMBER, NO_RECORD, QUORUM, ROWS, Condition, When, failing
 from zkboot.policy.terms import UNSEEN
 
+PARAMETER = "the parameter "
 CONDITIONS = {row.number: row.when for row in ROWS}
 NO_QUORUM: Condition = Condition("no quorum is seen", lambda w: w.seen.quorum is None)
 UNFINISHED, ELSE = (row.when[0] for row in (table.BY_NUMBER[15], table.BY_NUMBER[22]) if isinstance(row.when, When))

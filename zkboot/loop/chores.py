@@ -23,6 +23,7 @@ class Chore(NamedTuple):
     do: Callable[[ActionContext], str | None]
     always: bool = False  # else only if the node is healthy
     urgent: bool = False  # after a failure the next check is a full turn
+    warns: bool = False  # its addition is printed although the node is healthy
 
 
 CHORES = {
@@ -36,7 +37,9 @@ CHORES = {
         lambda a: report_membership(a.world, a.settings, a.seen, a.view),
         urgent=True,
     ),
-    "renew the certificate": Chore("A member renews its certificate if that is due.", lambda a: a.world.tls.prepare(None)),
+    "renew the certificate": Chore(
+        "A member renews its certificate if that is due.", lambda a: a.world.tls.prepare(None), warns=True
+    ),
     "end the termination hooks of dead instances": Chore(
         "The leader tells Auto Scaling not to wait for instances that were terminated without leaving.",
         lambda a: end_their_hooks(a.world, a.settings, a.view),
@@ -60,19 +63,28 @@ CHORES = {
 }
 
 
-def do_chores(a: ActionContext, notes: Notes) -> tuple[str, bool]:
-    """Do the chores that are due. Returns an addition to the turn's message, and whether all urgent ones were done."""
-    said, failures = "", dict[str, str]()
+class Done(NamedTuple):
+    """How the chores of a turn went."""
+
+    said: str  # an addition to the turn's message
+    warns: bool  # a chore has failed, or has something to tell that an operator must know
+    all_urgent: bool
+
+
+def do_chores(a: ActionContext, notes: Notes) -> Done:
+    """Do the chores that are due."""
+    said, warns, failures = "", False, dict[str, str]()
     for name, chore in CHORES.items():
         try:
-            if chore.always or a.decision.action is Action.HEALTHY:
-                said += chore.do(a) or ""
+            if (chore.always or a.decision.action is Action.HEALTHY) and (addition := chore.do(a)):
+                said += addition
+                warns = warns or chore.warns
         except UnknownFact as error:
             failures[name] = str(error)
             said += f"; could not {name}: {error}"
     if a.settings.dns.name and not a.decision.change:
         note_names(notes, a.view, failures.get(NAMES, ""))
-    return said, not any(CHORES[name].urgent for name in failures)
+    return Done(said, warns or bool(failures), not any(CHORES[name].urgent for name in failures))
 
 
 def note_names(notes: Notes, view: ClusterView, failure: str) -> None:

@@ -40,7 +40,7 @@ from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.ranking import Rank
 from zkboot.policy.table import BY_NUMBER
 from zkboot.policy.terminating import asks_dns
-from zkboot.policy.terms import PARAMETER, majority, unclaimed
+from zkboot.policy.terms import majority, unclaimed
 from zkboot.policy.trust import damaged_if_foreign, deleted_beneath, is_ours, is_outdated
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
@@ -79,7 +79,7 @@ def observe(world: World, settings: Settings, notes: Notes) -> Seen:
     disk, server = damaged_if_foreign(world.disk.read(), record, me.instance_id), world.server.process()
     if "copied" in notes.state:
         disk = disk._replace(server_id=None)
-    terminating = learn(world.metadata.terminating)
+    terminating = world.asked_to_leave or learn(world.metadata.terminating)
     named = named_in(record) if isinstance(record, Record) else frozenset()
     # Voters of an older configuration may be known only by their reports, which the previous turn has read.
     asked = named | {me.instance_id, *notes.state.get("reporters", ())}
@@ -123,13 +123,15 @@ def observe(world: World, settings: Settings, notes: Notes) -> Seen:
         since_start=notes.since("started"),
         since_report=notes.since("reported"),
         tls_wish=tls_wish(world, settings),
+        asked_to_leave=world.asked_to_leave,
     )
     if record is None:
         # The record is written before all other traces of a cluster. So these count only if there is still no record afterwards.
         found_there = learn(lambda: witnesses(world, settings))
-        if not isinstance(found_there, Unknown):
-            found_there += serving_unrecorded(peers)
-        seen = seen._replace(witnesses=found_there)
+        if isinstance(found_there, Unknown):
+            seen = seen._replace(witnesses=found_there)
+        else:
+            seen = seen._replace(witnesses=(*filter(None, found_there), *serving_unrecorded(peers)), parameter=found_there[0])
         again = learn(lambda: records.exists(world.store, settings.cluster))
         if isinstance(again, Unknown):
             seen = seen._replace(record=again)
@@ -292,14 +294,10 @@ def reporters(reports: dict[str, Report], quorum: Quorum | None | Unknown, stran
     return sorted(i for i, r in reports.items() if not isinstance(quorum, Quorum) or r.address in places)
 
 
-def witnesses(world: World, settings: Settings) -> tuple[str, ...]:
-    """Traces of a cluster outside its record."""
-    found = []
-    if (value := world.store.secret(settings.aws.witness)) is not None:
-        found.append(f"{PARAMETER}{settings.aws.witness} (cluster {value})")
-    if traces := world.backups.traces():
-        found.append(traces)
-    return tuple(found)
+def witnesses(world: World, settings: Settings) -> tuple[str, str]:
+    """Traces of a cluster outside its record, in SSM and among the backups; "" for none."""
+    value = world.store.secret(settings.aws.witness)
+    return "" if value is None else f"the parameter {settings.aws.witness} (cluster {value})", world.backups.traces()
 
 
 def serving_unrecorded(peers: dict[str, Peer | None]) -> tuple[str, ...]:

@@ -9,13 +9,11 @@ from zkboot.loop.rest import GLANCE, WAITS_FOR_INSTANCES, rest, waits
 from zkboot.loop.turn import IDLE, Say, Turn, turn
 from zkboot.model import Action, Unknown
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.shared import TERMINATING
 from zkboot.policy.table import Awaits, awaiting
 from zkboot.settings.loading import Settings
 from zkboot.world import World
 
 ASK_GROUP = 30.0  # seconds until the group's activity log is read again
-TAKEN_OUT = "`zkboot leave` takes out this instance"  # said instead of TERMINATING
 BEFORE_ALL = (0, *awaiting(Awaits.DISK, Awaits.FACTS, Awaits.INSTANCES))  # these rows create nothing; 0 is an error
 
 
@@ -128,30 +126,15 @@ def recover(world: World, settings: Settings, say: Say, wanted: Callable[[], boo
 
 def leave(world: World, settings: Settings, say: Say) -> int:
     """Do what zkboot does when Auto Scaling terminates this instance: leave the configuration and stop the server."""
-
-    def tell(latest: Turn) -> None:
-        say(latest._replace(sentence=latest.sentence.replace(TERMINATING, TAKEN_OUT)))
-
-    leaving = world._replace(metadata=Leaving(world))
-    latest = repeat(leaving, settings, tell, settings.timing.bootstrap_timeout, has_left)
+    latest = repeat(world._replace(asked_to_leave=True), settings, say, settings.timing.bootstrap_timeout, has_left)
     if has_left(latest):
         return DONE
-    tell(gave_up(settings, latest))
+    say(gave_up(settings, latest))
     return max(latest.exit_code, WAITING)
 
 
 def has_left(latest: Turn) -> bool:
     return latest.decision.action is Action.LET_GO and not latest.nothing_done
-
-
-class Leaving:
-    """Instance metadata that says that this instance is terminating, for `zkboot leave`."""
-
-    def __init__(self, world: World) -> None:
-        self.me = world.metadata.me
-
-    def terminating(self) -> bool:
-        return True
 
 
 def is_healthy(latest: Turn) -> bool:

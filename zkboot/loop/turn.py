@@ -39,6 +39,7 @@ class Turn(NamedTuple):
     nothing_done: bool = False  # because another node was first, or because the ensemble refused for now
     peers: Mapping[str, Peer | None] = NOBODY  # the servers' answers before the decision
     etag: str = ""  # of the record before the decision
+    warns: bool = False  # the sentence is printed although the node is healthy
 
     @property
     def exit_code(self) -> int:
@@ -64,9 +65,10 @@ def turn(world: World, settings: Settings, say: Say = say_nothing, only: Contain
         raise
     except ZkbootError as e:
         return failed(e)
+    wanted = decision.action in only
     try:
-        sentence = carry_out(world, settings, notes, found, decision, say) if decision.action in only else decision.reason
-        return Turn(found.observation, decision, sentence, peers=found.peers, etag=found.etag)
+        sentence, warns = carry_out(world, settings, notes, found, decision, say) if wanted else (decision.reason, False)
+        return Turn(found.observation, decision, sentence, peers=found.peers, etag=found.etag, warns=warns or decision.warns)
     except Stale as e:
         return Turn(found.observation, decision, str(e), nothing_done=True)
     except Halted as e:
@@ -119,8 +121,8 @@ def prepare(world: World, settings: Settings, notes: Notes, found: Seen, decisio
     return found._replace(observation=seen)
 
 
-def carry_out(world: World, settings: Settings, notes: Notes, found: Seen, decision: Decision, say: Say) -> str:
-    """Do the action, extend the lifecycle hook, and do the chores. Returns what to say."""
+def carry_out(world: World, settings: Settings, notes: Notes, found: Seen, decision: Decision, say: Say) -> tuple[str, bool]:
+    """Do the action, extend the lifecycle hook, and do the chores. Returns what to say, and whether a chore warns."""
     seen, view, hook = found.observation, ClusterView(found.observation), decision.hook
     keep = keeper(world, settings.aws.termination_hook if decision.back_up else hook)
     context = ActionContext(world, settings, seen, view, found.etag, decision, lambda text: say(Turn(seen, decision, text)), keep)
@@ -140,12 +142,12 @@ def carry_out(world: World, settings: Settings, notes: Notes, found: Seen, decis
         sentence += f"; the lifecycle hook {hook} could not be extended: {kept.why}"
     elif seen.terminating is True and decision.action in IDLE:
         sentence += deadline(world, hook, seen)
-    chores, done = do_chores(context, notes)
+    chores = do_chores(context, notes)
     if decision.action is Action.HEALTHY:
         allow_quick_checks(notes, view)
-        notes.state["healthy"] = done and not needs_watching(view)
+        notes.state["healthy"] = chores.all_urgent and not needs_watching(view)
         notes.save()
-    return sentence + chores
+    return sentence + chores.said, chores.warns
 
 
 def note(world: World, settings: Settings, notes: Notes, decision: Decision) -> None:

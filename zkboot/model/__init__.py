@@ -44,7 +44,7 @@ from zkboot.model.facts import (
 from zkboot.model.stored import Archive, Claim, Holds, Intent, Loss, Origin, Record, Replacement, Report, Restart, Scope, State
 
 if TYPE_CHECKING:
-    from zkboot.model.turn import Action, Decision, Observation, Places
+    from zkboot.model.turn import Action, Code, Decision, Observation, Places
 else:
 
     def __getattr__(name: str) -> object:
@@ -60,6 +60,7 @@ __all__ = [
     "Backup",
     "Change",
     "Claim",
+    "Code",
     "Comparison",
     "ConditionAge",
     "Configuration",

@@ -61,6 +61,8 @@ class Observation(NamedTuple):
     tls_wish: Level = Level.PLAIN  # the level that this node's settings ask for
     moved: str = ""  # that the cluster's data goes on elsewhere, in words; read together with the backup
     named: bool | Unknown = False  # a DNS record leads to this node; read only while it is terminating
+    parameter: str = ""  # that one of the witnesses which is in SSM
+    asked_to_leave: bool = False  # it counts as terminating because of `zkboot leave`
 
 
 class Action(StrEnum):
@@ -96,6 +98,17 @@ class Action(StrEnum):
     ARCHIVE = "archive"  # a damaged disk
 
 
+class Code(StrEnum):
+    """The reason of a decision for programs, if the name of its row does not tell enough. No program may search the words.
+
+    The metrics have it, and other versions of zkboot read them. So a value never changes.
+    """
+
+    NONE = ""
+    BAD_CANARY = "bad_canary"  # `Decision.detail` says what is worse on it
+    CRASH_LOOP = "crash_loop"
+
+
 class Decision(NamedTuple):
     """What this turn does and why. `conditions` hold now; the loop notes how long (`Observation.condition_ages`)."""
 
@@ -114,3 +127,7 @@ class Decision(NamedTuple):
     whole: bool = False  # the next generation begins with every acknowledged write
     pausable: bool = False  # a pause holds it back
     tls: Level = Level.PLAIN  # of this server after a rolling restart
+    code: Code = Code.NONE
+    detail: str = ""  # belongs to the code
+    warns: bool = False  # the reason has a warning, so it is printed although the node is healthy
+    advises: bool = False  # the reason of this wait names a command already

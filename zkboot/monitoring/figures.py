@@ -50,6 +50,9 @@ class Verdict(NamedTuple):
     halted: bool
     reason: str = ""  # for `zkboot status --cluster`; "" if the node is healthy
     record_unknown: bool = False
+    code: str = ""  # this and what follows: see `Decision`
+    detail: str = ""
+    choices: tuple[str, ...] = ()
 
 
 HEALTHY = Verdict(6, "healthy", quorum=True, halted=False)
@@ -71,6 +74,7 @@ def write(settings: "Settings", verdict: Verdict) -> None:
     more = {"Decision": verdict.action, "Row": verdict.row, "Version": __version__}
     if verdict.reason:
         more |= {"Reason": verdict.reason, "RecordUnknown": verdict.record_unknown}
+        more |= {"Code": verdict.code, "Detail": verdict.detail, "Choices": verdict.choices}
     if values.get("DnsFailure"):
         more["DnsError"] = notes.get("dns_failure", "")
     told = metrics.document(settings.cluster, instance, clock.NodeClock().now(), values, more)

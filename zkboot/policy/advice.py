@@ -16,7 +16,7 @@ def name_a_command(w: ClusterView, d: Decision) -> Decision:
     if stopped := [i for i in awaited if i in instances and instances[i].state in ("stopping", "stopped")]:
         advice = "".join(f"; {i} is stopped: start it (`aws ec2 start-instances --instance-ids {i}`)" for i in stopped)
         return d._replace(reason=f"{d.reason}{advice}. If it cannot start, terminate it")
-    if not lasting(w, WAITS, w.seen.limits.start) or "`zkboot " in d.reason or "`aws " in d.reason:
+    if not lasting(w, WAITS, w.seen.limits.start) or d.advises:
         return d
     return d._replace(reason=f"{d.reason}; {what_to_type(w, d, awaited)}")
 
@@ -45,4 +45,4 @@ def what_to_type(w: ClusterView, d: Decision, awaited: list[str]) -> str:
         return f"`aws autoscaling describe-scaling-activities --auto-scaling-group-name {group}` shows the launches"
     if w.seen.server.running and not w.serves and w.quorum is not None:
         return f"`zkboot logs --unit zookeeper --instance {w.seen.me.instance_id}` shows what its server does"
-    return '`zkboot status` shows all members; see "Log messages that last" in the manual'
+    return "`zkboot status` shows all members; see docs/troubleshooting.md#log-messages-that-last"

@@ -3,7 +3,7 @@
 Auto Scaling replaces the other members only after the canary is in service. So its server is compared with the leader's first.
 """
 
-from zkboot.model import Action, Comparison, Decision, Role, State, Unknown
+from zkboot.model import Action, Code, Comparison, Decision, Role, State, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.shared import lasting, say
 from zkboot.policy.terms import AS_GOOD, in_service, is_canary
@@ -41,7 +41,7 @@ def still_compared(w: ClusterView) -> Decision | None:
             Action.WAIT,
             f"waiting: {name}, and not as good as the others: {worse}. It stays out of service, and no other member is replaced. "
             "To go back, apply the former image or setting",
-        )
+        )._replace(code=Code.BAD_CANARY, detail=worse)
     if lasting(w, AS_GOOD, w.seen.limits.canary):
         return None
     assert isinstance(found, Comparison)

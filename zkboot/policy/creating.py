@@ -4,8 +4,8 @@ from zkboot.model import Action, Decision, DiskState, State
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.conflicts import versions
 from zkboot.policy.lost_record import newest_disk
-from zkboot.policy.shared import TERMINATING, halt, say
-from zkboot.policy.terms import ACCEPTED, PARAMETER
+from zkboot.policy.shared import halt, say, why_it_goes
+from zkboot.policy.terms import ACCEPTED
 
 
 def halt_record_lost(w: ClusterView) -> Decision:
@@ -38,7 +38,7 @@ def remains(w: ClusterView) -> str:
 
 def only_parameter_left(w: ClusterView) -> bool:
     """Nothing is left of the former ensemble but its parameter in SSM. A destroyed stack leaves that."""
-    return [trace.startswith(PARAMETER) for trace in traces(w)] == [True]
+    return traces(w) == [w.seen.parameter]
 
 
 def traces(w: ClusterView) -> list[str]:
@@ -72,7 +72,7 @@ def incomplete(w: ClusterView) -> bool:
 def wait_for_instances(w: ClusterView) -> Decision:
     assert w.group is not None
     if w.seen.terminating is True:
-        return say(Action.WAIT, f"waiting: {TERMINATING}; it creates nothing")
+        return say(Action.WAIT, f"waiting: {why_it_goes(w)}; it creates nothing")
     if w.observes:
         return say(Action.WAIT, "waiting: this instance is an observer, and joins when the voters have created the cluster")
     there = {i.id for i in w.registered}
@@ -141,7 +141,7 @@ def wait_for_seed(w: ClusterView) -> Decision:
     disk, running = w.seen.disk, w.seen.server.running
     holder = f"{w.record.seed}, the seed of generation {w.record.generation}"
     if w.seen.terminating is True:
-        return say(Action.WAIT, f"waiting: {TERMINATING}; it does not join {holder}")
+        return say(Action.WAIT, f"waiting: {why_it_goes(w)}; it does not join {holder}")
     if disk.state is DiskState.EMPTY and w.observes and not running:
         return say(Action.WAIT, f"waiting: {holder}, does not lead yet; this instance is an observer, and joins then")
     if disk.state is DiskState.EMPTY:

@@ -5,7 +5,6 @@ from zkboot.policy.canary import no_longer_wanted
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.pending import without_lost_proposal
 from zkboot.policy.shared import (
-    TERMINATING,
     hung,
     lasting,
     not_adopted,
@@ -13,6 +12,7 @@ from zkboot.policy.shared import (
     say,
     to_be_adopted,
     why_it_cannot_follow,
+    why_it_goes,
 )
 from zkboot.policy.terms import ALONE, REGISTERED
 
@@ -56,7 +56,7 @@ def join(w: ClusterView) -> Decision:
     if (member := not_adopted(w)) is not None:
         return to_be_adopted(w, member)
     if w.seen.terminating is True:
-        return say(Action.WAIT, f"waiting: {TERMINATING}, so it does not join")
+        return say(Action.WAIT, f"waiting: {why_it_goes(w)}, so it does not join")
     if (end := no_longer_wanted(w)) is not None:
         return end
     if w.observes and (older := older_members(w)):

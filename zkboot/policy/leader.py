@@ -4,7 +4,7 @@ from zkboot.model import Action, Change, Decision, Quorum, Role, Server
 from zkboot.policy.canary import about_others
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.health import crowded_zone, is_calm
-from zkboot.policy.shared import TERMINATING, as_voters, say
+from zkboot.policy.shared import as_voters, say, why_it_goes
 from zkboot.policy.terms import majority, tolerance
 
 
@@ -12,7 +12,7 @@ def why_it_stays(w: ClusterView) -> str:
     """Why an instance that Auto Scaling is terminating stays."""
     if w.seen.terminating is not True:
         return ""
-    return f"; {TERMINATING}, which stays until the ensemble can do without it"
+    return f"; {why_it_goes(w)}, which stays until the ensemble can do without it"
 
 
 def next_change(w: ClusterView) -> Decision:

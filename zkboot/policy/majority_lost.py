@@ -5,7 +5,7 @@ from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.creating import adopting
 from zkboot.policy.losses import has_all, loses_nothing
 from zkboot.policy.ranking import Rank
-from zkboot.policy.shared import TERMINATING, halt, lasting, say
+from zkboot.policy.shared import halt, lasting, say, why_it_goes
 from zkboot.policy.terms import NO_QUORUM, majority, rank
 
 
@@ -15,7 +15,8 @@ def wait_for_election(w: ClusterView) -> Decision:
     else:
         left = f"{len(w.remaining)} of {len(w.voters)} voters can still vote ({w.names(w.remaining)})"
         voters = f"{left}; {majority(len(w.voters))} are enough to elect a leader"
-    return say(Action.WAIT, f"waiting for an election: {voters}{left_stopped(w)}{hanging(w)}")
+    advice = hanging(w)
+    return say(Action.WAIT, f"waiting for an election: {voters}{left_stopped(w)}{advice}")._replace(advises=bool(advice))
 
 
 def hanging(w: ClusterView) -> str:
@@ -157,7 +158,7 @@ def create_again(w: ClusterView) -> Decision:
     assert w.record is not None
     text = f"the seed of generation {w.record.generation} was lost before the cluster was created, and no data exists"
     if w.seen.terminating is not False:
-        return say(Action.WAIT, f"waiting: {text}; {TERMINATING}, so another one creates the cluster")
+        return say(Action.WAIT, f"waiting: {text}; {why_it_goes(w)}, so another one creates the cluster")
     if w.observes:
         return say(Action.WAIT, f"waiting: {text}; this instance is an observer, so another one creates the cluster")
     return say(Action.CREATE, f"{text}: creating generation {w.record.generation + 1}")

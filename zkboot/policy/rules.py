@@ -1,6 +1,6 @@
 """What applies to the decision of any row."""
 
-from zkboot.model import Action, Decision, DiskState, State, Symptom
+from zkboot.model import Action, Code, Decision, DiskState, State, Symptom
 from zkboot.policy import rolling
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.health import differs
@@ -42,7 +42,8 @@ def crash_loop(w: ClusterView, d: Decision) -> Decision:
     if not starts_server(w, d) or seen.starts < STARTS or seen.since_start >= every:
         return d
     ended = f"the server has ended soon after each of its last {seen.starts} starts"
-    return waiting(d, f"waiting: {ended}, and it is started again every {every:.0f} s; {seen.places.logs}")
+    reason = f"waiting: {ended}, and it is started again every {every:.0f} s; {seen.places.logs}"
+    return waiting(d, reason)._replace(code=Code.CRASH_LOOP)
 
 
 def symptoms(w: ClusterView, d: Decision) -> Decision:
@@ -51,12 +52,12 @@ def symptoms(w: ClusterView, d: Decision) -> Decision:
     if d.action in (Action.HEALTHY, Action.LET_IN) and vitals.symptom not in (Symptom.NONE, Symptom.OVERLOADED, Symptom.DIFFERS):
         return waiting(d, f"waiting: {said}; zkboot tries again")
     if d.action in (Action.HEALTHY, Action.WAIT) and vitals.symptom and (vitals.symptom is not Symptom.DIFFERS or differs(w)):
-        d = d._replace(reason=f"{d.reason}; WARNING: {said}")
+        d = with_warning(d, said)
     if d.action is not Action.HALT and vitals.out_of_memory:
-        d = d._replace(reason=f'{d.reason}; WARNING: the server ran out of memory: see "The heap is full" in the manual')
+        d = with_warning(d, 'the server ran out of memory: see "The heap is full" in the manual')
     if d.action in (Action.HEALTHY, Action.WAIT) and vitals.names > MANY_NAMES:
         slow = f"`mntr` is slow, because the server keeps metrics for more than {vitals.names // 1000 * 1000:,} top-level znodes"
-        d = d._replace(reason=f"{d.reason}; WARNING: {slow}. Let clients write below one parent, then type `zkboot restart`")
+        d = with_warning(d, f"{slow}. Let clients write below one parent, then type `zkboot restart`")
     return d
 
 
@@ -99,6 +100,10 @@ def mark_replaced(w: ClusterView, d: Decision) -> Decision:
 
 def starts_server(w: ClusterView, d: Decision) -> bool:
     return d.action in (Action.START, Action.JOIN) and not w.seen.server.running
+
+
+def with_warning(d: Decision, warning: str) -> Decision:
+    return d._replace(reason=f"{d.reason}; WARNING: {warning}", warns=True)
 
 
 def waiting(d: Decision, reason: str) -> Decision:

@@ -5,11 +5,21 @@ from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terms import SILENT
 
 TERMINATING = "Auto Scaling is terminating this instance"
+TAKEN_OUT = "`zkboot leave` takes out this instance"
 BACK = "this instance was shut down and runs again: it takes its last report back before it starts its server"
 
 
 def say(action: Action, reason: str, change: Change | None = None) -> Decision:
     return Decision(row=0, action=action, reason=reason, change=change)
+
+
+def wait_with_advice(reason: str) -> Decision:
+    """A wait whose reason names the command to type."""
+    return Decision(0, Action.WAIT, reason, advises=True)
+
+
+def why_it_goes(w: ClusterView) -> str:
+    return TAKEN_OUT if w.seen.asked_to_leave else TERMINATING
 
 
 def halt(why: str, *choices: str) -> Decision:
@@ -47,15 +57,13 @@ def to_be_adopted(w: ClusterView, member: Server) -> Decision:
     """Ask the operator to adopt the server. Its server must be stopped first, and zkboot does not know how it is run."""
     assert w.quorum is not None
     if w.seen.disk.state is DiskState.EMPTY:
-        return say(
-            Action.WAIT,
+        return wait_with_advice(
             f"waiting: server {member.id} serves on this machine, but node.data_dir is empty, so its data is in another folder. "
             "Correct node.data_dir, then run `zkboot adopt --through MEMBER` here",
         )
     servers, serving = w.quorum.configuration.servers, w.quorum.serving
     through = next((server for server in servers if server.id in serving and server.id != member.id), member)
-    return say(
-        Action.WAIT,
+    return wait_with_advice(
         f"waiting: this disk holds the data that server {member.id} had before zkboot. Stop that server while the others serve, "
         f"then run `zkboot adopt --through {through.address}` here. If the data is not that server's, move it away",
     )

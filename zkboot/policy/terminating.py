@@ -3,7 +3,7 @@
 from zkboot.model import Action, Change, Decision, DiskState, Role, Server, State, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.leader import next_change
-from zkboot.policy.shared import TERMINATING, as_voters, lasting, not_adopted, say
+from zkboot.policy.shared import as_voters, lasting, not_adopted, say, why_it_goes
 from zkboot.policy.terms import LEFT, NO_QUORUM, majority
 
 
@@ -57,7 +57,7 @@ def is_outside(w: ClusterView) -> bool:
 
 def go(w: ClusterView) -> Decision:
     if holds_nothing(w):
-        return say(Action.LET_GO, f"{TERMINATING}. It holds no cluster data, so it may go")
+        return say(Action.LET_GO, f"{why_it_goes(w)}. It holds no cluster data, so it may go")
     if is_still_named(w):
         return stay_for_clients(w)
     own = place(w)
@@ -66,12 +66,12 @@ def go(w: ClusterView) -> Decision:
     if own is None:
         return say(
             Action.LET_GO,
-            f"{TERMINATING}. It is not in the configuration, so its server is stopped, and it may go",
+            f"{why_it_goes(w)}. It is not in the configuration, so its server is stopped, and it may go",
         )
     change = way_out(w, own)
     if change is None:
         return to_zero(w, "no other voter is left")
-    return leave(w, TERMINATING, own, change)
+    return leave(w, why_it_goes(w), own, change)
 
 
 def stay_for_clients(w: ClusterView) -> Decision:
@@ -79,7 +79,7 @@ def stay_for_clients(w: ClusterView) -> Decision:
     if w.leads and w.own_server is not None and (step := next_change(w)).action is Action.RECONFIGURE:
         return step
     unknown = f"; they cannot be read: {w.seen.named.why}" if isinstance(w.seen.named, Unknown) else ""
-    return say(Action.WAIT, f"waiting: {TERMINATING}, which stays until the DNS records no longer lead to it{unknown}")
+    return say(Action.WAIT, f"waiting: {why_it_goes(w)}, which stays until the DNS records no longer lead to it{unknown}")
 
 
 def leave(w: ClusterView, why: str, own: Server, change: Change) -> Decision:

@@ -18,8 +18,6 @@ AS_GOOD = "canary as good as the others"
 ADOPTED = "adopt"  # the record's source for an ensemble that was built without zkboot
 ACCEPTED = "accept-data-loss"  # the record's source after `create --accept-data-loss`
 
-PARAMETER = "the parameter "  # the beginning of the witness in SSM
-
 # Lifecycle states of instances in the group.
 UNCOUNTED = ("", "EnteringStandby", "Standby", "Detaching", "Detached")  # states that the desired capacity does not count
 REGISTERED = ("Pending", "Pending:Wait", "Pending:Proceed", "InService")

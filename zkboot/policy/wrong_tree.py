@@ -8,7 +8,7 @@ from zkboot.model import Action, Decision, DiskState, State
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.no_quorum import record_lets
 from zkboot.policy.ranking import newest_first, on_disk
-from zkboot.policy.shared import halt, say
+from zkboot.policy.shared import halt, say, wait_with_advice
 
 
 def finding(w: ClusterView) -> str:
@@ -45,4 +45,4 @@ def stop_and_halt(w: ClusterView) -> Decision:
 
 def wait_for_others(w: ClusterView) -> Decision:
     then = "that takes three instances; `zkboot status` shows who is missing"
-    return say(Action.WAIT, f"waiting: {finding(w)}. It joins again as soon as the others can do without it: {then}")
+    return wait_with_advice(f"waiting: {finding(w)}. It joins again as soon as the others can do without it: {then}")

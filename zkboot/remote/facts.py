@@ -20,6 +20,7 @@ from zkboot.model import Record
 from zkboot.monitoring.logs.journal import METRICS
 from zkboot.record import store as records
 from zkboot.remote import discovery
+from zkboot.remote.reasons import Reason, of_metrics
 from zkboot.settings.keys import Aws, Settings
 from zkboot.tls import wish
 from zkboot.tls.levels import WANTED_LEVEL
@@ -38,7 +39,7 @@ class Member(NamedTuple):
     outdated: bool = False  # it was not launched from the group's present launch template
     observer: bool = False  # it is in the observers' group
     metrics: Mapping[str, Any] = {}  # its newest, with "Time"; empty unless they are fresh
-    reasons: tuple[str, ...] = ()  # why it was not healthy, for each of its fresh metrics, the newest last
+    reasons: tuple[Reason, ...] = ()  # why it was not healthy, for each of its fresh metrics, the newest last
     state: str = "unknown"  # as EC2 says, such as running
     group: str = ""  # its name
     image: str = ""  # its id, if EC2 has told it
@@ -181,7 +182,7 @@ def _living(settings: Settings, members: list[Member], now: float, optional: Dis
     for member in members:
         state, image = instances.get(member.id, ("unknown", ""))
         told = metrics.get(member.id, []) if state in ("running", "unknown") else []
-        reasons = tuple(str(one.get("Reason", "")) for one in told)
+        reasons = tuple(map(of_metrics, told))
         if state != "terminated":
             living.append(member._replace(state=state, image=image, metrics=told[-1] if told else {}, reasons=reasons))
     return living

@@ -12,6 +12,7 @@ from botocore.exceptions import ClientError, ConnectionError, SSLError
 from zkboot.aws.credentials import Unusable
 from zkboot.aws.session import ATTEMPTS, Clients, asking, clients, code_of, is_passing, status_of
 from zkboot.errors import DONE, HALTED, UnknownFact, ZkbootError, if_ended
+from zkboot.remote import reasons
 from zkboot.remote.request import LIFE, Answer, Request
 from zkboot.settings.keys import Settings
 
@@ -26,8 +27,6 @@ ONCE = Config(read_timeout=20.0, retries={"mode": "standard", "total_max_attempt
 OF_THE_AGENT = "failed to run commands: exit status"  # the agent adds this to the errors
 WAITS = ("InProgress", "Pending", "Delayed", "Cancelling")  # states of a command that has not ended
 TOO_OLD = "the image of {} is too old to take commands from here"
-# How zkboot 0.8.0 refuses the second copy of a request. The first copy may have run all the same.
-A_COPY, LATE = "because this request has arrived before", "s too late"
 
 
 class NoWay(ZkbootError):
@@ -45,14 +44,14 @@ def run(settings: Settings, level: str, instance: str, request: Request, tell: C
     with if_ended(f"the command may go on at {instance}: {follow}"):
         try:
             answer = _await(agent, agent.send(level, request), level == "look", request, tell)
-            if answer.code != DONE and (A_COPY in answer.errors or (agent.taken > 1 and LATE in answer.errors)):
+            if answer.code != DONE and reasons.refuses_a_copy(answer.errors, agent.taken):
                 raise UnknownFact("the request was sent twice, and the first copy's answer is lost")
         except (NoWay, UnknownFact) as error:
             if not agent.taken:
                 raise
             first = f"{error.next_step}; then " if isinstance(error, UnknownFact) and error.lasts else ""
             raise UnknownFact(f"the outcome on {instance} is unknown: {error.problem}", first + follow) from error
-    if "there is no command answer" in answer.errors:
+    if reasons.takes_no_requests(answer.errors):
         raise NoWay(TOO_OLD.format(instance))
     return answer
 

@@ -6,7 +6,8 @@ from itertools import takewhile
 from typing import Any
 
 from zkboot.errors import DONE, HALTED, WAITING, Halted, ZkbootError
-from zkboot.model import State
+from zkboot.model import Code, State
+from zkboot.remote import reasons
 from zkboot.remote.facts import Facts, Member
 
 REFRESHING = ("Pending", "InProgress", "Baking", "Cancelling", "RollbackInProgress")
@@ -14,9 +15,15 @@ LAUNCH_FIRST = "MinHealthyPercentage=100,MaxHealthyPercentage=110"  # without th
 NO_BUCKET = 300.0  # seconds after its launch by which an instance reads the bucket; a new role needs some of them
 NO_DNS = 180.0  # seconds for which the leader may fail to update the DNS records: Route 53 throttles, and a new role needs time
 CROWDED = "most voters are in one zone, until Auto Scaling has moved one"
-# Words of a member's reason for waiting.
-WORSE, CRASHES = "not as good as the others", "the server has ended soon after"
 IN_A_ROW = 3  # metrics in which a canary must be worse; an election or a burst of writes can spoil one comparison
+
+
+class MemberHalted(Halted):
+    """A member has halted. The problem's text has the `choices` in one line."""
+
+    def __init__(self, problem: str, choices: tuple[str, ...]) -> None:
+        super().__init__(problem, "see docs/halted.md")
+        self.choices = choices
 
 
 class Health(StrEnum):
@@ -113,9 +120,10 @@ def obstacles(facts: Facts, since: float = 0.0, halts_since: float = 0.0, patien
     """
     logs = f"zkboot logs --cluster {facts.cluster}"
     for member in facts.members:
-        reason = member.metrics.get("Reason") or f"`{logs} --instance {member.id}` says why"
+        said = reasons.of_metrics(member.metrics)
+        reason = said.text or f"`{logs} --instance {member.id}` says why"
         if member.metrics.get("Halted") and facts.desired and member.metrics["Time"] >= halts_since:
-            yield Halted(f"{member.id}: {reason}", "see docs/halted.md")
+            yield MemberHalted(f"{member.id}: {reason}", said.choices)
         elif member.metrics.get("RecordUnknown") and facts.launching_for(member) > NO_BUCKET:
             cure = "give the subnets a way to S3 (a gateway endpoint, NAT or http_proxy), and let the role read the bucket"
             yield ZkbootError(f"{member.id} cannot read the bucket: {reason}", cure)
@@ -155,10 +163,10 @@ def obstacles(facts: Facts, since: float = 0.0, halts_since: float = 0.0, patien
 def _failed_launches(facts: Facts, since: float, patience: float, logs: str) -> Iterator[ZkbootError]:
     go_back = f"`{logs}` has the details; apply the former image and settings again"
     for new in (one for one in facts.members if one.lifecycle.startswith("Pending") and not one.outdated):
-        if sum(WORSE in reason for reason in new.reasons[-IN_A_ROW:]) == IN_A_ROW:
-            why = new.reasons[-1].partition(f"{WORSE}: ")[2].partition(". It stays")[0]
-            yield ZkbootError(f"the canary {new.id} is bad, so no member is replaced: {why}", go_back)
-        elif not new.serves and any(CRASHES in reason for reason in new.reasons):
+        codes = [reason.code for reason in new.reasons]
+        if codes[-IN_A_ROW:] == [Code.BAD_CANARY] * IN_A_ROW:
+            yield ZkbootError(f"the canary {new.id} is bad, so no member is replaced: {new.reasons[-1].detail}", go_back)
+        elif not new.serves and Code.CRASH_LOOP in codes:
             yield ZkbootError(f"the server on {new.id} ends soon after each start", go_back)
     launches = [one for one in facts.activities if one.description.startswith("Launching") and one.time > since]
     ended = [one for one in launches if one.status in ("Successful", "Failed", "Cancelled")]

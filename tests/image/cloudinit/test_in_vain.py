@@ -24,7 +24,7 @@ CREATING = r"all 1 instances are registered \(i-\w+\) and no older ensemble exis
 SEEDING = r"this node is the seed of generation 1 \(creating\): building its disk, then starting its server"
 UNUSABLE = r"no server is started and no timer is enabled: the settings cannot be used; `zkboot config` names each problem"
 # A wait names a command once it has lasted for the start limit, which is short in the lab.
-STATUS = r"(; `zkboot status` shows all members; see .* in the manual)?"
+STATUS = r"(; `zkboot status` shows all members; see docs/\S+)?"
 
 
 def in_vain(why: str) -> tuple[Line, ...]:

@@ -1,6 +1,5 @@
 """What is concluded from the facts of a cluster, and when a wait ends."""
 
-import inspect
 from typing import Any
 
 import pytest
@@ -11,8 +10,7 @@ from zkboot.cli import overview
 from zkboot.cli.hints import Place
 from zkboot.errors import UnknownFact, UsageError, ZkbootError
 from zkboot.model import Holds, Report, Restart, State
-from zkboot.policy import canary, rules
-from zkboot.remote import choice, verdict, waiting
+from zkboot.remote import choice, reasons, verdict, waiting
 from zkboot.remote.facts import Activity, Facts, Member, Refresh
 
 FOLLOWS = {"Time": 950, "Quorum": 1, "Znodes": 5, "Decision": "healthy"}
@@ -33,14 +31,18 @@ def launching(status: str, time: float, **metrics: Any) -> Facts:
     return facts._replace(activities=(Activity("Launching a new EC2 instance: i-3", status, "the reason", time),))
 
 
-def new(*reasons: str, outdated: bool = False) -> Facts:
-    return cluster(LEADS, FOLLOWS, FOLLOWS | {"Quorum": 0}, lifecycle="Pending:Wait", reasons=reasons, outdated=outdated)
+def new(*metrics: dict[str, str], outdated: bool = False) -> Facts:
+    told = tuple(map(reasons.of_metrics, metrics))
+    return cluster(LEADS, FOLLOWS, FOLLOWS | {"Quorum": 0}, lifecycle="Pending:Wait", reasons=told, outdated=outdated)
 
 
 WELL, OLD = cluster(), cluster(outdated=True)
 REFRESHING = OLD._replace(refreshes=(Refresh("InProgress", 33, "", 900),))
-WORSE = "waiting: server 4 is the first with a new image, and not as good as the others: its tree differs. It stays out"
-CRASHES = "waiting: the server has ended soon after each of its last 5 starts"
+WORSE = {"Reason": "any words", "Code": "bad_canary", "Detail": "its tree differs"}
+CRASHES = {"Reason": "any words", "Code": "crash_loop"}
+# Images up to 0.8.0 have no codes.
+OLD_WORSE = {"Reason": "waiting: server 4 is the first, and not as good as the others: its tree differs. It stays out"}
+OLD_CRASHES = {"Reason": "waiting: the server has ended soon after each of its last 5 starts"}
 CROWDED = cluster(LEADS | {"ZoneMajority": 1}, FOLLOWS, FOLLOWS)
 NO_CAPACITY = Activity("Launching a new EC2 instance", "Failed", "no capacity", 900)
 NAMELESS = LEADS | {"DnsFailure": 181, "DnsError": "denied"}
@@ -70,9 +72,12 @@ CASES = {
     "refreshing": (REFRESHING, "healthy", "refresh at 33 %", ""),
     "no refresh": (OLD, "healthy", "1 to replace", "i-3 will not be replaced: no instance refresh runs"),
     "a failed refresh": (OLD._replace(refreshes=(Refresh("Failed", 0, "why", 0),)), "healthy", "replace", "is Failed why"),
-    "a bad canary": (new("", WORSE, WORSE, WORSE), "degraded", "launching", "i-3 is bad, so no member is replaced: its tree"),
-    "spoilt comparisons": (new(WORSE, "", WORSE, WORSE), "degraded", "launching", ""),
-    "a server that does not start": (new(CRASHES, "started"), "degraded", "launching", "i-3 ends soon after each start"),
+    "a bad canary": (new({}, WORSE, WORSE, WORSE), "degraded", "launching", "i-3 is bad, so no member is replaced: its tree"),
+    "spoilt comparisons": (new(WORSE, {}, WORSE, WORSE), "degraded", "launching", ""),
+    "a server that does not start": (new(CRASHES, {}), "degraded", "launching", "i-3 ends soon after each start"),
+    "a bad canary of an old image": (new(*[OLD_WORSE] * 3), "degraded", "launching", "is replaced: its tree differs; "),
+    "an old image's server does not start": (new(OLD_CRASHES), "degraded", "launching", "i-3 ends soon after each start"),
+    "only the code counts": (new(OLD_CRASHES | {"Code": ""}, {"Code": "of_a_later_version"}), "degraded", "launching", ""),
     "the canary of the apply before": (new(WORSE, WORSE, WORSE, outdated=True), "degraded", "launching", ""),
     "abandoned": (launching("Cancelled", 990), "degraded", "launching", "did not come into service: the reason"),
     "refused long ago": (launching("Failed", 100), "degraded", "launching", ""),
@@ -100,10 +105,6 @@ def test_the_tolerance_counts_a_failure_that_the_leader_has_not_reported_yet() -
     assert overview.status(cluster(LEADS, FOLLOWS, ALONE)).endswith("2 of 3 instances are known to serve; 0 more may fail")
 
 
-def test_the_policy_still_says_what_a_wait_looks_for() -> None:
-    assert verdict.WORSE in inspect.getsource(canary) and verdict.CRASHES in inspect.getsource(rules)
-
-
 def test_a_wait_outlasts_a_late_change_a_single_failure_and_an_outage(monkeypatch: pytest.MonkeyPatch) -> None:
     looks = [WELL, launching("Failed", 990), REFRESHING, None, WELL, WELL]
 
@@ -129,9 +130,13 @@ def test_a_wait_gives_up_only_after_minutes_of_refused_launches(monkeypatch: pyt
         waiting.wait(map(refused, range(8)).__next__, print, 3600)
 
 
-def test_a_halt_is_a_list_of_commands_for_this_machine() -> None:
-    reason = "halted: an operator must choose: `zkboot reseed` on i-2 continues (a; b); `zkboot adopt` here adopts"
-    shown = overview.status(cluster({}, ALONE, HALTS | {"Reason": reason}), Place("orders"))
+CHOICES = ["`zkboot reseed` on i-2 continues (a; b)", "`zkboot adopt` here adopts"]
+
+
+@pytest.mark.parametrize("more", [{"Code": "", "Choices": CHOICES}, {}], ids=["", "an old image"])
+def test_a_halt_is_a_list_of_commands_for_this_machine(more: dict[str, Any]) -> None:
+    reason = f"halted: {'one of:' if more else 'an operator must choose:'} {'; '.join(CHOICES)}"
+    shown = overview.status(cluster({}, ALONE, HALTS | {"Reason": reason} | more), Place("orders"))
     assert "\n  - `zkboot reseed --cluster orders --instance i-2` on i-2 continues (a; b)\n" in shown
     assert "\n  - `zkboot adopt --cluster orders --instance i-3` here" in shown
 
