@@ -97,6 +97,7 @@ def test_zkboot_reads_the_decimal_numbers_of_this_provider(machine: Machine) -> 
     (told,) = status.ask([machine.line()], 30).values()
     assert told.version is not None and told.version.startswith("3.9.")
     assert told.behind == 0 and told.connections is not None and told.uptime is not None and told.uptime > 0
+    assert not told.unknown
 
 
 def test_each_query_of_the_dashboard_names_a_metric_of_the_page(machine: Machine) -> None:

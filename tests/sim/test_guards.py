@@ -317,6 +317,7 @@ def test_a_server_that_ends_at_each_start_is_started_less_often(directed: Direct
     sim.ensemble.end(node.address, silent=False)
     directed.run(60)
     assert len(starts) <= 12 and "has ended soon after each of its last" in node.said, "\n".join(sim.story[-20:])
+    assert node.last is not None and node.last.decision.code == "crash_loop"
     sim.ensemble.start = start  # type: ignore[method-assign]
     directed.ends_well()
     assert sim.settled()

@@ -43,6 +43,7 @@ def test_what_restarts_nothing(directed: Director, nodes: list[Node], gray: str,
         one.gray = gray
     directed.run(100)
     assert all(one.alive for one in servers) and said in nodes[2].said and "not serving" not in nodes[2].said
+    assert nodes[2].last is not None and nodes[2].last.warns == ("WARNING" in nodes[2].said)
     assert bool(nodes[0].files.notes["impaired"]) == (gray == "differs")
 
 
@@ -156,6 +157,21 @@ def test_a_server_is_not_restarted_while_it_loads(directed: Director, nodes: lis
     loading.ready = float("inf")
     directed.wait(lambda: not loading.alive, "its restart", 150)
     assert sim.now > until
+
+
+@pytest.mark.parametrize("answers", [True, False], ids=["late", "never"])
+def test_a_server_is_restarted_only_if_it_does_not_even_answer_late(
+    directed: Director, nodes: list[Node], monkeypatch: pytest.MonkeyPatch, answers: bool
+) -> None:
+    process, slow = Link.process, server(nodes[0])
+
+    def late(self: Link, patient: bool = False) -> model.Process:
+        in_time = self.node.process() is not slow or (patient and answers)
+        return process(self) if in_time else process(self)._replace(mode=model.Mode.NONE, unanswered=True)
+
+    monkeypatch.setattr(Link, "process", late)
+    directed.run(3 * directed.sim.settings.timing.start_limit)
+    assert slow.alive == answers
 
 
 def test_a_full_heap_is_named_after_the_next_start_too(

@@ -1,11 +1,16 @@
 """`zkboot plan` says what the next turn does, and writes nothing. `planned.py` checks the rest in every turn."""
 
+from typing import Any
+
 import pytest
 
+from tests.lab.sim.backups import NodeBackups
 from tests.lab.sim.director import Director
+from zkboot.errors import HALTED
 from zkboot.loop import pause, repeat
 from zkboot.loop.turn import plan, say_nothing, turn
 from zkboot.model import Action, Holds
+from zkboot.restore.unpack import DoesNotFit
 
 
 @pytest.mark.parametrize("paused", [False, True], ids=["", "paused"])
@@ -46,6 +51,30 @@ def test_a_halt_has_one_choice_a_line_for_the_operator_and_one_line_in_the_log(d
     head, *choices = plan(node.world, node.settings).sentence.splitlines()
     assert head.endswith("must choose:") and [line.split()[2] for line in choices] == ["restore", "create"]
     assert "\n" not in node.said
+
+
+def test_a_restore_that_does_not_fit_is_a_halt(directed: Director, monkeypatch: pytest.MonkeyPatch) -> None:
+    (old,) = directed.grow(1)
+    directed.back_up()
+    unpack, room, meanwhile = NodeBackups.unpack, list[bool](), list[str]()
+
+    def if_it_fits(self: NodeBackups, *arguments: Any) -> None:
+        if not room:
+            raise DoesNotFit("halted: it needs 9 GiB")
+        *_, tell, _ = arguments
+        tell("restoring")
+        meanwhile.extend(node.files.notes.get("halted", ()))
+        unpack(self, *arguments)
+
+    monkeypatch.setattr(NodeBackups, "unpack", if_it_fits)
+    directed.terminate(old)
+    node = directed.another(1)
+    directed.wait(lambda: node.said.startswith("halted: it needs"), "a halt")
+    planned = plan(node.world, node.settings)
+    assert planned.exit_code == HALTED and planned.sentence.startswith("halted: it needs 9 GiB")
+    room.append(True)
+    directed.ends_well()
+    assert not meanwhile and plan(node.world, node.settings).decision.action is Action.HEALTHY
 
 
 def test_wait_reports_a_damaged_disk_and_starts_nothing(directed: Director) -> None:

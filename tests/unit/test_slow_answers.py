@@ -7,7 +7,10 @@ from contextlib import contextmanager
 
 import pytest
 
-from zkboot.model import Mode, Pulse, Symptom
+from tests.lab.schema import checked
+from tests.lab.situation import TURN
+from zkboot.cli import output, status
+from zkboot.model import Mode, Pulse, Server, Symptom
 from zkboot.world import Peer
 from zkboot.zookeeper import fourletter
 
@@ -41,6 +44,15 @@ def test_a_leader_whose_figures_are_late_still_leads(monkeypatch: pytest.MonkeyP
     with leader(silent) as endpoint:
         peer = fourletter.ask([endpoint], 30)[endpoint]
     assert peer is not None and peer.mode is Mode.LEADER and peer.late
+
+
+@pytest.mark.parametrize("whole", [True, False], ids=["whole", "cut off"])
+def test_status_says_if_counters_are_unknown(whole: bool) -> None:
+    counters = f"{fourletter.REJECTED}\t0\n{fourletter.MISMATCHES}\t0\n".encode()
+    with leader(lambda over: iter([FIGURES + counters * whole])) as (address, port):
+        told = status.Status(TURN, status.ask([Server(1, address, client_port=port)], 30))
+    assert ("it is unknown whether the tree of server 1 differs" in output.status(told)) != whole
+    assert checked(output.status_json(told), "status")[0]["servers"]["1"]["counters_unknown"] != whole
 
 
 def test_an_answer_that_has_begun_is_read_to_its_end_in_little_memory() -> None:

@@ -142,6 +142,11 @@ def _doubts(told: Status) -> Iterator[str]:
     for server_id, own in sorted(told.servers.items()):
         if own.stalls:
             yield f"WARNING: server {server_id} answers, but a test write through it did not return: it is stuck or overloaded"
+        if own.unknown:
+            yield (
+                f"WARNING: it is unknown whether the tree of server {server_id} differs, and whether it refuses connections: "
+                "its answer to `mntr` is late or incomplete. Try again, or raise timing.ask_timeout"
+            )
         if own.mismatches:
             yield f"WARNING: the tree of server {server_id} differed from the leader's after {own.mismatches} transactions; {see}"
     if told.drill_failure:

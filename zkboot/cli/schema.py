@@ -19,7 +19,7 @@ KEYS: Mapping[type, str] = {
     model.Decision: "row row_name=name action reason choices change aside back_up conditions noted=conditions",
     model.Change: "joining leaving version",
     model.Server: "id address role client_port quorum_port election_port",
-    Figures: "version behind connections uptime refused mismatches stalls",
+    Figures: "version behind connections uptime refused mismatches stalls counters_unknown=unknown",
     Pause: "until left by",
     TlsStatus: "levels wish certificate_days why_off",
     Next: "backup drill audit",

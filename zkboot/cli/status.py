@@ -42,6 +42,7 @@ class Figures(NamedTuple):
     refused: int = 0  # connections refused since its start, because one address had too many
     mismatches: int = 0  # transactions since its start after which its tree was not the leader's; 0 if they agree now
     stalls: bool = False  # it says that it serves, but a test write through it did not return
+    unknown: bool = False  # it serves, but its counters did not come: `refused` and `mismatches` say nothing
 
 
 class Next(NamedTuple):
@@ -146,15 +147,16 @@ def streamed(settings: Settings) -> Stream | None:
 
 
 def ask(servers: Iterable[Server], timeout: float) -> dict[int, Figures]:
-    """Ask all servers at once for their metrics. `timeout` is in seconds, for each of two words."""
+    """Ask all servers at once for their metrics. `timeout` is in seconds; those that serve get longer for `mntr`."""
     endpoints = {server.id: (server.address, server.client_port) for server in servers}
     states = fourletter.send_word(b"srvr", endpoints.values(), timeout)
-    counts = fourletter.send_word(b"mntr", endpoints.values(), timeout)
     peers = {server_id: fourletter.parse_srvr(states[endpoint] or "") for server_id, endpoint in endpoints.items()}
+    serving = [endpoints[server_id] for server_id, peer in peers.items() if peer.mode is not Mode.NONE]
+    counts = fourletter.monitor(serving, timeout)
     leader = next((peer for peer in peers.values() if peer.mode is Mode.LEADER), None)
     found = {}
     for server_id, endpoint in endpoints.items():
-        values = fourletter.parse_mntr(counts[endpoint] or "")
+        values = fourletter.parse_mntr(counts.get(endpoint) or "")
         connections, uptime = (fourletter.number(values, name) for name in ("zk_num_alive_connections", "zk_uptime"))
         found[server_id] = Figures(
             version=values["zk_version"].partition("-")[0] if "zk_version" in values else None,
@@ -163,6 +165,7 @@ def ask(servers: Iterable[Server], timeout: float) -> dict[int, Figures]:
             uptime=None if uptime is None else uptime / 1000,
             refused=int(fourletter.number(values, fourletter.REJECTED) or 0),
             mismatches=int(fourletter.number(values, fourletter.MISMATCHES) or 0),
+            unknown=endpoint in serving and not {fourletter.REJECTED, fourletter.MISMATCHES} <= values.keys(),
         )
     return found
 

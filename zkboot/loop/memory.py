@@ -22,6 +22,7 @@ class Noted(TypedDict, total=False):
     reporters: list[str]  # instances to ask EC2 about
     paused: list[Any]  # the last pause that was read: its end in seconds since boot, `until` and `by`
     went_back: float  # when the last generation began that may lack writes, by S3's clock; for a metric
+    halted: list[str]  # the reason of the last decision, and why its action has halted
     restarts: int
     starts: int
     pulse: dict[str, Any]  # the fields of the last `Pulse`; {} if there was none

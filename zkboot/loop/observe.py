@@ -38,6 +38,7 @@ from zkboot.model import (
 from zkboot.policy import canary, losses, plan, reported, rolling
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.ranking import Rank
+from zkboot.policy.shared import hung
 from zkboot.policy.table import BY_NUMBER
 from zkboot.policy.terminating import asks_dns
 from zkboot.policy.terms import majority, unclaimed
@@ -137,7 +138,7 @@ def observe(world: World, settings: Settings, notes: Notes) -> Seen:
             seen = seen._replace(record=again)
         elif again:
             return observe(world, settings, notes)
-    seen = with_wishes(world, settings, seen)
+    seen = with_wishes(world, settings, with_late_answer(world, seen))
     note_restart(notes, ClusterView(seen))
     seen = with_backup(world, with_others(world, ClusterView(seen), peers))
     if asks_dns(ClusterView(seen)):
@@ -147,6 +148,14 @@ def observe(world: World, settings: Settings, notes: Notes) -> Seen:
         leader = next(s.address for s in quorum.configuration.servers if s.id == quorum.leader)
         seen = seen._replace(comparison=learn(lambda: world.server.compare(me.address, leader)))
     return Seen(seen, etag, peers)
+
+
+def with_late_answer(world: World, seen: Observation) -> Observation:
+    """The observation with a late answer of this node's server, before that is stopped as hung. It may only be overloaded."""
+    if not seen.server.unanswered or not hung(ClusterView(seen)):
+        return seen
+    again = world.server.process(patient=True)
+    return seen if again.mode is Mode.NONE else seen._replace(server=again)
 
 
 def tls_wish(world: World, settings: Settings) -> Level:

@@ -78,8 +78,11 @@ def turn(world: World, settings: Settings, say: Say = say_nothing, only: Contain
 
 
 def plan(world: World, settings: Settings) -> Turn:
-    """Look and decide, and say what a turn would do."""
-    (seen, *_), decision = observe_and_decide(world, settings, Notes(world))
+    """Look and decide, and say what a turn would do. Only the last turn can tell that the action halts, as for lack of room."""
+    notes = Notes(world)
+    (seen, *_), decision = observe_and_decide(world, settings, notes)
+    if why := last_halt(notes, decision):
+        decision = decision._replace(action=Action.HALT, reason=f"{why} (as the last turn has found)")
     return Turn(seen, decision, in_lines(decision, deadline(world, decision.hook, seen) if decision.action in IDLE else ""))
 
 
@@ -96,6 +99,12 @@ def observe_and_decide(world: World, settings: Settings, notes: Notes) -> tuple[
     return found, decision
 
 
+def last_halt(notes: Notes, decision: Decision) -> str:
+    """Why the action of the same decision has halted in the last turn; "" if it has not."""
+    reason, why = notes.state.get("halted", ("", ""))
+    return why if reason == decision.reason else ""
+
+
 # --- do
 
 
@@ -110,6 +119,8 @@ def prepare(world: World, settings: Settings, notes: Notes, found: Seen, decisio
             seen = with_report(seen, put_report(world, settings, seen, view, decision.report))
         notes.mark("reported")
     note(world, settings, notes, decision)
+    if not last_halt(notes, decision):
+        notes.state.pop("halted", None)
     note_vitals(notes, view, decision)
     if decision.action is not Action.HEALTHY:
         notes.state["healthy"] = False
@@ -125,14 +136,23 @@ def carry_out(world: World, settings: Settings, notes: Notes, found: Seen, decis
     """Do the action, extend the lifecycle hook, and do the chores. Returns what to say, and whether a chore warns."""
     seen, view, hook = found.observation, ClusterView(found.observation), decision.hook
     keep = keeper(world, settings.aws.termination_hook if decision.back_up else hook)
-    context = ActionContext(world, settings, seen, view, found.etag, decision, lambda text: say(Turn(seen, decision, text)), keep)
+
+    def tell(text: str) -> None:
+        if notes.state.pop("halted", None):  # the action goes on now, and may take long
+            notes.save()
+        say(Turn(seen, decision, text))
+
+    context = ActionContext(world, settings, seen, view, found.etag, decision, tell, keep)
     if decision.action in (Action.RESTART, Action.JOIN, Action.REJOIN) and seen.server.running:
         notes.state["restarts"] = seen.restarts + 1
         notes.save()
     try:
         sentence = act(context)
-    except ZkbootError:
+    except ZkbootError as error:
         keep_waiting(world, hook)  # the next turn tries again
+        if isinstance(error, Halted):
+            notes.state["halted"] = [decision.reason, str(error)]
+            notes.save()
         raise
     if starts_server(view, decision):
         notes.state["starts"] = 1 + (seen.starts if notes.since("started") < seen.limits.start else 0)

@@ -60,6 +60,7 @@ class Process(NamedTuple):
     mode: Mode = Mode.NONE
     moved: int = 0  # bytes that it has read and written
     out_of_memory: bool = False  # that is why it has ended
+    unanswered: bool = False  # it runs, and gave no answer to `srvr` in time; the mode is then NONE
 
 
 class Symptom(StrEnum):

@@ -11,6 +11,7 @@ from tests.lab import gray as faults
 from tests.lab.region import Region
 from tests.lab.servers import IDENTITY, Machine, machines
 from tests.lab.story import have_it_look, hear
+from zkboot.cli import status
 from zkboot.model import Configuration, Level, Mode, Pulse, Role
 from zkboot.tls import authority
 from zkboot.zookeeper import pulse, tls_folder
@@ -44,7 +45,8 @@ def test_each_fault_shows_also_with_local_sessions(tmp_path: Path) -> None:
         observer.wait_for(Mode.OBSERVER)
         expect_well(leader)
         expect_well(observer)
-        assert leader.server.process().moved
+        assert leader.server.process().moved and leader.server.process(patient=True).mode is Mode.LEADER
+        assert not any(one.unknown for one in status.ask([leader.line(), observer.line()], 30).values())
         with faults.stuck(pid_of(observer), faults.FSYNC):
             first, second = take(observer), take(observer)
             assert second.seconds is not None and second.zxid > first.zxid and second.flushed == first.flushed

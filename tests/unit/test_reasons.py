@@ -1,0 +1,78 @@
+"""A decision's reason reaches the journal and the operator's machine by its code and its flags, whatever its words are."""
+
+import json
+from argparse import Namespace
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any, cast
+
+import pytest
+
+from tests.lab.situation import INSTANCES, SERVING
+from zkboot.cli import shared
+from zkboot.errors import UnknownFact
+from zkboot.loop import chores
+from zkboot.loop.turn import Turn
+from zkboot.model import Action, Code, Comparison, Decision, Mode
+from zkboot.monitoring import figures
+from zkboot.policy import canary
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.shared import halt
+from zkboot.remote import reasons
+from zkboot.settings.keys import Aws, Node, Settings
+
+
+def run(turn: Turn, folder: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
+    """End `recover --quiet` with this turn. Return its metrics."""
+    settings, sent = Settings("demo", Aws("bucket", log_group="logs"), node=Node(state_dir=str(folder))), []
+    (folder / "state.json").write_text(json.dumps({"me": ["i-1", "10.0.0.1"]}))
+    monkeypatch.setattr(shared, "settings_of", lambda options: settings)
+    monkeypatch.setattr(shared, "world", lambda settings: None)
+    monkeypatch.setattr(figures, "measure", lambda *_: ())
+    monkeypatch.setattr(figures, "to_journal", lambda line, *_: sent.append(line))
+    shared.loop(Namespace(json=False, quiet=True), lambda world, settings, tell: tell(turn) or 0)
+    return json.loads(sent[-1])
+
+
+def bad_canary() -> Decision:
+    instances = {i: one._replace(template="old") for i, one in INSTANCES.items()}
+    instances["i-1"] = instances["i-1"]._replace(template="new", lifecycle="Pending:Wait")
+    seen = SERVING._replace(
+        group=SERVING.group._replace(instances=instances),
+        quorum=SERVING.quorum._replace(leader=3),
+        server=SERVING.server._replace(mode=Mode.FOLLOWER),
+        comparison=Comparison("3.9", "3.9", 7, 0),
+    )
+    return canary.still_compared(ClusterView(seen))
+
+
+@pytest.mark.parametrize(
+    ("decision", "read"),
+    [
+        (bad_canary(), (Code.BAD_CANARY, "it is 7 transactions behind the leader", ())),
+        (halt("choose:", "this; or so", "that"), (Code.NONE, "", ("this; or so", "that"))),
+    ],
+)
+def test_the_metrics_have_the_code(decision: Decision, read: tuple, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert reasons.of_metrics(run(Turn(None, decision, "other words"), tmp_path, monkeypatch)) == ("other words", *read)
+
+
+@pytest.mark.parametrize("warns", [True, False])
+def test_a_healthy_node_is_quiet_unless_it_warns(
+    warns: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    run(Turn(None, Decision(6, Action.HEALTHY, ""), "any words", warns=warns), tmp_path, monkeypatch)
+    assert ("any words" in capsys.readouterr().out) == warns
+
+
+@pytest.mark.parametrize("name", chores.CHORES)
+@pytest.mark.parametrize("fails", [True, False])
+def test_failed_chores_and_news_of_certificates_warn(name: str, fails: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    def do(context: object) -> str:
+        if fails:
+            raise UnknownFact("no answer")
+        return "; news"
+
+    monkeypatch.setattr(chores, "CHORES", {name: chores.CHORES[name]._replace(do=do)})
+    context = SimpleNamespace(decision=Decision(6, Action.HEALTHY, ""), settings=Settings("demo", Aws("bucket")))
+    assert chores.do_chores(cast(Any, context), cast(Any, None)).warns == (fails or name == "renew the certificate")
