@@ -8,7 +8,7 @@ import pytest
 from tests.policy.scenery import Alone, observe
 from tests.policy.space import PIECES, crossed, piece
 from zkboot.model import Action, ConditionAge, DiskState, Mode, Observation, Places, Quorum, Symptom, Vitals
-from zkboot.policy import explain, plan
+from zkboot.policy import decide, explain, plan
 from zkboot.policy.table import ROWS
 from zkboot.policy.terms import STUCK, WAITS
 
@@ -36,6 +36,11 @@ def test_a_paused_node_only_reports_stops_or_ends_what_was_begun(sample: list[Ob
 def test_a_server_that_keeps_ending_is_not_started_at_once(sample: list[Observation]) -> None:
     stopped = (seen._replace(starts=5, since_start=1.0) for seen in sample if not seen.server.running)
     assert not {plan(seen).action for seen in stopped} & {Action.START, Action.JOIN}
+
+
+def test_a_wait_knows_whether_it_names_a_command(sample: list[Observation]) -> None:
+    waits = [decision for decision in map(decide, sample) if decision.action is Action.WAIT]
+    assert all(wait.advises == bool(re.search("`(zkboot|aws) ", wait.reason)) for wait in waits)
 
 
 def test_each_wait_that_lasts_names_a_command(sample: list[Observation]) -> None:

@@ -56,14 +56,14 @@ def test_a_halt_has_one_choice_a_line_for_the_operator_and_one_line_in_the_log(d
 def test_a_restore_that_does_not_fit_is_a_halt(directed: Director, monkeypatch: pytest.MonkeyPatch) -> None:
     (old,) = directed.grow(1)
     directed.back_up()
-    unpack, room, meanwhile = NodeBackups.unpack, list[bool](), list[str]()
+    unpack, room, meanwhile = NodeBackups.unpack, list[bool](), list[bool]()
 
     def if_it_fits(self: NodeBackups, *arguments: Any) -> None:
         if not room:
             raise DoesNotFit("halted: it needs 9 GiB")
         *_, tell, _ = arguments
         tell("restoring")
-        meanwhile.extend(node.files.notes.get("halted", ()))
+        meanwhile.append("halted" in node.files.notes)
         unpack(self, *arguments)
 
     monkeypatch.setattr(NodeBackups, "unpack", if_it_fits)
@@ -74,7 +74,7 @@ def test_a_restore_that_does_not_fit_is_a_halt(directed: Director, monkeypatch: 
     assert planned.exit_code == HALTED and planned.sentence.startswith("halted: it needs 9 GiB")
     room.append(True)
     directed.ends_well()
-    assert not meanwhile and plan(node.world, node.settings).decision.action is Action.HEALTHY
+    assert meanwhile == [False] and plan(node.world, node.settings).decision.action is Action.HEALTHY
 
 
 def test_wait_reports_a_damaged_disk_and_starts_nothing(directed: Director) -> None:
