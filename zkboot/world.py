@@ -149,7 +149,8 @@ class View(NamedTuple):
 class ServerApi(Protocol):
     """This node's server process, and requests to the ensemble."""
 
-    def process(self) -> Process: ...
+    def process(self, patient: bool = False) -> Process:
+        """`patient`: wait some seconds longer for the server's answer."""
 
     def start(self) -> None: ...
 
@@ -381,3 +382,4 @@ class World(NamedTuple):
     backups: BackupsApi
     tls: Tls = PLAIN
     names: Names = NO_NAMES
+    asked_to_leave: bool = False  # by `zkboot leave`: this instance counts as terminating, whatever the metadata says

@@ -5,11 +5,10 @@ a stopped one could take its promise back. `zkboot.policy.losses` has the argume
 """
 
 import re
-from collections.abc import Sequence
 
 from zkboot.backup.store import Store
-from zkboot.model import Configuration, Identity, Report
-from zkboot.policy.terms import majority, rank
+from zkboot.model import Identity, Report
+from zkboot.policy.ranking import proved
 from zkboot.record import documents
 from zkboot.stream import beginnings, segments
 
@@ -40,20 +39,3 @@ def ends(store: Store, backups: str, identity: Identity) -> list[int]:
         return []
     bodies = {key: store.get(key) for key in objects if key.startswith(folder) and NAME.fullmatch(key, len(folder))}
     return proved([documents.report_of_json(body, key) for key, body in bodies.items() if body is not None])
-
-
-def proved(reports: Sequence[Report]) -> list[int]:
-    """The ends of logs that would win an election among the voters of the newest configuration, and of each later proposal."""
-    final = {(report.server_id, report.address): report.data for report in reports if report.data and report.data.committed}
-    committed = [data.committed for data in final.values() if data.committed]
-    if not committed:
-        return []
-    newest = max(committed, key=lambda configuration: configuration.version)
-    electorates = [newest, *(data.pending for data in final.values() if data.pending and data.pending.version > newest.version)]
-
-    def wins(end: tuple[int, int], among: Configuration) -> bool:
-        known = [rank(data) for voter in among.voters if (data := final.get((voter.id, voter.address)))]
-        return sum(end >= theirs and end[1] >= theirs[1] for theirs in known) >= majority(len(among.voters))
-
-    ranks = sorted(set(map(rank, final.values())), reverse=True)
-    return [end[1] for end in ranks if all(wins(end, among) for among in electorates)]

@@ -34,13 +34,14 @@ class NodeServer:
         self._port = settings.zookeeper.client_port
         self._timeout = settings.timing.client_timeout
 
-    def process(self) -> Process:
+    def process(self, patient: bool = False) -> Process:
         with files.unknown_on_error():
             age = self._service.age()
             if age is None:
                 self._service.check()  # a node that can never serve must not report or claim anything
                 return Process(running=False, out_of_memory=self._service.out_of_memory())
-            return Process(running=True, age=age, mode=self._own_mode(), moved=self._service.moved())
+            mode = self._own_mode(self._settings.timing.ask_timeout + (fourletter.PATIENCE if patient else 0))
+            return Process(running=True, age=age, mode=mode or Mode.NONE, moved=self._service.moved(), unanswered=mode is None)
 
     def pulse(self, address: str) -> Pulse | None:
         with files.unknown_on_error():
@@ -123,7 +124,8 @@ class NodeServer:
         endpoint = (address, self._port)
         return fourletter.parse_mntr(fourletter.monitor([endpoint], self._settings.timing.ask_timeout)[endpoint] or "")
 
-    def _own_mode(self) -> Mode:
+    def _own_mode(self, timeout: float) -> Mode | None:
+        """None if the server does not answer within `timeout` seconds."""
         node = self._settings.node
         server_id = configuration.own_id(node.data_dir)
         own = configuration.own_server(node.conf_dir, server_id) if server_id is not None else None
@@ -136,8 +138,8 @@ class NodeServer:
                 f" but the setting is {self._port}:",
                 f"set it to {own.client_port}",
             )
-        answer = fourletter.send_word(b"srvr", [endpoint], self._settings.timing.ask_timeout)[endpoint]
-        return fourletter.parse_srvr(answer or "").mode
+        answer = fourletter.send_word(b"srvr", [endpoint], timeout)[endpoint]
+        return None if answer is None else fourletter.parse_srvr(answer).mode
 
 
 def mismatches(monitored: Mapping[str, str]) -> int:

@@ -210,7 +210,7 @@ class Link:
 
     # --- ServerApi
 
-    def process(self) -> model.Process:
+    def process(self, patient: bool = False) -> model.Process:
         self.node.point("process")
         found = self.node.process()
         if found is None:
