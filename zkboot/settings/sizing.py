@@ -1,7 +1,8 @@
-"""Calculates limits from the machine and from the data: the server's heap, and how long a follower may take to load."""
+"""Calculates limits from the machine and the data: the heap, how long a follower may load, and how often snapshots are taken."""
 
 import math
 import re
+from collections.abc import Mapping
 
 MIB = 1024 * 1024
 SMALLEST_HEAP = 128 * MIB
@@ -15,6 +16,18 @@ LEAST_HEAP = re.compile(r"-(?:Xms|XX:InitialHeapSize=|XX:MinHeapSize=)([0-9]+[kK
 
 BASE_TICKS = 10
 SLOWEST_TRANSFER = 10 * MIB  # bytes per second, from the leader's tree to a snapshot on the follower's disk
+
+USUAL_SNAP_COUNT, LARGEST_SNAP_COUNT = 100_000, 1_000_000  # transactions
+ZNODES_PER_TRANSACTION = 3  # of snapCount: the log after a snapshot then stays smaller than the snapshot
+# A larger snapCount needs these properties too. They depend on each other, because ZooKeeper counts a log file's preallocated
+# size: with its usual 64 MiB, every transaction would begin a new file.
+WITH_RARER_SNAPSHOTS: Mapping[str, int] = {
+    "snapSizeLimitInKb": 192 * 1024,  # the most log between two snapshots, also if transactions are large
+    # A server reads its newest log file from the beginning before each election. And a leader sends its whole tree to a
+    # follower that is a little behind, if the missing transactions are in a large file.
+    "txnLogSizeLimitInKb": 16 * 1024,
+    "preAllocSize": 2 * 1024,
+}
 
 
 def heap(memory: int) -> str:
@@ -31,6 +44,15 @@ def heap(memory: int) -> str:
 def init_limit(snapshot: int, tick_time: int) -> int:
     """initLimit in ticks of `tick_time` ms: ZooKeeper's usual 10, plus the time to copy `snapshot` bytes at 10 MiB/s."""
     return BASE_TICKS + math.ceil(snapshot * 1000 / (SLOWEST_TRANSFER * tick_time))
+
+
+def snap_count(znodes: int) -> int:
+    """snapCount for a tree of so many znodes: a third of them, in steps of ZooKeeper's usual 100,000, up to a million.
+
+    A snapshot costs CPU time for each znode. With the usual value, a busy server with a large tree is always writing one.
+    """
+    third = znodes // ZNODES_PER_TRANSACTION // USUAL_SNAP_COUNT * USUAL_SNAP_COUNT
+    return min(max(third, USUAL_SNAP_COUNT), LARGEST_SNAP_COUNT)
 
 
 def largest_tree(heap_given: str) -> int:
