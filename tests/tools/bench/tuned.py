@@ -1,0 +1,110 @@
+"""Three servers with zkboot's defaults, and three with ZooKeeper's own, under the same load on a large tree.
+
+zkboot's defaults include TLS between the members, and ZooKeeper's do not. ZooKeeper's own heap and initLimit are too small for a
+large tree, so both sides get those of zkboot on the default instance type.
+"""
+
+import os
+import random
+import statistics
+import tempfile
+from pathlib import Path
+from typing import NamedTuple
+
+from tests.lab.region import LAB
+from tests.lab.settings import zookeeper_home
+from tests.tools.bench import hand, tables, tls
+from tests.tools.bench.figures import Figure, Figures, Step
+from tests.tools.bench.load import load_on
+from zkboot.settings import sizing
+from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
+from zkboot.zookeeper import configuration, jvm, zoo_cfg
+
+ZNODES, FEWEST = 3_000_000, len(tables.TABLES) * len(tables.FOLDERS)
+MEMORY = 7700 * sizing.MIB  # of an m7i.large
+# Seconds for each sample. The first ones do not count: after 20 s on two cores, compilers still took half of the CPU time.
+WARMING, AT_FULL_SPEED, AT_RATE = 12, 9, 7
+RATE = 3000  # requests a second
+OF_ZOOKEEPER = {"tick_time": 2000, "sync_limit": 5, "heap": sizing.heap(MEMORY), "jvm_flags": ()}  # ticks as in zoo_sample.cfg
+
+
+class Measured(NamedTuple):
+    speed: float  # requests a second
+    cpu: float  # microseconds for each request
+    median: float  # milliseconds
+    p99: float
+    p999: float
+    snapshots: int
+
+
+WHAT = (
+    ("requests a second, 30 % of them writes", ""),
+    ("the servers' CPU time for each", "µs"),
+    (f"latency at {RATE:,} a second: the median", "ms"),
+    ("the 99th percentile", "ms"),
+    ("the 99.9th percentile", "ms"),
+    ("snapshots that began meanwhile", ""),
+)
+
+
+def tuned(samples: int, step: Step, znodes: int = ZNODES) -> Figures:
+    """More samples make one longer run. A median of short runs would hide the snapshots, which are rare and slow."""
+    LAB.mkdir(exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="bench-", dir=LAB) as folder:
+        tables.write_snapshot(snapshot := Path(folder, "snapshot.1"), znodes)
+        ours, theirs = (measure(snapshot, znodes, by_zkboot, samples, step) for by_zkboot in (True, False))
+    for (what, unit), one, other in zip(WHAT, ours, theirs, strict=True):
+        yield Figure(f"{znodes:,} znodes: {what}", unit, (one,), (other,) if other else (), "ZooKeeper's defaults, without TLS")
+
+
+def measure(snapshot: Path, znodes: int, by_zkboot: bool, samples: int, step: Step) -> Measured:
+    def path(chance: random.Random) -> bytes:
+        return b"%s%010d" % (chance.choice(beginnings), chance.randrange(rows))
+
+    beginnings = [f"{table}/{folder}/part-".encode() for table in tables.TABLES for folder in tables.FOLDERS]
+    rows, whose = tables.rows(znodes), "zkboot's defaults" if by_zkboot else "ZooKeeper's defaults"
+    with hand.servers(1, 2, 3, changes={"zookeeper": OF_ZOOKEEPER}) as three:
+        for server in three:
+            server.more = f"initLimit={sizing.init_limit(snapshot.stat().st_size, 2000)}\n"
+            server.prepare([other.line() for other in three], dynamic=True)
+            (data := server.folder / "data/version-2").mkdir()
+            os.link(snapshot, data / snapshot.name)
+        if by_zkboot:
+            configure(three, snapshot.stat().st_size, znodes)
+        tls.start(*three)
+        with load_on([server.address for server in three], path) as load:
+            load.at_full_speed(WARMING * samples)
+            used, begun, answered, waits = cpu(three), snapshots(three), 0, []
+            for _ in range(samples):
+                step(f"{whose} at full speed")
+                answered += load.at_full_speed(AT_FULL_SPEED)
+            used = cpu(three) - used
+            for _ in range(samples):
+                step(f"{whose} at a steady rate")
+                waits += load.at_rate(RATE, AT_RATE)
+        permille = [1000 * wait for wait in statistics.quantiles(waits, n=1000)]
+        latencies = permille[499], permille[989], permille[998]
+        speed = round(answered / AT_FULL_SPEED / samples)
+        return Measured(speed, 1e6 * used / answered, *latencies, snapshots(three) - begun)
+
+
+def configure(three: list[hand.Server], size: int, znodes: int) -> None:
+    """Give the servers the certificates, the zoo.cfg and the JVM flags that zkboot gives them."""
+    tls.certify(three)
+    for server in three:
+        conf, data, home = tls.conf_of(server), server.folder / "data", zookeeper_home()
+        node = Node(str(conf), str(data), service="process", zookeeper_home=str(home), run_dir=str(server.folder))
+        settings = Settings("bench", Aws("bucket"), node, zookeeper=Zookeeper(shared_archive=server.archive))
+        init_limit, digest = sizing.init_limit(size, settings.zookeeper.tick_time), zoo_cfg.super_digest(hand.PASSWORD)
+        text = zoo_cfg.render(settings, init_limit, digest, f"{server.folder}/zoo.cfg.dynamic", znodes)
+        Path(configuration.zoo_cfg(str(server.folder))).write_text(text)
+        arguments = jvm.arguments(settings, MEMORY)
+        server.zookeeper["jvm_flags"] = arguments[: arguments.index("-cp")]
+
+
+def cpu(three: list[hand.Server]) -> float:
+    return sum(map(tls.cpu, three))
+
+
+def snapshots(three: list[hand.Server]) -> int:
+    return sum((server.folder / "log").read_text().count("Snapshotting: ") for server in three)
