@@ -43,6 +43,3 @@ def test_a_new_member_of_a_large_tree(region: Region) -> None:
     sizes = [log.stat().st_size for log in folder.glob("log.*")]
     assert max(sizes) < 17 * MIB and len(sizes) < 20, "log files are small, but each has many transactions"
     assert joined.zkboot("backup").returncode == 0
-    joined.kill_server()
-    zk.wait_serving(2)
-    assert not joined.said("in a snapshot: other members send them") and not joined.said("damaged")

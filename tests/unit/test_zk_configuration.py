@@ -103,7 +103,7 @@ SRVR = "Zookeeper version: 3.9.5\nLatency min/avg/max: 0/0.0/0\nZxid: 0x10000000
 
 
 def test_answers() -> None:
-    assert fourletter.parse_srvr(SRVR.format("observer")) == Peer(Mode.OBSERVER, 0x100000007)
+    assert fourletter.parse_srvr(SRVR.format("observer")) == Peer(Mode.OBSERVER, 0x100000007, znodes=5)
     assert fourletter.parse_srvr("This ZooKeeper instance is not currently serving requests\n") == Peer(Mode.NONE, 0)
     leader = Peer(Mode.LEADER, 1)
     figures = "zk_server_state\tleader\nzk_synced_followers\t3\nzk_synced_non_voting_followers\t1\nzk_quorum_size\t3\n"

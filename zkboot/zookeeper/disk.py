@@ -249,7 +249,7 @@ class NodeDisk:
 
     # --- the start
 
-    def prepare_start(self, digest: str | None, aside: bool) -> None:
+    def prepare_start(self, digest: str | None, aside: bool, znodes: int = 0) -> None:
         with files.unknown_on_error():
             self._expect_folders()
             self._archives.finish()
@@ -268,7 +268,8 @@ class NodeDisk:
             zookeeper = self._settings.zookeeper
             tree = held.snapshot.size if held.snapshot else sizing.largest_tree(zookeeper.heap)
             init_limit = sizing.init_limit(tree, zookeeper.tick_time)
-            text = zoo_cfg.render(self._settings, init_limit, digest, configuration.pointer(self._conf_dir))
+            znodes = znodes or (held.snapshot.nodes if held.snapshot else 0)
+            text = zoo_cfg.render(self._settings, init_limit, digest, configuration.pointer(self._conf_dir), znodes)
             files.make_folder(self._conf_dir)
             zoo_cfg.put(self._conf_dir, text)
 

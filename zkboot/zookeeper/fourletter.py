@@ -101,7 +101,7 @@ def parse_srvr(answer: str) -> Peer:
     """The server's answer to `srvr`. The mode is NONE for a server that runs but does not serve: it answers with a sentence."""
     values = dict(line.split(": ", 1) for line in answer.splitlines() if ": " in line)
     try:
-        return Peer(Mode(values["Mode"].strip()), int(values["Zxid"], 16))
+        return Peer(Mode(values["Mode"].strip()), int(values["Zxid"], 16), znodes=int(values.get("Node count", 0)))
     except (KeyError, ValueError):
         return Peer(Mode.NONE, 0)
 

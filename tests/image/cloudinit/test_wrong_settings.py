@@ -87,7 +87,7 @@ def test_what_no_key_is_for(settings: dict[str, Any], sentence: str, tmp_path: P
 
 
 def test_all_that_is_wrong_is_said_at_once(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    settings = merged(good(tmp_path), {"cluster": "", "zookeeper": {"tick_time": 1, "snap_count": 0}, "timing": {"a": 1}})
+    settings = merged(good(tmp_path), {"cluster": "", "zookeeper": {"tick_time": 1, "snap_count": 1}, "timing": {"a": 1}})
     said = Boot(tmp_path, settings, capsys).zkboot("wait").splitlines()
     assert said[0] == "zkboot: the settings have 4 problems:"
     named = {line.split(": ")[1] for line in said[1:]}

@@ -316,7 +316,7 @@ class NodeDisk:
         assert f.generation is not None, "a disk of no generation is marked"
         f.generation = f.generation._replace(over=True)
 
-    def prepare_start(self, digest: str | None, aside: bool) -> None:
+    def prepare_start(self, digest: str | None, aside: bool, znodes: int = 0) -> None:
         f = self._mounted()
         self._point("prepare start")
         pending, f.renamed = f.pending, None

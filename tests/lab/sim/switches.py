@@ -327,9 +327,9 @@ def unmarked(disk: NodeDisk) -> None:
     """Do nothing. zkboot would mark the disk here as belonging to an old generation."""
 
 
-def forgets_pending(disk: NodeDisk, digest: str | None, aside: bool) -> None:
+def forgets_pending(disk: NodeDisk, digest: str | None, aside: bool, znodes: int = 0) -> None:
     """Do not keep the pending configuration, which a start of the server deletes."""
-    ORIGINAL["prepare_start"](disk, digest, aside)
+    ORIGINAL["prepare_start"](disk, digest, aside, znodes)
     disk._files.kept = None
 
 

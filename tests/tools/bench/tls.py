@@ -89,7 +89,7 @@ def certify(servers: list[hand.Server]) -> Mapping[str, Any]:
     authorities = parameters.new("bench", now)
     signing, bundle = authorities.signing(parameters.MEMBERS, now), parameters.bundle(authorities.known)
     for server in servers:
-        conf = server.folder.parent / f"{server.number}-conf"
+        conf = conf_of(server)
         signed = authority.sign(signing, "member", (server.address, "127.0.0.1"), now, 30)
         tls_folder.write(
             str(conf), tls_folder.Held(Level.ALONE, signed.ends), tls_folder.Contents(signed.pem, signing.pem, bundle)
@@ -100,6 +100,11 @@ def certify(servers: list[hand.Server]) -> Mapping[str, Any]:
     file = servers[0].folder.parent / "client.pem"
     file.write_text(parameters.client_file(authorities, now))
     return {"use_ssl": True, "ca": str(file), "certfile": str(file), "keyfile": str(file)}
+
+
+def conf_of(server: hand.Server) -> Path:
+    """Return the folder for the server's certificate. It is beside the folder that `prepare` empties."""
+    return server.folder.parent / f"{server.number}-conf"
 
 
 def seconds(work: Callable[[], object]) -> float:
