@@ -127,6 +127,7 @@ locals {
   ]
   in_force = merge({ for name, value in local.chosen : name => try(tostring(value), "") }, {
     "node.data_log_dir"             = local.data_log_dir == null ? local.chosen["node.data_dir"] : local.data_log_dir
+    "zookeeper.snap_count"          = tostring(local.chosen["zookeeper.snap_count"] != 0 ? local.chosen["zookeeper.snap_count"] : 100000)
     "zookeeper.min_session_timeout" = tostring(local.session_timeouts.least)
     "zookeeper.max_session_timeout" = tostring(local.session_timeouts.most)
   })

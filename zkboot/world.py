@@ -121,6 +121,7 @@ class Peer(NamedTuple):
     quorum_size: int = 0  # from a leader: the number of voters in its configuration
     synced_observers: int | None = None  # from a leader
     late: bool = False  # a leader did not answer `mntr` in time, so its figures are unknown
+    znodes: int = 0  # in its tree
 
     @property
     def epoch(self) -> int:
@@ -248,10 +249,11 @@ class DiskApi(Protocol):
         Building a new disk removes this note.
         """
 
-    def prepare_start(self, digest: str | None, aside: bool) -> None:
+    def prepare_start(self, digest: str | None, aside: bool, znodes: int = 0) -> None:
         """Write zoo.cfg from the settings, right before a start. The dynamic configuration file stays.
 
         A pending configuration is put back, or set aside if `aside` is true. If `digest` is None, the present one stays.
+        `znodes` is the size of the leader's tree; with 0, that of the own snapshot counts.
         """
 
     def promise(self) -> None:

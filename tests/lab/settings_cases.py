@@ -50,7 +50,7 @@ WRONG: Mapping[str, tuple[Any, str]] = {
     "zookeeper.quorum_port": (2181, "client_port and quorum_port are both 2181"),
     "zookeeper.election_port": (0, "must be from 1 to 65535, not 0 (the port for elections"),
     "zookeeper.metrics_port": (70_000, "must be from 0 to 65534, not 70000"),
-    "zookeeper.snap_count": (1, "must be at least 2, not 1 (snapCount"),
+    "zookeeper.snap_count": (1, "must be 0 or at least 2, not 1 (snapCount"),
     "zookeeper.autopurge_retain": (1, "must be at least 3, not 1 (autopurge.snapRetainCount"),
     "zookeeper.autopurge_interval": (0.5, "must be a whole number, not 0.5"),
     "zookeeper.max_client_cnxns": (False, "must be a whole number, not false"),

@@ -52,8 +52,9 @@ def prepare_tls(a: ActionContext, record: Record | None) -> str:
 
 
 def configure(a: ActionContext, secret: str | None) -> None:
+    znodes = a.view.quorum.znodes if a.view.quorum else 0  # a new member has no tree yet, and may never be started again
     with step("configure"):
-        a.world.disk.prepare_start(super_digest(secret) if secret else None, a.decision.aside)
+        a.world.disk.prepare_start(super_digest(secret) if secret else None, a.decision.aside, znodes)
 
 
 def start(a: ActionContext, secret: str | None) -> None:

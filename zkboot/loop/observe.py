@@ -394,4 +394,5 @@ def assemble(leader: str, peers: dict[str, Peer | None], configuration: Configur
         serving=frozenset(s.id for s in configuration.servers if s.address in serving),
         synced=frozenset(serving - {leader}),
         proved=proved,
+        znodes=leads.znodes,
     )

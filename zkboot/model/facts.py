@@ -126,6 +126,7 @@ class Quorum(NamedTuple):
     serving: frozenset[int]  # ids of the members that answered as leader, follower or observer
     synced: frozenset[str]  # addresses of all servers that follow the leader with all data, members or not
     proved: bool  # the identity znode of this generation exists, so a quorum has acknowledged a write
+    znodes: int = 0  # in the leader's tree
 
 
 class Comparison(NamedTuple):

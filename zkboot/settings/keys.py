@@ -116,7 +116,9 @@ class Zookeeper(NamedTuple):
     metrics_port: Annotated[
         int, Rule("the port at which Prometheus finds the metrics of ZooKeeper and zkboot; 0 is none", high=65_534)
     ] = 0
-    snap_count: Annotated[int, Rule("snapCount, in transactions", low=2)] = 100_000
+    snap_count: Annotated[
+        int, Rule("snapCount, in transactions; 0 is a third of the znodes at the server's start, 100000 to 1000000", least=2)
+    ] = 0
     autopurge_retain: Annotated[int, Rule("autopurge.snapRetainCount, in snapshots", low=3)] = 3
     autopurge_interval: Annotated[int, Rule("autopurge.purgeInterval, in hours; 0 purges nothing")] = 1
     max_client_cnxns: Annotated[int, Rule("maxClientCnxns: connections from one address; 0 is without limit")] = 60

@@ -107,6 +107,7 @@ def in_force(settings: Settings) -> Mapping[str, str]:
     said = {f"zookeeper.{name}": value for name, value in zookeeper._asdict().items()} | {
         "node.data_dir": node.data_dir,
         "node.data_log_dir": node.log_dir,
+        "zookeeper.snap_count": zookeeper.snap_count or sizing.USUAL_SNAP_COUNT,
         "zookeeper.min_session_timeout": shortest,
         "zookeeper.max_session_timeout": longest,
     }

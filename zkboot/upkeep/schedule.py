@@ -37,9 +37,18 @@ def due_after_gap(catalogue: Catalogue) -> float:
     return catalogue.date - catalogue.newest.as_of - KEPT_INTERVAL if catalogue.newest else 0.0
 
 
-def due_by_volume(age: float, stream: int, snapshot: int) -> float:
-    """The same as `due`, if `stream` bytes were written in the `age` seconds since a backup: more than two snapshots are due."""
-    return max(age, 1.0) * (1 - max(LONG_STREAM, 2 * snapshot) / max(stream, 1))
+def longest_stream(snapshot: int, logs: int) -> int:
+    """After how many bytes of stream the next backup is due, if a backup holds a `snapshot` and `logs` of so many bytes.
+
+    A restore should not replay more than two snapshots' worth. It replays the backup's own logs too. They count only up to the
+    snapshot's size, because a new backup would hold them again.
+    """
+    return max(LONG_STREAM, 2 * snapshot) - min(logs, snapshot)
+
+
+def due_by_volume(age: float, stream: int, snapshot: int, logs: int = 0) -> float:
+    """The same as `due`, if `stream` bytes were written in the `age` seconds since a backup: see `longest_stream`."""
+    return max(age, 1.0) * (1 - longest_stream(snapshot, logs) / max(stream, 1))
 
 
 def drill_trouble(catalogue: Catalogue, interval: float) -> str:

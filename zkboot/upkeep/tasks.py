@@ -146,11 +146,13 @@ def due_by_volume(store: Store, settings: Settings, listed: Catalogue) -> float 
     if newest is None or settings.backup.stream == "off":
         return None
     manifest = catalogue.load(store, settings.backup.prefix, newest.name)
+    sizes = manifest.files[0].size, sum(file.size for file in manifest.files[1:])
+    longest = schedule.longest_stream(*sizes)
     with files.unknown_on_error():
         logs = following(manifest.last, formats.named(f"{settings.node.log_dir}/version-2", formats.LOG))
-        if logs and logs[0].zxid <= manifest.last + 1 and sum(os.stat(log.path).st_size for log in logs) < schedule.LONG_STREAM:
+        if logs and logs[0].zxid <= manifest.last + 1 and sum(os.stat(log.path).st_size for log in logs) < longest:
             return None  # this disk has all that was written since, and it is little: a quiet cluster asks nothing more
-    late = schedule.due_by_volume(listed.date - newest.as_of, reach.volume(store, settings, manifest), manifest.files[0].size)
+    late = schedule.due_by_volume(listed.date - newest.as_of, reach.volume(store, settings, manifest), *sizes)
     return late if late >= 0 else None
 
 

@@ -5,7 +5,7 @@ from os.path import realpath
 
 from zkboot import files
 from zkboot.errors import UnknownFact
-from zkboot.settings import metrics_properties, properties
+from zkboot.settings import metrics_properties, properties, sizing
 from zkboot.settings.keys import Node, Settings, Zookeeper
 from zkboot.settings.problems import written_as
 from zkboot.zookeeper import configuration, formats
@@ -13,6 +13,7 @@ from zkboot.zookeeper.fourletter import WHITELIST
 
 DIGEST = "DigestAuthenticationProvider.superDigest"
 TREE_DIGESTS, LAST_ZXID = "digest.enabled", "serializeLastProcessedZxid.enabled"
+OF_SNAPSHOTS = ("snapCount", *sizing.WITH_RARER_SNAPSHOTS)
 
 
 def super_digest(password: str) -> str:
@@ -34,8 +35,11 @@ def is_written(conf_dir: str) -> bool:
     return "dataDir" in configuration.properties(files.read_text(configuration.zoo_cfg(conf_dir)) or "")
 
 
-def render(settings: Settings, init_limit: int, digest: str, dynamic_file: str | None) -> str:
-    """The text of zoo.cfg. `digest` is from `super_digest`; `dynamic_file` is the path of the committed configuration."""
+def render(settings: Settings, init_limit: int, digest: str, dynamic_file: str | None, znodes: int = 0) -> str:
+    """The text of zoo.cfg. `digest` is from `super_digest`; `dynamic_file` is the path of the committed configuration.
+
+    `znodes` is the size of the tree; 0 if it is unknown.
+    """
     from jinja2 import Environment, PackageLoader, StrictUndefined
 
     environment = Environment(
@@ -50,6 +54,7 @@ def render(settings: Settings, init_limit: int, digest: str, dynamic_file: str |
         data_dir=settings.node.data_dir,
         data_log_dir=settings.node.data_log_dir,
         init_limit=settings.zookeeper.init_limit or init_limit,
+        snapshots=_snapshots(settings.zookeeper, znodes),
         words=_words(settings.zookeeper),
         extra={
             **passed_on(settings.zookeeper),
@@ -99,15 +104,15 @@ def expect_in_place(node: Node) -> None:
 def put(conf_dir: str, text: str) -> None:
     """Write zoo.cfg. Raises OSError, but not if the present file already has the same settings: the disk may be full.
 
-    `initLimit` may differ then. This is the time that a copy of the tree may take. It grows with the tree, and the last value is
-    good enough.
+    The properties that grow with the tree may differ then. Their last values are good enough.
     """
     path = configuration.zoo_cfg(conf_dir)
     try:
         files.write(path, text)
     except OSError:
         present = configuration.properties(files.read_text(path) or "")
-        if present | {"initLimit": ""} != configuration.properties(text) | {"initLimit": ""}:
+        growing = dict.fromkeys(("initLimit", *OF_SNAPSHOTS), "")
+        if present | growing != configuration.properties(text) | growing:
             raise
 
 
@@ -141,10 +146,24 @@ def passed_on(zookeeper: Zookeeper) -> dict[str, str]:
 
 def _votes(settings: Settings) -> Mapping[str, str]:
     """The lines of zoo.cfg for the waits between two votes, unless the operator has set one of these waits."""
-    zookeeper = settings.zookeeper
-    given = {*zookeeper.extra, *(flag.partition("=")[0].removeprefix("-Dzookeeper.") for flag in zookeeper.jvm_flags)}
-    own = given & {properties.SHORTEST_WAIT, properties.LONGEST_WAIT}
+    own = _given(settings.zookeeper) & {properties.SHORTEST_WAIT, properties.LONGEST_WAIT}
     return properties.QUICK_VOTES if settings.timing.silence_limit and not own else {}
+
+
+def _snapshots(zookeeper: Zookeeper, znodes: int) -> Mapping[str, int]:
+    """The lines of zoo.cfg that say how often snapshots are taken.
+
+    These properties fit only together. So if the operator has set one of them, the others keep ZooKeeper's usual values.
+    """
+    count = sizing.snap_count(znodes)
+    if zookeeper.snap_count or count == sizing.USUAL_SNAP_COUNT or _given(zookeeper).intersection(OF_SNAPSHOTS):
+        return {"snapCount": zookeeper.snap_count or sizing.USUAL_SNAP_COUNT}
+    return {"snapCount": count, **sizing.WITH_RARER_SNAPSHOTS}
+
+
+def _given(zookeeper: Zookeeper) -> set[str]:
+    """The names of the properties that the operator has set, in `[zookeeper.extra]` or by a JVM flag."""
+    return {*zookeeper.extra, *(flag.partition("=")[0].removeprefix("-Dzookeeper.") for flag in zookeeper.jvm_flags)}
 
 
 def _words(zookeeper: Zookeeper) -> str:

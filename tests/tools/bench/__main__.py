@@ -16,7 +16,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from tests.lab import interrupts
 from tests.lab.isolation import isolate
-from tests.tools.bench import backups, busy, ensembles, machine, majority, month, production, stream, tls, turns
+from tests.tools.bench import backups, busy, ensembles, machine, majority, month, production, stream, tls, tuned, turns
 from tests.tools.bench.figures import Figure, Figures, Step, as_json, heading, row
 from tests.tools.bench.silent import silent
 
@@ -25,7 +25,7 @@ class Measurement(NamedTuple):
     """One measurement. `steps` says how often `run` reports its progress for each sample."""
 
     help: str
-    run: Callable[[int, Step], Figures]
+    run: Callable[..., Figures]
     steps: int
 
 
@@ -53,6 +53,7 @@ MEASUREMENTS = {
     "busy": Measurement("a million znodes at 5,000 transactions a second: restore, show, history, top", busy.busy, 5),
     "huge": Measurement("the same with ten million znodes, without a server (8 GB of disk)", busy.huge, 5),
     "tls": Measurement("what TLS costs: starts, writes, reads, connections, memory", tls.tls, 2),
+    "tuned": Measurement("zkboot's defaults and ZooKeeper's own, under load on a large tree (9 GB of memory)", tuned.tuned, 4),
     "turn": Measurement("what a light and a whole turn cost", turns.turn, 5),
     "month": Measurement("the calls to AWS of an idle ensemble in a month", month.month, 5),
     "backup": Measurement("a backup, its reading back, what writers feel of it, and a restore", backups.backup, 20),
@@ -83,7 +84,7 @@ def main() -> int:
     code = 0
     try:
         for name in options.names or MEASUREMENTS:
-            if not measured(name, options.samples, tell):
+            if not measured(name, options.samples, tell, **({"znodes": options.znodes} if name == "tuned" else {})):
                 code = 1
     except KeyboardInterrupt:
         print("stopped: nothing that was started is left", file=sys.stderr)
@@ -93,8 +94,8 @@ def main() -> int:
     return code
 
 
-def measured(name: str, samples: int, tell: Callable[[Figure], None]) -> bool:
-    """Run one measurement and return whether it succeeded.
+def measured(name: str, samples: int, tell: Callable[[Figure], None], **own: int) -> bool:
+    """Run one measurement, with its `own` options, and return whether it succeeded.
 
     A failure changes neither the figures before it nor the next measurements.
     """
@@ -107,7 +108,7 @@ def measured(name: str, samples: int, tell: Callable[[Figure], None]) -> bool:
         progress.update(task, advance=1, description=what)
 
     try:
-        with progress, closing(MEASUREMENTS[name].run(samples, step)) as figures:
+        with progress, closing(MEASUREMENTS[name].run(samples, step, **own)) as figures:
             for figure in figures:
                 progress.stop()  # otherwise the bar would cover the figure
                 tell(figure)
@@ -129,7 +130,11 @@ def parse() -> argparse.Namespace:
     parser.add_argument("names", nargs="*", choices=[[], *MEASUREMENTS], metavar="name", help="measure these alone")
     parser.add_argument("--json", action="store_true")
     parser.add_argument("--samples", type=int, default=5, help="of each (5); a median of fewer says little")
-    return parser.parse_args()
+    parser.add_argument("--znodes", type=int, default=tuned.ZNODES, help=f"in the tree of `tuned` ({tuned.ZNODES:,})")
+    options = parser.parse_args()
+    if options.znodes < tuned.FEWEST:
+        parser.error(f"--znodes must be at least {tuned.FEWEST}")
+    return options
 
 
 if __name__ == "__main__":
