@@ -13,7 +13,7 @@ from kazoo.client import KazooClient
 from tests.lab import isolation
 from tests.lab.cache import CACHE
 from tests.lab.servers import DEADLINE, new_address
-from tests.lab.settings import SMALL_JVM
+from tests.lab.settings import SMALL_JVM, zookeeper_home
 
 PLUGIN = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
 POM = """\
@@ -27,6 +27,7 @@ POM = """\
   </dependencies>
 </project>
 """
+PROVIDED = ("metrics-core", "snappy-java")  # a server of 3.6 or newer needs them, and Maven leaves them out
 ZOO_CFG = "dataDir={data}\nclientPort=2181\nclientPortAddress={address}\ntickTime=500\nadmin.enableServer=false\n"
 
 
@@ -51,7 +52,8 @@ def data_of(lib: Path, folder: Path, fill: Callable[[KazooClient], None], snap_c
     data.mkdir(parents=True)
     (folder / "zoo.cfg").write_text(ZOO_CFG.format(data=data, address=address))
     flags = (*SMALL_JVM, f"-Dzookeeper.snapCount={snap_count}", "-Dzookeeper.preAllocSize=64")
-    command = ["java", *flags, "-cp", f"{lib}/*", "org.apache.zookeeper.server.quorum.QuorumPeerMain"]
+    provided = [str(jar) for name in PROVIDED for jar in (zookeeper_home() / "lib").glob(f"{name}-*.jar")]
+    command = ["java", *flags, "-cp", ":".join([f"{lib}/*", *provided]), "org.apache.zookeeper.server.quorum.QuorumPeerMain"]
     with open(folder / "log", "w") as log:
         server = subprocess.Popen([*command, str(folder / "zoo.cfg")], stdout=log, stderr=subprocess.STDOUT)
     try:
