@@ -17,7 +17,7 @@ from tests.lab.servers import wait_for
 CHECKOUT = Path(__file__).resolve().parents[2]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_an_interrupt_keeps_the_figures_and_leaves_nothing_running() -> None:
     """A quick check makes no AWS call, and each figure names its comparison."""
     command = [sys.executable, "-m", "tests.tools.bench", "turn", "leader", "--samples", "1", "--json"]

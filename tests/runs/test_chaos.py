@@ -14,13 +14,12 @@ from tests.tools.chaos.outcome import HALTED, HEALED, IMPOSSIBLE, LOST, PROBLEM,
 from tests.tools.chaos.play import UNSENT, Lab, play
 from tests.tools.report.played import Results, unplayed
 
-# One ensemble plays these: a majority loses power, AWS is away, a disk is lost for good, a leader fails during a change of
-# members.
+# One ensemble plays these. In CI, AWS is away during a backup, and a leader fails during a change of members.
 CHOICE = (
-    Cell("majority", "power", "under writes"),
     Cell("all", "AWS out", "backup"),
-    Cell("leader", "terminated", "under writes"),
     Cell("leader", "process killed", "joining"),
+    pytest.param(Cell("majority", "power", "under writes"), marks=pytest.mark.long),
+    pytest.param(Cell("leader", "terminated", "under writes"), marks=pytest.mark.long),
     pytest.param(Cell("follower", "partitioned", "leaving"), marks=pytest.mark.long),
     *(pytest.param(Cell("leader", fault, "under writes"), marks=pytest.mark.long) for fault in ("stuck", "fsync hangs", "deaf")),
 )

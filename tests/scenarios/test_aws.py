@@ -28,7 +28,7 @@ CREATION = (
 )
 # Calls of a node that waits for others: after half a minute, and while a node with data keeps its launch hook waiting.
 WAITING = ("autoscaling:DescribeScalingActivities", "autoscaling:RecordLifecycleActionHeartbeat")
-BY_DEFAULT = {("s3:GetObject", "denied"), ("ec2:DescribeInstances", "unavailable")}
+BY_DEFAULT = {("s3:GetObject", "denied")}
 CASES = [
     pytest.param(call, how, id=f"{call}-{how}", marks=() if (call, how) in BY_DEFAULT else pytest.mark.long)
     for call in CREATION
@@ -73,6 +73,7 @@ def test_a_call_fails_for_a_running_ensemble(zk: Group, call: str, how: str) -> 
         zk.wait_serving(3)
 
 
+@pytest.mark.long
 def test_the_secret_is_denied_while_a_server_starts(zk: Group) -> None:
     """A member does not need the secret for this, because the digest of its present secret is already on its disk."""
     follower = zk.followers()[0]

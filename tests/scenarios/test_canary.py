@@ -35,7 +35,7 @@ def test_a_bad_setting_stops_at_the_first_instance_and_the_former_setting_takes_
         assert zk.living == old
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_canary_without_zkboot_is_given_up_by_hand(region: Region) -> None:
     """docs/operations.md has this command. A refresh that is cancelled without it would wait for the launch hook's end."""
     zk = region.group(3)

@@ -79,7 +79,7 @@ def test_an_instance_is_terminated_and_replaced(zk: Group, reused: bool) -> None
     stories.an_instance_is_terminated_and_replaced(zk, reused)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_member_that_promised_a_later_epoch_joins_again(zk: Group) -> None:
     """The member had accepted the epoch of a leader that then failed, as happens if servers cannot write.
 
@@ -136,6 +136,7 @@ def test_an_instance_that_the_group_takes_leaves_first(zk: Group) -> None:
     zk.wait_until(newest(zk).answer, "the replacement serves")
 
 
+@pytest.mark.slow
 def test_two_zkboots_at_once_on_a_node(zk: Group) -> None:
     follower = zk.followers()[0]
     follower.freeze_zkboot()

@@ -18,7 +18,7 @@ def test_fresh(region: Region, size: int) -> None:
     assert not region.gateway.refused, "the policy that Terraform attaches is enough"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_third_instance_arrives_late(region: Region) -> None:
     region.no_capacity("c")
     zk = region.group(3)
@@ -47,7 +47,7 @@ def test_five_create_in_the_same_instant(region: Region) -> None:
     assert sum(bool(m.said("this node is the seed")) for m in zk.living) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_seed_whose_joiners_are_late_is_not_given_up_by_the_group(region: Region) -> None:
     zk = region.group(3, environment=Orders(dict.fromkeys(range(3), "before:reconfigure:pause")))
     region.wait_until(lambda: any(m.stopped_at_step for m in zk.living), "a joiner is about to enter")

@@ -32,7 +32,7 @@ def test_a_majority_is_terminated(zk: Group) -> None:
     stories.a_majority_is_terminated(zk)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_applications_are_told_that_the_survivor_lacks_writes(zk: Group) -> None:
     generation, behind = record(zk)["generation"], zk.followers()[0]
     gone = [machine for machine in zk.living if machine is not behind]
@@ -62,7 +62,7 @@ def test_a_survivors_disk_is_damaged_beneath_its_running_server(zk: Group) -> No
         replaced(zk, 3, generation + 1)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_majority_is_stopped_not_terminated(zk: Group) -> None:
     """The stopped members may come back, so nothing is changed."""
     staying, *off = zk.living
@@ -194,7 +194,7 @@ def test_a_disk_promised_empty_comes_back_while_aws_is_out(zk: Group) -> None:
     created_once(zk, generation)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_everything_is_off_for_a_day(zk: Group) -> None:
     with every_write_kept(zk):
         for machine in zk.living:

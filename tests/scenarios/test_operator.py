@@ -160,6 +160,7 @@ def test_a_record_does_not_follow_to_another_group_while_the_members_of_its_own_
     stranger.power_cut()  # otherwise it would take turns during all later stories
 
 
+@pytest.mark.long
 def test_an_ensemble_whose_own_record_is_missing_is_not_adopted(zk: Group) -> None:
     """The ensemble belongs to a cluster of zkboot.
 

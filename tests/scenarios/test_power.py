@@ -62,7 +62,7 @@ def test_all_lose_power_after_a_full_disk_tore_their_logs(zk: Group) -> None:
     created_once(zk, generation)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_torn_log_may_lack_the_end_of_an_epoch(zk: Group) -> None:
     """A leader with a full disk commits what only its followers have logged. It then logs on in the next leader's epoch."""
     former, others = zk.leader(), zk.followers()
@@ -100,6 +100,7 @@ def test_aws_is_silent_while_all_reboot(zk: Group) -> None:
     zk.wait_serving(3)
 
 
+@pytest.mark.long
 def test_aws_is_away_while_one_joins(zk: Group) -> None:
     lost, new = zk.followers()[0], launched(zk)
     with every_write_kept(zk):
@@ -139,7 +140,7 @@ def test_an_unmounted_disk_waits_and_archives_nothing(zk: Group) -> None:
     assert archived(follower) == before
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_two_wiped_members_start_before_the_third(zk: Group) -> None:
     """The two wiped members must not elect a leader with empty data.
 

@@ -98,7 +98,7 @@ def swap_volumes(one: Machine, other: Machine) -> None:
     other.power_on()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_group_of_the_same_name_in_another_region_halts(region: Region) -> None:
     zk = region.group(1)
     with every_write_kept(zk):

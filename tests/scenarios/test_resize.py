@@ -23,7 +23,7 @@ def voting(zk: Group) -> set[str]:
     return {voter.address for voter in zk.voters()}
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_three_to_five_and_two_of_five_terminated_at_once_and_back_to_three(zk: Group) -> None:
     stories.three_to_five_and_two_of_five_terminated_at_once_and_back_to_three(zk)
 

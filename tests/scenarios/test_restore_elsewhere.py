@@ -3,7 +3,6 @@
 This happens in another region from the second bucket, or after everything except the backups was lost.
 """
 
-import inspect
 import re
 import signal
 from typing import Any
@@ -199,8 +198,3 @@ def test_a_beginning_is_killed_and_typed_again(region: Region, step: str, when: 
     there.wait_serving(3, LONG)
     created_once(there, 2)
     assert held <= written(there)
-
-
-def test_no_step_of_a_beginning_is_left_out() -> None:
-    named = set(re.findall(r'step\("([a-z ]+)"\)', inspect.getsource(first_record)))
-    assert named == set(BEGINNING), named

@@ -22,7 +22,7 @@ CREATION = (
 )  # fmt: skip
 COUNTING = "set created"  # of the node that first sees a majority of the voters
 JOINING = ("report joining", "claim", "release", "set up", "configure", "start", "reconfigure", "report membership", "let in")
-BY_DEFAULT = {("after", "create", "lost"), ("after", "start", "frozen")}
+BY_DEFAULT = {("after", "create", "lost")}
 
 
 # The other machines wait at this step, so that they create the cluster later than the seed.

@@ -161,7 +161,7 @@ def test_without_the_setting_an_ensemble_keeps_what_it_has(region: Region, befor
     assert held <= written(zk) and levels(zk) == [level] * 3
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_an_operator_adopts_drills_reseeds_and_restores_with_tls(region: Region) -> None:
     """Each command connects with the node's own certificate, because the members refuse clients without one."""
     zk = with_certificates(region)

@@ -64,6 +64,7 @@ def heard() -> Iterator[None]:
     signal.signal(signal.SIGINT, inherited)
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("heard")
 def test_an_interrupt_ends_the_soak_and_is_no_fault_of_a_schedule(tmp_path: Path) -> None:
     """A terminal sends the interrupt to every process. A worker that took it for a fault of its schedule could play for ever."""

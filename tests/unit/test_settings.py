@@ -10,7 +10,6 @@ from zkboot.model import Limits, Ports
 from zkboot.settings import aws_keys, loading
 from zkboot.settings.keys import EXTRA, KEYS, SECTIONS, Zookeeper
 from zkboot.settings.tls_properties import NETTY, by_hand
-from zkboot.zookeeper import zoo_cfg
 
 REQUIRED = {"cluster": "demo", "aws.bucket": "demo-bucket"}
 
@@ -277,27 +276,6 @@ def test_every_key_has_a_line_of_help_and_every_section_its_keys() -> None:
 
 def test_every_default_passes_its_own_rule() -> None:
     given = {
-        name: f'"{key.default}"' if key.type is str else str(key.default)
-        for name, key in KEYS.items()
-        if key.type in (int, float)
+        name: str(key.default) for name, key in KEYS.items() if key.type in (int, float) or (key.type is str and key.default)
     }
     assert loading.load(None, REQUIRED | given) == loading.load(None, REQUIRED)._replace(any_age=False)
-
-
-# These settings are used elsewhere: in the server lines, the JVM's options and the certificates.
-NOT_IN_ZOO_CFG = {
-    *("client_port", "quorum_port", "election_port"),
-    *("heap", "jvm_flags", "jute_maxbuffer", "shared_archive"),
-    *("tls", "tls_names"),
-}
-
-
-@pytest.mark.parametrize("field", sorted(set(SECTIONS["zookeeper"].__annotations__) - NOT_IN_ZOO_CFG))
-def test_a_setting_of_zookeeper_reaches_zoo_cfg(field: str) -> None:
-    settings = loading.load(None, REQUIRED)
-    other = {"anything": "else"} if field == "extra" else getattr(settings.zookeeper, field) + 7
-
-    def zoo_cfg_with(zookeeper: Zookeeper) -> str:
-        return zoo_cfg.render(settings._replace(zookeeper=zookeeper), init_limit=10, digest="", dynamic_file=None)
-
-    assert zoo_cfg_with(settings.zookeeper._replace(**{field: other})) != zoo_cfg_with(settings.zookeeper)

@@ -41,7 +41,7 @@ def lab(golden: Image) -> "Iterator[subprocess.Popen[str]]":
     process.communicate()
 
 
-@pytest.mark.parametrize("hypervisor_too", [False, True], ids=["lab", "lab-and-hypervisor"])
+@pytest.mark.parametrize("hypervisor_too", [False, pytest.param(True, marks=pytest.mark.long)], ids=["lab", "lab-and-hypervisor"])
 def test_a_killed_lab_leaves_nothing(lab: "subprocess.Popen[str]", hypervisor_too: bool) -> None:
     assert lab.stdout is not None
     root = Path(lab.stdout.readline().strip())

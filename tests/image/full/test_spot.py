@@ -15,7 +15,7 @@ from tests.lab.story import every_write_kept, wait_whole
 NOTICE = 5.0  # seconds; AWS gives two minutes
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_aws_interrupts_a_spot_voter_while_an_observer_serves(full_region: FullRegion, stack: Callable[[str], Applied]) -> None:
     applied = stack("spot")
     applied.change(initial_size=5, max_size=6, spot=True, observers={"size": 1, "spot": True})

@@ -1,4 +1,4 @@
-"""The fixed choice of `make crash`: a sequence of kills and power cuts in each story. Each step in zkboot is tested once."""
+"""The fixed choice of `make crash`: a sequence of kills and power cuts in each story. Together they meet each step once."""
 
 import pytest
 

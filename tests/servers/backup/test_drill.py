@@ -108,7 +108,7 @@ def test_every_kind_of_znode_is_counted_and_its_digest_is_the_ensembles(place: P
     assert entry.drilled and entry.verified
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_while_it_is_written_to(place: Place, server: Machine) -> None:
     """The snapshots already contain some of the transactions in the logs."""
     with Writer(server) as writer, client(server) as zk:
@@ -217,7 +217,7 @@ def test_a_server_that_does_not_start_is_told_and_marks_nothing(place: Place, se
     assert entry and not entry.damaged and not entry.drilled
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_killed_in_the_middle_the_next_one_cleans(place: Place, server: Machine) -> None:
     """The process is killed with KILL while the scratch server runs."""
     with client(server) as zk:

@@ -87,7 +87,11 @@ def test_every_transaction_is_there_once_and_an_idle_server_says_so(aws: Node, p
 
 @pytest.mark.parametrize(
     "fault",
-    ["lose_answer", *(pytest.param(name, marks=pytest.mark.slow) for name in ("aws_outage", "aws_silence", "throttle", "deny"))],
+    [
+        "lose_answer",
+        pytest.param("aws_outage", marks=pytest.mark.slow),
+        *(pytest.param(name, marks=pytest.mark.long) for name in ("aws_silence", "throttle", "deny")),
+    ],
 )
 def test_while_s3_is_away_the_log_keeps_the_transactions(aws: Node, place: Place, fault: str) -> None:
     shipper = ship.Shipper(Segments(place.settings), place.settings, place.said.append)

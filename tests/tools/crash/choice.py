@@ -33,12 +33,14 @@ ONCE = list(sequences(everywhere=False))
 IN_EACH_STORY = list(sequences(everywhere=True))
 
 
-# Only `make test-long` runs this story, because it needs root and a separate journald. tests/servers also kills zkboot at its
-# step.
-LONG = ("ship",)
+# CI plays these stories: an ensemble's life, and its ways back. `make test-long` plays the others.
+IN_CI = (
+    *("create", "leave", "shut down", "rejoin", "mend", "reseed", "certificate"),
+    *("backup", "cold backup", "copy", "restore", "drill"),
+)
 
 
 def once(stories: Iterable[str]) -> list[Any]:
     """Return the cases of these stories as parameters for pytest."""
     chosen = [case for case in ONCE if case.story in stories]
-    return [pytest.param(case, id=case.story, marks=pytest.mark.long if case.story in LONG else ()) for case in chosen]
+    return [pytest.param(case, id=case.story, marks=() if case.story in IN_CI else pytest.mark.long) for case in chosen]
