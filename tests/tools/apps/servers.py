@@ -1,4 +1,4 @@
-"""Kafka, Solr and ClickHouse. Each stores numbered items in `orders`, and must keep every item that it has acknowledged."""
+"""Kafka, Solr, HBase and ClickHouse. Each stores numbered items in `orders`, and must keep every acknowledged item."""
 
 import itertools
 import json
@@ -144,6 +144,40 @@ class Solr(Store):
         for core in self.folder.glob("*_shard1_*"):
             if core.name.partition("_")[0] not in collections:
                 shutil.rmtree(core)
+
+
+class HBase(Store):
+    name, title, source, steps = "hbase", "HBase 2.6, one region server", "hbase", "[steps](after-lost-writes.md#hbase)"
+
+    def start(self) -> None:
+        settings = {
+            "hbase.zookeeper.quorum": self.place.connect_string,
+            "hbase.rootdir": (self.folder / "root").as_uri(),
+            "hbase.tmp.dir": self.folder / "tmp",
+            "hbase.localcluster.assign.random.ports": "false",
+            "hbase.master.port": self.ports[0],
+            "hbase.regionserver.port": self.ports[1],
+            "hbase.master.info.port": -1,
+            "hbase.regionserver.info.port": -1,
+            "hbase.wal.provider": "filesystem",
+            "hbase.unsafe.stream.capability.enforce": "false",  # it has no HDFS
+            "hbase.client.operation.timeout": 30_000,
+            "hbase.client.retries.number": 7,
+        }
+        lines = (f"<property><name>{key}</name><value>{value}</value></property>\n" for key, value in settings.items())
+        (self.folder / "site.xml").write_text(f"<configuration>\n{''.join(lines)}</configuration>\n")
+        opened = (f"--add-opens=java.base/{package}=ALL-UNNAMED" for package in ("java.nio", "sun.nio.ch", "java.lang"))
+        log = f"-Dlog4j.configuration={(SOURCES / 'settings/log4j.properties').as_uri()}"
+        self._node = self.java(*opened, log, "Node", "site.xml", asked=True)
+
+    def create(self, table: str) -> None:
+        ask(self._node, f"create {table}")
+
+    def put(self, table: str, item: str) -> None:
+        ask(self._node, f"put {table} {item}")
+
+    def items(self) -> list[str]:
+        return ask(self._node, f"scan {ORDERS}")
 
 
 class ClickHouse(Store):

@@ -24,5 +24,11 @@
         <dependency><groupId>org.apache.solr</groupId><artifactId>solr-test-framework</artifactId><version>9.9.0</version></dependency>
       </dependencies>
     </profile>
+    <profile>
+      <id>hbase</id>
+      <dependencies>
+        <dependency><groupId>org.apache.hbase</groupId><artifactId>hbase-server</artifactId><version>2.6.4-hadoop3</version></dependency>
+      </dependencies>
+    </profile>
   </profiles>
 </project>
