@@ -12,7 +12,7 @@ from tests.lab.errors import NotPossibleHere
 from tests.lab.machines import CHECKOUT
 from tests.lab.region import Region
 from tests.tools.apps.faults import FAULTS, three
-from tests.tools.apps.libraries import Curator, Kazoo
+from tests.tools.apps.libraries import CuratorDefaults, Kazoo
 from tests.tools.apps.program import built
 from tests.tools.apps.run import experienced, play
 from zkboot.zookeeper import membership
@@ -23,30 +23,30 @@ RELEASE = "8c7f8a9"  # 0.7.0
 @pytest.mark.parametrize(
     ("results", "text"),
     [
-        ([(2.0, False), (11.0, True), (12.0, True)], "unnoticed"),
-        ([(11.0, False), (12.0, True)], "reconnects in 2 s"),
-        ([(11.0, True), (20.0, True), (21.0, True)], "reconnects in 9 s"),
+        ([(2.0, False), (11.0, True), (12.0, True)], "none"),
+        ([(11.0, False), (12.0, True)], "1 s"),
+        ([(11.0, True), (20.0, True), (21.0, True)], "8 s"),
     ],
 )
 def test_an_error_or_a_pause_is_noticed(results: list[tuple[float, bool]], text: str) -> None:
-    assert experienced(10.0, results) == text
+    assert experienced(10.0, results, rest=1.0) == text
 
 
 @pytest.mark.slow
 def test_kazoo_and_curator_stay_correct_when_a_majority_is_lost_with_writes(tmp_path: Path) -> None:
     try:
-        built(Curator.source)
+        built(CuratorDefaults.source)
     except NotPossibleHere as error:
         pytest.skip(f"SKIPPED, NOT PROVED: Curator cannot be built here: {error}")
     with Region() as region:
         zk = three(region)
-        (cells,) = play(zk, [Kazoo, Curator], [fault for fault in FAULTS if fault.name == "majority"], tmp_path)
+        (cells,) = play(zk, [Kazoo, CuratorDefaults], [fault for fault in FAULTS if fault.name == "majority"], tmp_path)
         for machine in zk.living:
             with ensemble.client(machine.address) as client, pytest.raises(NoAuthError):
                 client.get("/zookeeper/config")  # so Curator keeps the names
         without_secrets = membership.view(zk.leader().address, ensemble.CLIENT_PORT, 30.0)
         assert len(without_secrets.configuration.voters) == 3
-    assert all(cell.text.startswith("reconnects") for cell in cells), cells
+    assert all(cell.well and "new session" in cell.text for cell in cells), cells
 
 
 @pytest.mark.long
@@ -57,6 +57,6 @@ def test_curator_outlives_all_members_and_the_way_back_to_the_former_release(tmp
     faults = {fault.name: fault for fault in FAULTS}
     with Region() as region:
         zk = three(region)
-        for (cell,) in play(zk, [Curator], [faults["terminated"], faults["change"]], tmp_path):
+        for (cell,) in play(zk, [CuratorDefaults], [faults["terminated"], faults["change"]], tmp_path):
             assert cell.well, cell.text
             zk.plan = zk.plan._replace(command=former)

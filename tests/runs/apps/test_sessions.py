@@ -14,7 +14,6 @@ from typing import Any
 from unittest.mock import patch
 
 import pytest
-from kazoo.client import KazooClient
 
 from tests.lab import ensemble, isolation
 from tests.lab.errors import NotPossibleHere
@@ -22,10 +21,10 @@ from tests.lab.group import Group
 from tests.lab.region import Region
 from tests.lab.restores import CONFIRM
 from tests.tools.apps.balancer import ADDRESSES, FASTER, load_balancer, pace
-from tests.tools.apps.faults import as_in_the_readme, whole
+from tests.tools.apps.faults import LINGER, as_in_the_readme, whole
 from tests.tools.apps.lab import connect_string, records
-from tests.tools.apps.libraries import C, Curator, GoDefaults, Java
-from tests.tools.apps.program import Failed, Place, Program, built
+from tests.tools.apps.libraries import C, CuratorDefaults, GoDefaults, JavaDefaults, KazooDefaults
+from tests.tools.apps.program import Place, Program, built
 from tests.tools.apps.run import Busy, hosts_file, in_service
 from zkboot.settings.keys import Zookeeper
 
@@ -36,30 +35,7 @@ PATIENCE = 900.0  # seconds for one change
 Clients = Mapping[tuple[str, str], list[Busy]]  # by library, and by the way to the members
 
 
-class KazooDefaults(Program):
-    name, title = "kazoo", "kazoo"
-
-    def start(self) -> None:
-        self._client: Any = KazooClient(self.place.connect_string)
-        self._client.start_async()
-
-    def work(self) -> None:
-        if not self._client.connected:
-            raise Failed("not connected")
-        self._client.create_async("/kazoo/n", sequence=True, makepath=True).get(timeout=STRANDED)
-        self.session = str((self._client.client_id or [self.session])[0])
-
-    change = work
-
-    def faults(self) -> Iterator[str]:
-        yield from ()
-
-    def stop(self) -> None:
-        self._client.stop()
-        self._client.close()
-
-
-COPIES: Mapping[type[Program], int] = {KazooDefaults: 12, GoDefaults: 4, C: 4, Java: 2, Curator: 1}
+COPIES: Mapping[type[Program], int] = {KazooDefaults: 12, GoDefaults: 4, C: 4, JavaDefaults: 2, CuratorDefaults: 1}
 
 
 @contextmanager
@@ -137,7 +113,7 @@ def test_no_library_loses_its_session_behind_the_load_balancer(tmp_path: Path) -
         isolation.ip("address replace 127.0.0.2/8 dev lo")
     with Region() as region:
         settings = as_in_the_readme(region)
-        settings["timing"]["consistency"] = 90 // FASTER  # so long an instance outlives its DNS records
+        settings["timing"]["consistency"] = LINGER / FASTER
         settings["zookeeper"] |= {key: getattr(Zookeeper(), key) for key in ("sync_limit", "init_limit")}
         region.autoscaling.unkind = True
         zk = region.group(5, settings=settings)

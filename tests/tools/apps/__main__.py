@@ -1,4 +1,4 @@
-"""`make apps`: real applications through each fault, in the lab. It prints the table of docs/clients.md.
+"""`make apps`: real applications through each fault, in the lab, with the shipped timers. It prints the table of docs/clients.md.
 
 Exit codes: 0 the work of every program that was tried is right, 1 otherwise, 2 usage, 130 interrupted.
 """
@@ -10,16 +10,17 @@ import sys
 from tests.lab import interrupts, isolation
 from tests.lab.errors import LabError, NotPossibleHere
 from tests.lab.machines import CHECKOUT
+from tests.lab.network import Namespaces
 from tests.lab.region import Region
 from tests.tools.apps import libraries, servers
-from tests.tools.apps.faults import FAULTS, Fault, three
+from tests.tools.apps.faults import FAULTS, Fault, shipped_timers, three
 from tests.tools.apps.program import Failed, Program, built
 from tests.tools.apps.run import Cell, play
 
 FOLDER = CHECKOUT / "build/apps"
 PROGRAMS: tuple[type[Program], ...] = (
-    *(libraries.Kazoo, libraries.Java, libraries.Curator, libraries.C, libraries.Go),
-    *(libraries.GoDefaults, libraries.GoBalanced, servers.Kafka, servers.Solr, servers.ClickHouse),
+    *(libraries.Kazoo, libraries.Java, libraries.Curator, libraries.CuratorDefaults, libraries.C, libraries.Go),
+    *(libraries.GoDefaults, libraries.GoBalanced, servers.Kafka, servers.Solr, servers.HBase, servers.ClickHouse),
 )
 
 
@@ -40,8 +41,8 @@ def run(programs: list[type[Program]], faults: list[Fault]) -> bool:
     print(f"starting three members and the programs; their logs are in {FOLDER}", flush=True)
     cells: dict[tuple[str, str], Cell] = {}
     try:
-        with Region() as region:
-            for fault, column in zip(faults, play(three(region), tried, faults, FOLDER), strict=True):
+        with Region(Namespaces()) as region:
+            for fault, column in zip(faults, play(three(region, shipped_timers()), tried, faults, FOLDER), strict=True):
                 for program, cell in zip(tried, column, strict=True):
                     cells[program.name, fault.name] = cell
                     print(f"{fault.title}: {program.name}: {cell.text}", flush=True)
@@ -63,8 +64,6 @@ def main() -> int:
     programs = [one for one in PROGRAMS if one.name in only] or list(PROGRAMS)
     faults = [one for one in FAULTS if one.name in only] or list(FAULTS)
     isolation.isolate()
-    if isolation.isolated():  # programs in C ask for IPv4 addresses only if the machine has one besides 127.0.0.1
-        isolation.ip("address replace 127.0.0.2/8 dev lo")
     interrupts.catch()
     try:
         return 0 if run(programs, faults) else 1

@@ -21,8 +21,16 @@ CONNECT = 2.0  # seconds for one address. kazoo would wait until its session is 
 FOR_EVER = {"max_tries": -1, "delay": PAUSE, "backoff": 1}
 
 
+class Connecting(SequentialThreadingHandler):
+    def create_connection(self, *given: Any, **more: Any) -> Any:
+        return super().create_connection(*given, **more | {"timeout": CONNECT})
+
+
 class Application:
-    """Works below `root` and appends to `history`. `contested` names the locks that other applications hold."""
+    """Works below `root` and appends to `history`. `contested` names the locks that other applications hold.
+
+    `options` are KazooClient's, but `handler` is a class.
+    """
 
     def __init__(
         self, name: str, root: str, history: list[Event], contested: Callable[[], Iterable[str]], options: Mapping[str, Any]
@@ -38,10 +46,8 @@ class Application:
         self._in_round = threading.Lock()
         self._worker = threading.Thread(target=self._work, daemon=True)
         self._candidate = threading.Thread(target=self._run_for_leader, daemon=True)
-        handler: Any = SequentialThreadingHandler()
-        connect = handler.create_connection
-        handler.create_connection = lambda *given, **more: connect(*given, **{**more, "timeout": CONNECT})
-        self.client: Any = KazooClient(handler=handler, connection_retry=dict(FOR_EVER), command_retry=dict(FOR_EVER), **options)
+        options = {**options, "handler": options.get("handler", Connecting)()}
+        self.client: Any = KazooClient(connection_retry=dict(FOR_EVER), command_retry=dict(FOR_EVER), **options)
         self.client.add_listener(self._told)
 
     def start(self) -> None:

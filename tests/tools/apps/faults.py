@@ -3,19 +3,22 @@
 A fault calls `last_work` at the worst moment: if it can lose writes, it loses that work.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any, NamedTuple
 
-from tests.lab import ensemble
+from tests.lab import ensemble, settings
 from tests.lab.group import Group
+from tests.lab.quorum import watched_connections
 from tests.lab.region import Region
 from tests.lab.restores import CONFIRM, back_up
-from tests.lab.story import LONG, created_once, record, replace_all
+from tests.lab.story import LONG, created_once, record
 from tests.lab.survivors import all_reported
-from tests.tools.apps.balancer import pace
+from tests.tools.apps.balancer import FASTER, pace
 from tests.tools.apps.lab import hosted, records
 from zkboot.settings.keys import Timing, Zookeeper
 
+LINGER = 90  # seconds for which an instance outlives its DNS records
 Work = Callable[[], object]
 
 
@@ -31,8 +34,14 @@ def as_in_the_readme(region: Region) -> dict[str, Any]:
     return {"dns": hosted(region), "zookeeper": zookeeper, "timing": {"start_limit": Timing().start_limit}}
 
 
-def three(region: Region) -> Group:
-    zk = region.group(3, settings=as_in_the_readme(region), backups=(3600.0, 3600.0))
+def shipped_timers() -> dict[str, Any]:
+    """Return settings that take the lab's faster timers back. Only the waits between two replacements stay short."""
+    waits = {"consistency": LINGER / FASTER, "canary": Timing().canary / FASTER}
+    return {"timing": {key: getattr(Timing(), key) for key in settings.FASTER["timing"]} | waits}
+
+
+def three(region: Region, changes: Mapping[str, Any] = {}) -> Group:
+    zk = region.group(3, settings=settings.merged(as_in_the_readme(region), changes), backups=(3600.0, 3600.0))
     whole(zk, 1)
     return zk
 
@@ -41,12 +50,20 @@ def whole(zk: Group, generation: int) -> None:
     dns, route53 = zk.plan.settings["dns"], zk.region.client("route53")
     zk.wait_serving(3, LONG)
     created_once(zk, generation)
-    zk.wait_until(lambda: all_reported(zk, zk.living), "each has reported its data")
+    zk.wait_until(lambda: all_reported(zk, zk.living), "each has reported its data", LONG)
     addresses = {machine.address for machine in zk.living}
-    zk.wait_until(lambda: records(route53, dns["zone_id"]).get(dns["name"]) == addresses, "DNS leads to the members")
+    zk.wait_until(lambda: records(route53, dns["zone_id"]).get(dns["name"]) == addresses, "DNS leads to the members", LONG)
+
+
+def calm(zk: Group) -> None:
+    """Wait until each follower's kernel watches the leader's host. zkboot arranges that at its first turn after an election."""
+    for follower in zk.followers():
+        zk.wait_until(partial(watched_connections, follower), f"{follower} watches the leader's host")
 
 
 def leader(zk: Group, last_work: Work) -> None:
+    """Its packets vanish from one moment to the next."""
+    calm(zk)
     last_work()
     zk.region.lose(zk.leader())
     whole(zk, record(zk)["generation"])
@@ -55,7 +72,9 @@ def leader(zk: Group, last_work: Work) -> None:
 def change(zk: Group, last_work: Work) -> None:
     last_work()
     pace(zk.region.autoscaling)
-    replace_all(zk, zk.plan.settings)
+    zk.new_version(zk.plan.settings)
+    zk.refresh()
+    zk.wait_until(lambda: zk.last_refresh()["Status"] == "Successful", "the refresh is over", 3 * LONG)
     whole(zk, record(zk)["generation"])
 
 

@@ -66,6 +66,11 @@ class Judge:
         finally:
             self.close()
 
+    @property
+    def sessions(self) -> set[int]:
+        """All sessions that the applications have had."""
+        return {event.session for event in list(self.history) if isinstance(event, Connection) and event.session is not None}
+
     def start(self) -> None:
         for application in self._applications:
             application.start()
@@ -90,9 +95,8 @@ class Judge:
         history = list(self.history)
         for application in self._applications:
             application.resume()
-        sessions = {event for event in history if isinstance(event, Connection) and event.session is not None}
         locks, numbers = (sum(isinstance(event, kind) for event in history) for kind in (Took, Drew))
-        return Verdict((*unsafe(history), *lasting), locks, numbers, len(sessions) - len(self._applications))
+        return Verdict((*unsafe(history), *lasting), locks, numbers, len(self.sessions) - len(self._applications))
 
     def _lasting(self, problems: Callable[[], list[str]], seconds: float) -> list[str]:
         """Wait until there are no problems, and return those that last longer than `seconds`."""

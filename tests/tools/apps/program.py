@@ -60,6 +60,7 @@ class Program(ABC):
     needs: tuple[str, ...] = ()  # more such arguments
     stranded_by: tuple[str, ...] = ()  # the faults after which it is known to need a restart
     steps = ""  # what `mend` does
+    pause = 1.0  # seconds between two pieces of work
     session = ""  # the id of the session in which it has last worked, if it tells that
 
     def __init__(self, place: Place) -> None:

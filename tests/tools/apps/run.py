@@ -20,8 +20,8 @@ from tests.tools.apps.faults import Fault
 from tests.tools.apps.lab import connect_string
 from tests.tools.apps.program import Failed, Place, Program
 
-PAUSE = 1.0  # seconds between two pieces of work
-UNNOTICED = 3.0  # seconds: a shorter pause without an error is not told
+PAUSE = 1.0  # seconds between two tries
+UNNOTICED = 2.0  # seconds: a shorter pause without an error is not told
 PATIENCE = 180.0  # seconds until a program must work again, once the ensemble is whole
 STRANDED = 60.0  # the same, for a program that is known not to find its way back
 T = TypeVar("T")
@@ -38,6 +38,7 @@ class Busy:
     def __init__(self, program: Program) -> None:
         self.program = program
         self._results: list[tuple[float, bool]] = []  # when each piece of work ended, and whether it succeeded
+        self._session = ""  # before the present fault
         self._turn = threading.Lock()  # one request at a time
         self._over = threading.Event()
         program.start()
@@ -53,7 +54,7 @@ class Busy:
         self.program.stop()
 
     def _work(self) -> None:
-        while not self._over.wait(PAUSE):
+        while not self._over.wait(self.program.pause):
             with suppress(Failed):
                 self._once(self.program.work)
 
@@ -76,6 +77,11 @@ class Busy:
                 if time.monotonic() > deadline or self._over.wait(PAUSE):
                     raise Failed(f"{self.program.name}: {error}") from None
 
+    def before(self) -> None:
+        """Do the last work before a fault."""
+        self.until(self.program.change)
+        self._session = self.program.session
+
     def after(self, fault: Fault, since: float, went_back: bool) -> Cell:
         """Bring the program back to work, check its work, and say what that took."""
         try:
@@ -89,7 +95,7 @@ class Busy:
     def _come_back(self, fault: Fault, since: float, went_back: bool) -> str:
         if went_back and self.program.steps:
             self._restart(mend=True)
-            return f"needs {self.program.steps}"
+            return self.program.steps
         known = fault.name in self.program.stranded_by
         try:
             self.until(self.program.work, STRANDED if known else PATIENCE)
@@ -97,8 +103,8 @@ class Busy:
             if not known:
                 raise
             self._restart(mend=False)
-            return "needs a restart"
-        return experienced(since, self._results)
+            return "restart"
+        return experienced(since, self._results, self.program.pause) + ", new session" * (self.program.session != self._session)
 
     def _restart(self, mend: bool) -> None:
         with self._turn:
@@ -113,11 +119,14 @@ class Busy:
             raise Failed("; ".join(faults))
 
 
-def experienced(since: float, results: Sequence[tuple[float, bool]]) -> str:
-    """Say how long a program could not work at the longest. At least one piece of work has succeeded after `since`."""
+def experienced(since: float, results: Sequence[tuple[float, bool]], rest: float) -> str:
+    """Say how long a program could not work at the longest, without its own `rest` between two pieces of work.
+
+    At least one piece of work has succeeded after `since`.
+    """
     later = [(at, well) for at, well in results if at > since]
-    pause = max(end - begin for begin, end in pairwise([since, *(at for at, well in later if well)]))
-    return "unnoticed" if pause < UNNOTICED and all(well for _, well in later) else f"reconnects in {pause:.0f} s"
+    pause = max(end - begin for begin, end in pairwise([since, *(at for at, well in later if well)])) - rest
+    return "none" if pause < UNNOTICED and all(well for _, well in later) else f"{pause:.0f} s"
 
 
 @contextmanager
@@ -170,7 +179,7 @@ def play(zk: Group, programs: Sequence[type[Program]], faults: Sequence[Fault], 
 
             def last_work() -> None:
                 nonlocal since
-                each(lambda busy: busy.until(busy.program.change))
+                each(Busy.before)
                 with place.operator() as client:
                     client.create(mark)
                 since = time.monotonic()

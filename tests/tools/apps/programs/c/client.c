@@ -1,7 +1,8 @@
-/* client HOSTS PATH: a library's user, as tests/tools/apps/libraries.py describes it. */
+/* client HOSTS PATH SESSION_MILLISECONDS: a library's user, as tests/tools/apps/libraries.py describes it. */
 #define THREADED
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <zookeeper/zookeeper.h>
 
 static atomic_int stale;
@@ -20,7 +21,7 @@ int main(int count, char **arguments) {
     while (fgets(line, sizeof line, stdin)) {
         if (!client || is_unrecoverable(client)) { /* the session has expired */
             if (client) zookeeper_close(client);
-            client = zookeeper_init(hosts, told, 30000, NULL, NULL, 0);
+            client = zookeeper_init(hosts, told, atoi(arguments[3]), NULL, NULL, 0);
             stale = 1;
         }
         int error = client ? ZOK : ZSYSTEMERROR;

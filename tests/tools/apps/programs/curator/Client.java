@@ -2,20 +2,18 @@ import java.util.Scanner;
 import java.util.concurrent.Callable;
 import java.util.concurrent.TimeUnit;
 import org.apache.curator.framework.CuratorFramework;
-import org.apache.curator.framework.CuratorFrameworkFactory;
 import org.apache.curator.framework.recipes.cache.CuratorCache;
 import org.apache.curator.framework.recipes.locks.InterProcessMutex;
-import org.apache.curator.retry.RetryOneTime;
 import org.apache.zookeeper.CreateMode;
 import org.apache.zookeeper.Watcher;
 import org.apache.zookeeper.ZooDefs;
 import org.apache.zookeeper.ZooKeeper;
 
-/** Client HOSTS PATH plain|curator: a library's user, as tests/tools/apps/libraries.py describes it. */
+/** Client HOSTS PATH plain|curator[-defaults]: a library's user, as tests/tools/apps/libraries.py describes it. */
 public class Client {
     public static void main(String[] arguments) throws Exception {
         String hosts = arguments[0], path = arguments[1], kind = arguments[2];
-        Callable<String> work = kind.equals("plain") ? new Plain(hosts, path) : curator(hosts, path);
+        Callable<String> work = kind.startsWith("plain") ? new Plain(hosts, path, kind) : curator(hosts, path, kind);
         for (Scanner lines = new Scanner(System.in); lines.hasNextLine(); lines.nextLine()) {
             try {
                 System.out.println("ok " + work.call());
@@ -27,9 +25,8 @@ public class Client {
     }
 
     /** Draws its numbers under a lock, so a lock without an owner stops it. */
-    static Callable<String> curator(String hosts, String path) {
-        CuratorFramework client = CuratorFrameworkFactory.newClient(hosts, new RetryOneTime(500));
-        client.start();
+    static Callable<String> curator(String hosts, String path, String kind) {
+        CuratorFramework client = Connect.curator(hosts, kind);
         CuratorCache cache = CuratorCache.build(client, path, CuratorCache.Options.SINGLE_NODE_CACHE);
         cache.start();
         return () -> {
@@ -47,20 +44,21 @@ public class Client {
 
     /** ZooKeeper's own client. Its user must begin a new session if the old one has expired. */
     static class Plain implements Callable<String> {
-        final String hosts, path;
+        final String hosts, path, kind;
         volatile boolean stale;
         final Watcher watcher = event -> { if (event.getPath() != null) stale = true; };
         ZooKeeper client;
         String cached;
 
-        Plain(String hosts, String path) {
+        Plain(String hosts, String path, String kind) {
             this.hosts = hosts;
             this.path = path;
+            this.kind = kind;
         }
 
         public String call() throws Exception {
             if (client == null || !client.getState().isAlive()) {
-                client = new ZooKeeper(hosts, 30_000, watcher);
+                client = Connect.plain(hosts, watcher, kind);
                 stale = true;
             }
             if (stale) {

@@ -1,12 +1,14 @@
-// client HOSTS PATH byname|defaults: a library's user, as tests/tools/apps/libraries.py describes it.
+// client HOSTS PATH lines|defaults: a library's user, as tests/tools/apps/libraries.py describes it.
 package main
 
 import (
 	"bufio"
 	"fmt"
 	"log"
+	"net"
 	"os"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/go-zookeeper/zk"
@@ -27,13 +29,31 @@ func (p *byName) Next() (host string, triedAll bool) {
 	return p.hosts[p.next], triedAll
 }
 
+// impatient is a Dialer whose connections end if the server's host acknowledges nothing for 2 seconds. It needs Linux.
+func impatient(network, address string, _ time.Duration) (net.Conn, error) {
+	const tcpUserTimeout = 18 // tcp(7)
+	limit := func(_, _ string, raw syscall.RawConn) error {
+		return raw.Control(func(fd uintptr) {
+			syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_KEEPALIVE, 1)
+			syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_KEEPIDLE, 1)
+			syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_KEEPINTVL, 1)
+			syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, tcpUserTimeout, 2000)
+		})
+	}
+	// Go's own keep-alive would set longer times.
+	return (&net.Dialer{Timeout: 500 * time.Millisecond, KeepAlive: -1, Control: limit}).Dial(network, address)
+}
+
+func connect(hosts []string, defaults bool) (*zk.Conn, <-chan zk.Event, error) {
+	if defaults {
+		return zk.Connect(hosts, 30*time.Second)
+	}
+	return zk.Connect(hosts, 30*time.Second, zk.WithHostProvider(&byName{}), zk.WithDialer(impatient))
+}
+
 func main() {
 	hosts, path := strings.Split(os.Args[1], ","), os.Args[2]
-	var provider zk.HostProvider = &byName{}
-	if os.Args[3] == "defaults" {
-		provider = zk.NewDNSHostProvider()
-	}
-	client, _, err := zk.Connect(hosts, 30*time.Second, zk.WithHostProvider(provider))
+	client, _, err := connect(hosts, os.Args[3] == "defaults")
 	if err != nil {
 		log.Fatal(err)
 	}
