@@ -1,8 +1,9 @@
-"""Reads several things at the same time."""
+"""Does several things at the same time."""
 
 from collections import deque
 from collections.abc import Callable, Iterable
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
+from contextvars import copy_context
 from threading import Thread
 from typing import TypeVar
 
@@ -36,3 +37,22 @@ def read(function: Callable[[T], R], items: Iterable[T], at_once: int) -> list[R
         return [result.result() for result in results]
     finally:
         waiting.clear()
+
+
+def beside(slow: Callable[[], R], meanwhile: Callable[[], object], every: float) -> R:
+    """The result of `slow`, or its error. While it runs, `meanwhile` is called after each `every` seconds.
+
+    As in `read`, Ctrl-C does not wait for the thread.
+    """
+    result = Future[R]()
+
+    def work() -> None:
+        try:
+            result.set_result(slow())
+        except BaseException as error:
+            result.set_exception(error)
+
+    Thread(target=copy_context().run, args=(work,), daemon=True).start()
+    while wait([result], every).not_done:
+        meanwhile()
+    return result.result()

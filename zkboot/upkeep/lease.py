@@ -2,7 +2,7 @@
 
 The lease is an object beside the cluster's record. It is changed only by compare-and-set, so that two nodes never hold it at the
 same time. Its holder renews it as long as the holder runs. So the lease of a dead node ends. All times are from the store's
-clock.
+clock. The work in the second bucket has a lease of its own, so that no backup waits for a slow copy.
 """
 
 import json
@@ -19,6 +19,7 @@ from zkboot.world import Store, Stored
 SCHEMA = 1
 LASTS = 300.0  # seconds without a renewal
 RENEWED = 60.0  # seconds from one renewal to the next
+BACKUPS, COPIES = "backup", "copy"  # the names of the leases
 
 
 class LeaseTaken(ZkbootError):
@@ -27,8 +28,8 @@ class LeaseTaken(ZkbootError):
     exit_code = UnknownFact.exit_code
 
 
-def lease_key(cluster: str) -> str:
-    return f"control/{cluster}/backup.json"
+def lease_key(cluster: str, name: str = BACKUPS) -> str:
+    return f"control/{cluster}/{name}.json"
 
 
 def free(stored: Stored | None, holder: str) -> bool:
@@ -115,12 +116,12 @@ class Lease:
 
 
 @contextmanager
-def held(store: Store, cluster: str, holder: str) -> Iterator[tuple[Lease, float]]:
+def held(store: Store, cluster: str, holder: str, name: str = BACKUPS) -> Iterator[tuple[Lease, float]]:
     """Hold the lease until the context ends. Returns the lease, and the time of the store's clock when it was taken.
 
     A thread renews the lease until the context ends. Then the lease is released.
     """
-    lease = Lease(store, lease_key(cluster), holder)
+    lease = Lease(store, lease_key(cluster, name), holder)
     with step("lease"):
         date = lease.take()
     ended = threading.Event()
@@ -152,5 +153,5 @@ def _read(stored: Stored) -> tuple[str, str]:
         return str(document["holder"]), str(document.get("upload", ""))
     except (ValueError, LookupError, TypeError) as error:
         raise UnknownFact(
-            f"the backup lease control/<cluster>/backup.json holds {stored.body[:40]!r}:", "delete this object"
+            f"the backup lease control/<cluster>/backup.json or copy.json holds {stored.body[:40]!r}:", "delete this object"
         ) from error

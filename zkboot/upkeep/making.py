@@ -24,7 +24,7 @@ from zkboot.errors import Damaged, Stale, UnknownFact
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.text import mib
-from zkboot.upkeep import cold, lease
+from zkboot.upkeep import cold, lease, schedule
 from zkboot.upkeep.node import Node, expect_same_tree, read_node
 from zkboot.world import World
 from zkboot.zookeeper import contents, zoo_cfg
@@ -132,6 +132,9 @@ def already_backed_up(store: Store, settings: Settings, node: Node, begun: Begun
     backups = Repository(store, settings.backup.prefix, begun.listed)
     for entry, other in backups.usable(identity.cluster_id, lambda entry: entry.differs is None, on_damage=mark_and_ignore):
         same = other.generation == identity.generation and found.sequence.unchanged_since(other.last)
+        if same and node.has_all and settings.backup.copy_bucket and schedule.needs_new_lock(begun.listed, entry):
+            tell(f"nothing was written since backup {entry.name}, but a new backup is made: Object Lock protects only new copies")
+            return False
         ahead = node.quorum is None and (other.generation, other.epoch, other.last) > here
         try:
             if (same or ahead) and entry.verified is None:

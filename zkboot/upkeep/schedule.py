@@ -1,6 +1,6 @@
 """Decides which node makes a backup, and when. Pure decisions, without I/O."""
 
-from zkboot.backup.catalogue import Catalogue
+from zkboot.backup.catalogue import Catalogue, Entry
 from zkboot.model import Quorum
 from zkboot.text import span
 
@@ -9,6 +9,11 @@ TIMER_PERIOD = 1200.0  # seconds
 
 # The time between two backups when only they hold the newest data: the stream has a gap, or AWS will terminate the last instance.
 KEPT_INTERVAL = 3600.0  # seconds
+
+BESIDE_A_COPY = 600.0  # seconds between two looks whether a backup is due, while the second bucket keeps the timer's run busy
+
+# terraform/copy locks an object for at least 7 days after it is written. An idle cluster's backup is made again after this time.
+LOCK_RENEWAL = 3 * 86_400.0  # seconds
 
 LONG_STREAM = 256 << 20  # bytes that a restore replays in some seconds
 LATE_DRILL = 6 * 3600.0  # seconds: by then each member has had its turn
@@ -49,6 +54,11 @@ def longest_stream(snapshot: int, logs: int) -> int:
 def due_by_volume(age: float, stream: int, snapshot: int, logs: int = 0) -> float:
     """The same as `due`, if `stream` bytes were written in the `age` seconds since a backup: see `longest_stream`."""
     return max(age, 1.0) * (1 - longest_stream(snapshot, logs) / max(stream, 1))
+
+
+def needs_new_lock(catalogue: Catalogue, entry: Entry) -> bool:
+    """Whether a backup must be made again although nothing was written since: the lock of its copy would run out."""
+    return catalogue.date - entry.began >= LOCK_RENEWAL
 
 
 def drill_trouble(catalogue: Catalogue, interval: float) -> str:

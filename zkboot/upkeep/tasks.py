@@ -2,9 +2,11 @@
 
 import os
 from collections.abc import Callable
-from typing import TypeVar
+from contextlib import AbstractContextManager, nullcontext
+from functools import partial
+from typing import NamedTuple, TypeVar
 
-from zkboot import files
+from zkboot import files, parallel
 from zkboot.backup import age_file, catalogue
 from zkboot.backup.catalogue import Catalogue, Entry
 from zkboot.backup.manifest import Manifest
@@ -30,25 +32,71 @@ from zkboot.zookeeper.generation import Generation
 T = TypeVar("T")
 
 
-def scheduled(world: World, store: Store, settings: Settings, tell: Tell, second: Store | None = None) -> None:
-    """Do the scheduled work on backups. The backup timer calls this on every node.
+class Work(NamedTuple):
+    """What this node has done in the first bucket."""
 
-    First, archives that are older than a verified backup are deleted. Then, if a backup is due and it is this node's turn, the
-    node makes the backup, copies it to the second bucket, and deletes old backups. Raises UnknownFact if it is unknown whether
-    this node should do this, and the errors of `make`.
+    gap: str | None = None  # in the stream, before the work
+    node: Node | None = None  # this node, if it has had the turn
+    made: bool = False  # a new backup, and not only a mark
+
+
+def scheduled(
+    world: World,
+    store: Store,
+    settings: Settings,
+    tell: Tell,
+    second: Store | None = None,
+    locked: Callable[[], AbstractContextManager[None]] = nullcontext,
+) -> None:
+    """Do the scheduled work on backups. The backup timer calls this on every node. Raises the errors of `back_up_if_due`.
+
+    The first bucket never waits for the second one. Its work comes first, and only its work is `locked` against other commands on
+    this node. The timer cannot start this again before it has ended, so that work is repeated while the second bucket is slow.
     """
-    interval = settings.backup.interval
-    if not interval:
+    if not settings.backup.interval:
         with files.unknown_on_error():
             age_file.forget(settings.node.state_dir)
         tell("no backup: backup.interval is 0, which switches scheduled backups off")
         if settings.backup.stream != "off":
             tell('WARNING: the stream grows until you type `zkboot backup` and `zkboot prune`; or set backup.stream = "off"')
+        if second is not None:
+            warn_if_moved(world, settings, tell)
         return
+
+    def back_up(gap_there: str = "") -> Work:
+        with locked():
+            return back_up_if_due(world, store, settings, tell, gap_there)
+
+    def copy(work: Work) -> str:
+        if second is None:
+            return ""
+        return parallel.beside(
+            partial(keep_copies, world, store, second, settings, work, tell),
+            partial(attempt, "no backup is made now", back_up, tell),
+            schedule.BESIDE_A_COPY,
+        )
+
+    try:
+        work = back_up()
+    except ZkbootError:
+        attempt("the copies cannot be checked", partial(copy, Work()), tell)
+        raise
+    if (gap := copy(work)) and (work := back_up(gap)).node:
+        copy(work)
+
+
+def back_up_if_due(world: World, store: Store, settings: Settings, tell: Tell, gap_there: str = "") -> Work:
+    """Do the scheduled work in the first bucket. `gap_there` is a gap in the stream of the second one.
+
+    First, archives that are older than a verified backup are deleted. Then, if a backup is due and it is this node's turn, the
+    node makes the backup, and deletes old backups. Raises UnknownFact if it is unknown whether this node should do this, and the
+    errors of `make`.
+    """
+    interval, has_copies = settings.backup.interval, bool(settings.backup.copy_bucket)
     listed = own_backups(store, settings)
-    copied = copies_of(listed, second, settings, tell)
-    gap = gap_in_any(store, second, settings, listed, copied, tell)
-    remember(settings, copied, gap, listed)
+    gap = gap_there or gap_after(store, settings, listed, tell)
+    if not has_copies:  # else the copies count
+        remember(settings, listed, gap, listed)
     attempt(
         "archives of earlier data are not deleted",
         lambda: old_archives.delete_outdated(world, store, settings, listed, tell),
@@ -64,12 +112,12 @@ def scheduled(world: World, store: Store, settings: Settings, tell: Tell, second
     if grown is not None:
         overdue = grown
         tell("a backup is due, because the stream after the last one has grown long")
-    if overdue < 0 and not schedule.unverified(listed) and not copy_is_late(listed, copied):
+    if overdue < 0 and not schedule.unverified(listed):
         tell(f"no backup is due: the next one in {span(-overdue)}")
-        return
+        return Work(gap)
     if terminating and not kept:
         tell("this node makes no backup: Auto Scaling is terminating this instance")
-        return
+        return Work(gap)
     node = read_node(world, settings)
     if node.quorum is None and not kept:
         raise UnknownFact(
@@ -78,23 +126,45 @@ def scheduled(world: World, store: Store, settings: Settings, tell: Tell, second
     refusal = schedule.refusal(node.quorum, node.server_id, max(overdue, 0.0)) if node.quorum is not None and not kept else ""
     if refusal and not (listed.newest is None and is_first_follower(node)):
         tell(f"this node makes no backup now: {refusal}")
-        return
+        return Work(gap)
     made = None
     with lease.held(world.store, settings.cluster, node.me.instance_id) as (held, _):
         if overdue >= 0:
             made = make(world, store, settings, node._replace(by_volume=grown is not None), held, tell)
-        elif schedule.unverified(listed) and listed.newest is not None:
+        elif listed.newest is not None:
             newest = load(store, settings, listed.newest.name, node.me.instance_id)
             verify(store, settings, newest, node.me.instance_id, tell)
-        copy_over(store, second, settings, node, held, tell)
         attempt("old backups are not deleted", lambda: delete_old(world, store, settings, held, tell), tell)
-        if second is not None:
-            attempt(
-                "old copies are not deleted",
-                lambda: delete_old(world, second, settings, held, tell, table.read(store, settings.backup.prefix)),
-                tell,
-            )
-    remember(settings, copies_of(own_backups(store, settings), second, settings, tell), "" if made else gap, listed)
+    if not has_copies:
+        remember(settings, own_backups(store, settings), "" if made else gap, listed)
+    return Work(gap, node, made is not None)
+
+
+def keep_copies(world: World, store: Store, second: Store, settings: Settings, work: Work, tell: Tell) -> str:
+    """Do the scheduled work in the second bucket. Returns the gap in its stream if that makes a backup due, else "".
+
+    The node that has had the turn makes the copies, and deletes old ones. If it has failed, the first node in the order does.
+    """
+    warn_if_moved(world, settings, tell)
+    listed = own_backups(store, settings)
+    node, copied = work.node, None if work.node else copies_of(listed, second, settings, tell)
+    if copy_is_late(listed, copied):
+        node = attempt("this node makes no copy", partial(if_first, world, settings), tell)
+    if node is not None:
+        copy_under_lease(world, store, second, settings, node, tell, prunes=True)
+        listed = own_backups(store, settings)
+        copied = copies_of(listed, second, settings, tell)
+    gap = "" if work.made else gap_in_any(store, second, settings, listed, copied, tell)
+    remember(settings, copied, gap, listed)
+    return gap if gap and gap != work.gap and not work.node and schedule.due_after_gap(listed) >= 0 else ""
+
+
+def if_first(world: World, settings: Settings) -> Node | None:
+    """This node, if it stays and is the first in the order of turns. Raises UnknownFact."""
+    if world.metadata.terminating():
+        return None
+    node = read_node(world, settings)
+    return None if node.quorum is None or schedule.refusal(node.quorum, node.server_id, 0.0) else node
 
 
 def warn_if_moved(world: World, settings: Settings, tell: Tell) -> None:
@@ -215,7 +285,8 @@ def make_now(world: World, store: Store, settings: Settings, tell: Tell, second:
         tell("no quorum was found: this backup holds only this node's data, and other nodes may have newer data")
     with lease.held(world.store, settings.cluster, node.me.instance_id) as (held, _):
         made = make(world, store, settings, node, held, tell)
-        copy_over(store, second, settings, node, held, tell)
+    if second is not None:
+        copy_under_lease(world, store, second, settings, node, tell)
     listed = own_backups(store, settings)
     copied = copies_of(listed, second, settings, tell)
     remember(settings, copied, "" if made else gap_in_any(store, second, settings, listed, copied, tell), listed)
@@ -295,9 +366,21 @@ def merge_stream(store: Store, settings: Settings, held: lease.Lease, tell: Tell
         keep.merge(store, prefix_of(settings.backup.prefix), generation.identity.cluster_id, held.confirm, tell)
 
 
-def copy_over(first: Store, second: Store | None, settings: Settings, node: Node, held: lease.Lease, tell: Tell) -> None:
-    if second is None:
-        return
+def copy_under_lease(
+    world: World, first: Store, second: Store, settings: Settings, node: Node, tell: Tell, prunes: bool = False
+) -> None:
+    """Make the missing copies, and if it `prunes`, delete old ones. This has a lease of its own, so no backup waits for it."""
+    try:
+        with lease.held(world.store, settings.cluster, node.me.instance_id, lease.COPIES) as (held, _):
+            copy_over(first, second, settings, node, held, tell)
+            if prunes:
+                what, prefix = "old copies are not deleted", settings.backup.prefix
+                attempt(what, lambda: delete_old(world, second, settings, held, tell, table.read(first, prefix)), tell)
+    except ZkbootError as error:
+        tell(f"nothing more is copied to {settings.backup.copy_bucket} now: {error}")
+
+
+def copy_over(first: Store, second: Store, settings: Settings, node: Node, held: lease.Lease, tell: Tell) -> None:
     what = f"copying to {settings.backup.copy_bucket} failed and is tried again later"
     attempt(what, lambda: copies.copy_missing(first, second, settings, node.me.instance_id, held.confirm, tell), tell)
 
