@@ -3,19 +3,15 @@
 import json
 import re
 import shlex
-import threading
 import time
 from collections.abc import Iterator
-from contextlib import suppress
 from typing import Any
 
-import boto3
 import pytest
 from botocore.exceptions import ClientError
-from kazoo.exceptions import KazooException
 from kazoo.security import make_acl
 
-from tests.lab import ensemble, laptop, vault
+from tests.lab import break_in, ensemble, laptop, vault
 from tests.lab.group import BUCKET, Group
 from tests.lab.iam import ADMIN
 from tests.lab.region import REGION, Region
@@ -188,7 +184,7 @@ def test_bucket_and_instances_are_deleted_by_mistake(region: Region) -> None:
     zk = production(region, 1)
     before, s3 = record(zk), region.client("s3")
     lost(zk)
-    delete_bucket(region)
+    break_in.delete_bucket(region, BUCKET)
     s3.create_bucket(Bucket=BUCKET, CreateBucketConfiguration={"LocationConstraint": REGION})
     region.no_capacity()
     hear(zk.wait_until(lambda: zk.living, "a successor is launched", LONG)[0], NO_RECORD, region, LONG)
@@ -221,80 +217,24 @@ def test_no_empty_cluster_begins_over_hidden_copies(region: Region) -> None:
     assert seen(new)["both"] == 5
 
 
-def as_role(region: Region, arn: str) -> Any:
-    keys = region.client("sts").assume_role(RoleArn=arn, RoleSessionName="intruder")["Credentials"]
-    signed = {"aws_access_key_id": keys["AccessKeyId"], "aws_secret_access_key": keys["SecretAccessKey"]}
-    return boto3.client("s3", THERE, endpoint_url=region.endpoint, aws_session_token=keys["SessionToken"], **signed)
-
-
-def delete_bucket(region: Region) -> None:
-    own = region.client("s3")
-    listed = own.list_object_versions(Bucket=BUCKET)
-    for one in (*listed["Versions"], *listed.get("DeleteMarkers", ())):
-        own.delete_object(Bucket=BUCKET, Key=one["Key"], VersionId=one["VersionId"])
-    own.delete_bucket(Bucket=BUCKET)
-
-
-def destroy_all(zk: Group) -> None:
-    """With all rights in the cluster's account, overwrite and delete all that can be."""
-    region = zk.region
-    lost(zk)
-    vault.grant(region, vault.role(REGION), [{"Effect": "Allow", "Action": "*", "Resource": "*"}])
-    delete_bucket(region)
-    s3 = as_role(region, vault.role(REGION))
-    for prefix in ("backups/zk/", "streams/zk/"):
-        for number, one in enumerate(s3.list_object_versions(Bucket=VAULT, Prefix=prefix)["Versions"]):
-            with pytest.raises(ClientError, match="AccessDenied"):
-                s3.delete_object(Bucket=VAULT, Key=one["Key"], VersionId=one["VersionId"], BypassGovernanceRetention=True)
-            s3.put_object(Bucket=VAULT, Key=one["Key"], Body=b"pay")
-            if number % 2:
-                s3.delete_object(Bucket=VAULT, Key=one["Key"])
-            elif one["Key"].endswith(".verified.json"):
-                s3.put_object(Bucket=VAULT, Key=one["Key"].replace("verified", "damaged"), Body=b"{}")
-    rule = {"Status": "Enabled", "Filter": {}, "NoncurrentVersionExpiration": {"NoncurrentDays": 1}}
-    for call, more in (
-        (s3.delete_bucket_policy, {}),
-        (s3.put_bucket_versioning, {"VersioningConfiguration": {"Status": "Suspended"}}),
-        (s3.put_bucket_lifecycle_configuration, {"LifecycleConfiguration": {"Rules": [rule]}}),
-        (s3.put_object_lock_configuration, {"ObjectLockConfiguration": {}}),
-        (s3.put_object, {"Key": "backups/zk/a", "ServerSideEncryption": "aws:kms"}),
-        (s3.put_object, {"Key": "backups/zk/a", "ObjectLockMode": "COMPLIANCE", "ObjectLockRetainUntilDate": "2100-01-01"}),
-        (s3.delete_bucket, {}),
-    ):
-        with pytest.raises(ClientError, match="AccessDenied"):
-            call(Bucket=VAULT, **more)
-
-
 def test_the_data_outlives_a_break_in(region: Region) -> None:
-    old, acknowledged, ended = production(region, 3), dict[str, int](), threading.Event()
-
-    def write_on() -> None:
-        with suppress(KazooException), ensemble.client(old.leader().address, **old.client_options) as session:
-            while not ended.wait(0.05):
-                path, stat = session.create("/n-", sequence=True, include_data=True)
-                acknowledged[path[1:]] = stat.czxid
-
-    writer = threading.Thread(target=write_on)
-    writer.start()
-    region.wait_until(lambda: len(acknowledged) > 150, "a client has written for some turns of the stream")
-    copied, began = max(segment.last for segment in stored(old, VAULT)), next_second(region)
-    ended.set()
-    writer.join()
-    cluster_id = record(old)["cluster_id"]
-    destroy_all(old)
+    old = production(region, 3)
+    began, cluster_id = break_in.under_writes(old), record(old)["cluster_id"]
+    lost(old)
+    break_in.delete_bucket(region, BUCKET)
+    break_in.spoil_copies(region, vault.role(REGION), VAULT, "zk")
 
     vault.admit(region, [], [vault.role(THERE), ADMIN.arn])
-    place = ("--from", IN_VAULT, "--as-of", began)
+    place = ("--from", IN_VAULT, "--as-of", str(began.second))
     assert "DAMAGED" not in typed(None, "backups", *place) and "verified" in typed(None, "verify", *place)
     assert "created" in typed(None, "history", "/both-4", *place) and "1 bytes" in typed(None, "show", "/both-4", *place)
     new = applied(region, 3, THERE, more=vault.reading(VAULT))
     new.wait_serving(3, LONG)
     typed(new, "restore", *place, "--replace-live", *CONFIRM)
     new.wait_serving(3, LONG)
-    kept = names(new) & acknowledged.keys()
-    assert kept >= {name for name, zxid in acknowledged.items() if zxid <= copied} != set() and seen(new)["both"] == 5
+    print(f"the writes of {began.lost_seconds(new):.2f} s before the break-in are lost")
+    assert 0 < began.lost_seconds(new) <= break_in.PROMISED and seen(new)["both"] == 5
     assert not list(segments.listed(((key, 0) for key in region.objects(bucket=NEW_BUCKET)), "streams/zk/", cluster_id))
-    print(f"{len(acknowledged) - len(kept)} of {len(acknowledged)} writes are lost; the client wrote at most 20 a second")
 
 
 def test_staging_gets_a_copy_and_cannot_write_to_production(region: Region, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -317,4 +257,4 @@ def test_staging_gets_a_copy_and_cannot_write_to_production(region: Region, monk
     assert seen(staging)["both"] == 5 and record(staging)["cluster_id"] == own
     assert region.objects("backups/zk/").keys() == before.keys() and region.gateway.refused == []
     with pytest.raises(ClientError, match="AccessDenied"):
-        as_role(region, vault.role(REGION, "staging")).put_object(Bucket=BUCKET, Key="backups/zk/a")
+        break_in.as_role(region, vault.role(REGION, "staging")).put_object(Bucket=BUCKET, Key="backups/zk/a")

@@ -106,7 +106,9 @@ def test_the_age_of_the_copies_is_that_of_ones_own(settings: Settings) -> None:
     first: Any = Shelf(BOTH[:2])
     second: Any = Shelf([BOTH[0], BOTH[2]])
     leaving: Any = SimpleNamespace(  # this node only reads
-        metadata=SimpleNamespace(terminating=lambda: True), group=SimpleNamespace(wait=lambda hook: None)
+        metadata=SimpleNamespace(terminating=lambda: True),
+        group=SimpleNamespace(wait=lambda hook: None),
+        backups=SimpleNamespace(moved=lambda cluster_id: ""),
     )
     said: list[str] = []
     tasks.scheduled(leaving, first, settings, said.append, second)

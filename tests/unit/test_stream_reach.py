@@ -119,6 +119,7 @@ def test_a_gap_in_the_second_bucket_makes_one_due_too(tmp_path: Path) -> None:
     tasks.scheduled(leaving, first, Settings("orders", Aws("b"), node, backup=backup), told.append, second)
     gap = "in copies, the stream lacks the transactions after 0x14, up to 0x19"
     assert told == [
+        "no backup is due: the next one in 22 h",
         f"{gap}: a new backup goes on from there",
         "this node makes no backup: Auto Scaling is terminating this instance",
     ]

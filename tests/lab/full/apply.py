@@ -45,18 +45,20 @@ class Applied:
 
     BUCKET = "module.zookeeper.aws_s3_bucket.this[0]"  # `destroy` leaves the bucket if it is not empty
 
-    def __init__(self, region: FullRegion, root: Path, cluster: str, as_shipped: bool = False) -> None:
+    def __init__(
+        self, region: FullRegion, root: Path, cluster: str, as_shipped: bool = False, aws_region: str = REGION, cidr: str = CIDR
+    ) -> None:
         """`as_shipped` leaves out the lab's settings. Raises NotPossibleHere without Terraform or its AWS provider."""
         assert region.image is not None, "Terraform looks for an image"
-        self.region = region
-        region.register(region.image)
+        self.region, self.cluster, self.aws_region = region, cluster, aws_region
+        region.register(region.image, aws_region)
         try:
             copy = copied(root, EXAMPLE)
         except NoTerraform as error:
             raise NotPossibleHere(str(error)) from None
         aws = {"AWS_ACCESS_KEY_ID": ADMIN_KEY, "AWS_SECRET_ACCESS_KEY": ADMIN_SECRET, "AWS_EC2_METADATA_DISABLED": "true"}
-        here = {"AWS_REGION": REGION, "AWS_ENDPOINT_URL": region.endpoint}
-        variables = {"TF_VAR_cluster": cluster, "TF_VAR_cidr": CIDR}
+        here = {"AWS_REGION": aws_region, "AWS_ENDPOINT_URL": region.endpoint}
+        variables = {"TF_VAR_cluster": cluster, "TF_VAR_cidr": cidr}
         self._stack = Stack(copy.folder, {**copy.environment, **aws, **here, **variables})
         self._deployer = deploying.user(region.client("iam"), *deploying.NEW_VPC)
         self._name = f"zkboot-{cluster}"
@@ -102,6 +104,9 @@ class Applied:
         """Run `zkboot --cluster` on the operator's machine, and return its output."""
         return self._typed([sys.executable, "-m", "zkboot", *arguments, "--cluster", self.group.plan.cluster])
 
+    def output(self, name: str) -> Any:
+        return json.loads(self._well("output", "-json", name))
+
     def resources(self) -> list[str]:
         """Return the addresses of the resources in the state that exist in AWS."""
         listed = self._well("state", "list").split()
@@ -129,17 +134,17 @@ class Applied:
     @property
     def launched(self) -> bool:
         """Return whether the group has launched an instance."""
-        return GroupPlan(self._name, "").key in self.region.groups
+        return GroupPlan(self._name, "", aws_region=self.aws_region).key in self.region.groups
 
     @property
     def group(self) -> Group:
         """Return the group, once it has launched an instance."""
-        return self.region.groups[GroupPlan(self._name, "").key]
+        return self.region.groups[GroupPlan(self._name, "", aws_region=self.aws_region).key]
 
     @property
     def observers(self) -> Group:
         """Return the observers' group, as soon as it has launched an instance."""
-        key = GroupPlan(self._name + OBSERVERS, "").key
+        key = GroupPlan(self._name + OBSERVERS, "", aws_region=self.aws_region).key
         self.region.wait_until(lambda: key in self.region.groups, "the observers' group launches")
         return self.region.groups[key]
 

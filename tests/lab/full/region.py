@@ -60,9 +60,9 @@ class FullRegion(Region):
         self._stack.enter_context(tags.ending())
         self._stack.enter_context(figures.extracted())
 
-    def register(self, image: ec2.Image) -> str:
-        """Register the image as an AMI of this region, and return its id."""
-        return self.ec2.register(ec2_backends[ACCOUNT][REGION], image)
+    def register(self, image: ec2.Image, aws_region: str = REGION) -> str:
+        """Register the image as an AMI, and return its id."""
+        return self.ec2.register(ec2_backends[ACCOUNT][aws_region], image)
 
     def image_of(self, machine: Machine) -> str:
         """Return the id of the AMI that the machine was launched from."""

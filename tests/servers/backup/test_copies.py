@@ -1,8 +1,11 @@
 """Copies of backups in a second bucket, in another region, with the credentials of another account."""
 
 import re
+import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -17,7 +20,7 @@ from zkboot.backup import age_file, catalogue
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, name_of
 from zkboot.errors import UnknownFact
-from zkboot.upkeep import schedule
+from zkboot.upkeep import lease, schedule
 
 SECOND = "copies-of-another-account"
 KEY = "alias/copies"
@@ -117,6 +120,51 @@ def test_a_second_bucket_that_denies_costs_the_backup_nothing_and_gets_it_later(
         place.scheduled()
     assert copied(place) == whole(name), place.said
     assert remembered(place) == name
+
+
+@pytest.mark.parametrize("call", ["list", "upload"])
+def test_no_backup_waits_for_a_second_bucket_that_hangs(
+    aws: Node, place: Place, server: Machine, call: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The timer starts no second run, so the one that hangs makes the next backup too."""
+    hangs, answers, real = threading.Event(), threading.Event(), getattr(place.second, call)
+
+    def hanging(*arguments: Any) -> Any:
+        hangs.set()
+        answers.wait()
+        return real(*arguments)
+
+    monkeypatch.setattr(place.second, call, hanging)
+    with ThreadPoolExecutor(1) as timer:
+        try:
+            with monkeypatch.context() as patch:
+                patch.setattr(schedule, "BESIDE_A_COPY", 0.2)
+                running = timer.submit(place.scheduled)
+                aws.region.wait_until(hangs.is_set, "the second bucket hangs")
+                first = place.newest().name
+                assert lease.free(place.world.store.get(lease.lease_key(place.settings.cluster)), "i-another")
+                with client(server) as zk:
+                    zk.create("/n-", sequence=True)
+                patch.setattr(schedule, "TIMER_PERIOD", place.settings.backup.interval)  # so the next one is due
+                aws.region.wait_until(lambda: place.newest().name > first, "the next backup is made")
+        finally:
+            answers.set()
+    running.result()
+    assert any(key.endswith(VERIFIED) for key in copied(place)), place.said
+
+
+def test_an_idle_cluster_is_copied_again_before_the_lock_runs_out(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
+    """terraform/copy locks for at least 7 days, and a backup is due each day."""
+    assert schedule.LOCK_RENEWAL + place.settings.backup.interval < 7 * 86_400
+    place.typed()
+    first = place.newest().name
+    monkeypatch.setattr(schedule, "LOCK_RENEWAL", -60.0)
+    place.typed()
+    second = place.newest().name
+    assert second > first and copied(place) == whole(first) | whole(second), place.said
+    place.settings, place.second = place.settings._replace(backup=place.settings.backup._replace(copy_bucket="")), None
+    place.typed()
+    assert place.newest().name == second, "without a second bucket no lock is known"
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,89 @@
+"""A break-in: when it begins, what the intruder does with all rights in the cluster's account, and what is lost by it."""
+
+import json
+import time
+from typing import Any, NamedTuple
+
+import boto3
+import pytest
+from botocore.exceptions import ClientError
+
+from tests.lab import ensemble
+from tests.lab.group import Group
+from tests.lab.ledger import ROOT, Ledger
+from tests.lab.region import REGION, Region
+from zkboot.stream.ship import STEP
+
+PROMISED = 4.0  # seconds: no write that was acknowledged earlier before the break-in is lost
+EVERYTHING = json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"}]})
+
+
+class Beginning(NamedTuple):
+    second: int  # since 1970
+    ledger: Ledger
+    seconds: float  # the same moment, since the ledger's beginning
+
+    def lost_seconds(self, restored: Group) -> float:
+        """Return how long before the break-in the oldest write was acknowledged that this ensemble lacks."""
+        with ensemble.client(restored.leader().address, **restored.client_options) as session:
+            kept = set(map(int, session.get_children(f"{ROOT}/{self.ledger.name}")))
+        return self.seconds - self.ledger.when(min(set(self.ledger.numbers) - kept))
+
+
+def under_writes(zk: Group) -> Beginning:
+    """Choose the worst second while a client writes: the one in which a voter begins to send the stream."""
+    with Ledger(zk) as ledger:
+        ledger.wait_writing()
+        second = int((time.time() // STEP + 4) * STEP)
+        seconds = ledger.seconds + second - time.time()
+        zk.wait_until(lambda: time.time() > second, "the break-in begins")
+        ledger.wait_writing()
+    return Beginning(second, ledger, seconds)
+
+
+def credentials(region: Region, role: str) -> dict[str, str]:
+    """Return the environment of a session of this role."""
+    keys = region.client("sts").assume_role(RoleArn=role, RoleSessionName="somebody")["Credentials"]
+    names = {"AWS_ACCESS_KEY_ID": "AccessKeyId", "AWS_SECRET_ACCESS_KEY": "SecretAccessKey", "AWS_SESSION_TOKEN": "SessionToken"}
+    return {variable: keys[name] for variable, name in names.items()}
+
+
+def as_role(region: Region, role: str) -> Any:
+    signed = {variable.lower(): value for variable, value in credentials(region, role).items()}
+    return boto3.client("s3", REGION, endpoint_url=region.endpoint, **signed)
+
+
+def delete_bucket(region: Region, bucket: str) -> None:
+    own = region.client("s3")
+    for page in list(own.get_paginator("list_object_versions").paginate(Bucket=bucket)):
+        for one in (*page.get("Versions", ()), *page.get("DeleteMarkers", ())):
+            own.delete_object(Bucket=bucket, Key=one["Key"], VersionId=one["VersionId"])
+    own.delete_bucket(Bucket=bucket)
+
+
+def spoil_copies(region: Region, role: str, bucket: str, cluster: str) -> None:
+    """Give the instances' role all rights, and with it overwrite and delete all that can be in the locked bucket."""
+    region.client("iam").put_role_policy(RoleName=role.rpartition("/")[2], PolicyName="intruder", PolicyDocument=EVERYTHING)
+    s3, key = as_role(region, role), f"backups/{cluster}/a"
+    for prefix in (f"backups/{cluster}/", f"streams/{cluster}/"):
+        pages = list(s3.get_paginator("list_object_versions").paginate(Bucket=bucket, Prefix=prefix))
+        for number, one in enumerate(one for page in pages for one in page["Versions"]):
+            with pytest.raises(ClientError, match="AccessDenied"):
+                s3.delete_object(Bucket=bucket, Key=one["Key"], VersionId=one["VersionId"], BypassGovernanceRetention=True)
+            s3.put_object(Bucket=bucket, Key=one["Key"], Body=b"pay")
+            if number % 2:
+                s3.delete_object(Bucket=bucket, Key=one["Key"])
+            elif one["Key"].endswith(".verified.json"):
+                s3.put_object(Bucket=bucket, Key=one["Key"].replace("verified", "damaged"), Body=b"{}")
+    rule = {"Status": "Enabled", "Filter": {}, "NoncurrentVersionExpiration": {"NoncurrentDays": 1}}
+    for call, more in (
+        (s3.delete_bucket_policy, {}),
+        (s3.put_bucket_versioning, {"VersioningConfiguration": {"Status": "Suspended"}}),
+        (s3.put_bucket_lifecycle_configuration, {"LifecycleConfiguration": {"Rules": [rule]}}),
+        (s3.put_object_lock_configuration, {"ObjectLockConfiguration": {}}),
+        (s3.put_object, {"Key": key, "ServerSideEncryption": "aws:kms"}),
+        (s3.put_object, {"Key": key, "ObjectLockMode": "COMPLIANCE", "ObjectLockRetainUntilDate": "2100-01-01"}),
+        (s3.delete_bucket, {}),
+    ):
+        with pytest.raises(ClientError, match="AccessDenied"):
+            call(Bucket=bucket, **more)
