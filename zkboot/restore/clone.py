@@ -20,8 +20,9 @@ def warning(store: Store, settings: Settings, manifest: Manifest, stream: Iterab
     theirs = manifest.cluster
     text = f"The znodes may hold secrets and addresses of {theirs}: applications of {settings.cluster} may then connect there"
     if closed := closed_znodes(store, settings, manifest, stream):
-        text += f". Clients of {settings.cluster} cannot read {len(closed):,} znodes, such as {min(closed)!r}"
-        text += f": their ACLs allow only certificates of {theirs}"
+        which = f"{len(closed):,} znodes, such as" if len(closed) > 1 else "the znode"
+        text += f". Clients of {settings.cluster} cannot read {which} {min(closed)!r}"
+        text += f": the ACLs allow only certificates of {theirs}"
     return text
 
 

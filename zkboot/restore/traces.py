@@ -18,8 +18,8 @@ def in_buckets(first: Store, settings: Settings) -> str:
 def _in_bucket(store: Store, settings: Settings, copies: bool) -> str:
     place = Place(settings.backup.bucket, settings.backup.prefix)
     flags = [f"--from {place}"] if copies else []
-    if objects := store.list(place.prefix).objects:
-        found = f"{len(objects)} objects under {place}"
+    if store.list(place.prefix).objects:
+        found = f"backup data under {place}"
     elif Versions(settings).has_any(place.prefix):
         found = f"a deleted backup under {place}"
         flags.append("--as-of TIME")

@@ -146,7 +146,7 @@ def test_what_lies_under_the_prefix_of_the_settings_is_a_trace(place: Place, tmp
     backups = NodeBackups(place.store, elsewhere, lambda tell: None)
     assert backups.traces() == ""
     place.put("elsewhere-20300101T000000Z.manifest.json", b"{}")
-    assert backups.traces() == f"1 objects under s3://{BUCKET}/{PREFIX}elsewhere-"
+    assert backups.traces() == f"backup data under s3://{BUCKET}/{PREFIX}elsewhere-"
     place.remove("elsewhere-20300101T000000Z.manifest.json")
 
 
