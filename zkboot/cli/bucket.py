@@ -58,12 +58,13 @@ def backup(options: Namespace) -> int:
     from zkboot.backup import progress
     from zkboot.upkeep import tasks
 
-    here = world(settings)
-    if options.scheduled:
-        tasks.warn_if_moved(here, settings, speaker(options))
-    make = tasks.scheduled if options.scheduled else tasks.make_now
-    with backup_lock(options, settings), progress.kept(progress.resting()) if beside else nullcontext():
-        make(here, S3Backups(settings), settings, speaker(options), S3Backups.of_copies(settings))
+    given = world(settings), S3Backups(settings), settings, speaker(options), S3Backups.of_copies(settings)
+    with progress.kept(progress.resting()) if beside else nullcontext():
+        if options.scheduled:
+            tasks.scheduled(*given, lambda: backup_lock(options, settings))
+        else:
+            with backup_lock(options, settings):
+                tasks.make_now(*given)
     return DONE
 
 
