@@ -4,6 +4,7 @@ import re
 import shlex
 import socket
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -20,7 +21,7 @@ from tests.lab.full.region import FullRegion
 from tests.lab.group import Group
 from tests.lab.isolation import download
 from tests.lab.programs import ROOT, need, run
-from tests.lab.story import every_write_kept
+from tests.lab.story import every_write_kept, serves_again
 from tests.tools.aws_check.stack import CHECKS
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(3600)]
@@ -37,7 +38,8 @@ def lab() -> None:
 
 def serving(region: FullRegion, size: int) -> tuple[Group, FullMachine]:
     """Launch an ensemble, write to it, and return it with one of its members."""
-    zk = region.group(size, settings={"zookeeper": {"metrics_port": METRICS}, "timing": {"start_limit": 60}})
+    timing = {"start_limit": 60, "silence_limit": 1.5}  # the lab's short tick would switch the second off
+    zk = region.group(size, settings={"zookeeper": {"metrics_port": METRICS}, "timing": timing})
     with every_write_kept(zk):
         zk.wait_serving(size, FRESH)
     zk.wait_until(lambda: all(machine.said("finished at") for machine in zk.living), "cloud-init has ended", FRESH)
@@ -83,12 +85,15 @@ class TestHardened:
 
     def test_the_manual_names_each_rule_of_cis_that_only_a_member_fails(self, booted: FullRegion, member: FullMachine) -> None:
         source = Image("company-base", image.COMPANY, tuple(map(Path, member.layers[:-1])), {})
-        before, after = scanned(hardened.launch(booted, source)), scanned(member)
+        with ThreadPoolExecutor() as pool:
+            of_member = pool.submit(scanned, member)
+            before, after = scanned(hardened.launch(booted, source)), of_member.result()
         for results in (before, after):
             print({result: list(results.values()).count(result) for result in sorted(set(results.values()))})
         print("the base fails", [rule for rule, result in before.items() if result == "fail"])
         assert list(before.values()).count("pass") > 200, "the rules must apply"
         added = [rule for rule, result in after.items() if result in ("fail", "error") and before[rule] != result]
+        print("a member also fails", added)
         strangers = member.run("find", "/var/log", "-type", "f", "!", "-user", "root").stdout.split()
         assert {str(Path(file).parent) for file in strangers} == {"/var/log/zookeeper"}, "the manual's reason"
         manual = (ROOT / "docs/company.md").read_text()
@@ -99,6 +104,21 @@ class TestHardened:
         with every_write_kept(zk):
             zk.scale(4)
             zk.wait_serving(4, FRESH)
+
+    def test_silent_hosts_are_watched_for_also_after_a_reboot(self, booted: FullRegion, member: FullMachine) -> None:
+        """zkboot borrows the server's sockets from inside its unit's sandbox."""
+        (zk,) = booted.groups.values()
+
+        def watched() -> bool:
+            connections = member.run("ss", "-Htno", "state", "established", "sport = :2888 or dport = :2888").stdout.splitlines()
+            return bool(connections) and all("timer:(keepalive" in line for line in connections)
+
+        zk.wait_until(watched, "the connections to the leader are watched", FRESH)
+        before = member.server_pid
+        member.reboot()
+        serves_again(zk, member, before)
+        zk.wait_until(watched, "the new connections are watched", FRESH)
+        assert "watch for silent hosts" not in member.run("journalctl", "--unit=zkboot-recover", "--priority=warning").stdout
 
 
 def test_debian_12_serves_and_firewalld_is_opened() -> None:
