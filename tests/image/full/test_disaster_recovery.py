@@ -333,6 +333,8 @@ def a_mistake(walk: Walk) -> None:
 
 def apply_the_stack_again(walk: Walk) -> None:
     zk, place = walk.zk(CLEAN), PLACE.replace(COPIES, f"new-{COPIES}")
+    # The provider fails when it reads the rules of a bucket that is gone: "Missing Resource Identity After Read".
+    walk.stacks[CLEAN].forget("module.zookeeper.aws_s3_bucket_lifecycle_configuration.this")
     walk.stack(CLEAN, desired_capacity=1).apply()
     halted(walk, CLEAN, place)
     walk.type(f"zkboot restore --from {place} --cluster orders --region {CLEAN} --confirm orders")

@@ -104,6 +104,10 @@ class Applied:
         """Run `zkboot --cluster` on the operator's machine, and return its output."""
         return self._typed([sys.executable, "-m", "zkboot", *arguments, "--cluster", self.group.plan.cluster])
 
+    def forget(self, address: str) -> None:
+        """Run `terraform state rm`."""
+        self._well("state", "rm", address)
+
     def output(self, name: str) -> Any:
         return json.loads(self._well("output", "-json", name))
 
