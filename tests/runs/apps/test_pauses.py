@@ -15,7 +15,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
-from itertools import pairwise
+from itertools import pairwise, product
 from pathlib import Path
 from typing import Any, NamedTuple
 from unittest.mock import patch
@@ -48,7 +48,7 @@ COPIES: Mapping[Kind, int] = {
     **{(library, BALANCER): 6 for library in WITH_LINES},
     **{(library, NAMES): 3 for library in (libraries.Go, libraries.ShortC, *DEFAULTS)},
 }
-DEATHS = ("leader", "follower", "leader", "leader", "leader")
+DEATHS = ("follower", "leader", "leader", "leader", "leader")  # a member that has just come back has no clients
 
 
 class Write(NamedTuple):
@@ -154,7 +154,8 @@ def table(found: Mapping[Kind, Mapping[str, list[Sample]]]) -> Iterator[str]:
     yield "\nSeconds of pause: median (longest)"
     yield "| client | by | the leader dies: its clients | others | a follower dies: its clients | others | sessions lost |"
     for (library, way), by_role in found.items():
-        cells = [cell([one for one in some if one.of_dead_host == own]) for some in by_role.values() for own in (True, False)]
+        columns = product(("leader", "follower"), (True, False))
+        cells = [cell([one for one in by_role.get(role, ()) if one.of_dead_host == own]) for role, own in columns]
         lost = [one.lost for some in by_role.values() for one in some]
         yield f"| {library.title} | {way} | {' | '.join(cells)} | {sum(lost)} of {len(lost)} |"
 
