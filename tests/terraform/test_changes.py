@@ -1,6 +1,7 @@
 """No change around the module destroys anything: Terraform and OpenTofu, with the real provider, in an emulated account."""
 
 import json
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -76,6 +77,23 @@ def test_a_load_balancer_with_chosen_addresses_stays_through_all_changes(stack: 
         account.destroys(*APPLY)
         account.edit(chosen, *CHANGES.values())
         assert account.destroys(*PLAN) == []
+
+
+@pytest.mark.long
+def test_a_deleted_bucket_is_made_again_as_the_manual_says(stack: Stack, tmp_path: Path) -> None:
+    with opened(tmp_path, "terraform", stack) as account:
+        account.use_module()
+        account.destroys(*APPLY)
+        s3 = account.client("s3")
+        (bucket,) = (one["Name"] for one in s3.list_buckets()["Buckets"])
+        s3.delete_bucket(Bucket=bucket)
+        first = account.run(*APPLY, "-no-color")
+        if first.returncode:  # a fault of the provider, which a later version may lack
+            assert "Missing Resource Identity" in first.stderr
+            account.output("state", "rm", *re.findall(r"with (\S+),", first.stderr))
+            assert account.destroys(*APPLY) == []
+        assert s3.get_bucket_versioning(Bucket=bucket)["Status"] == "Enabled"
+        assert s3.get_bucket_lifecycle_configuration(Bucket=bucket)["Rules"]
 
 
 @pytest.mark.long
