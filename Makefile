@@ -113,7 +113,7 @@ sequences: venv zookeeper ## Play random sequences of overlapping events on real
 	@$(RUN) tests.tools.sequences $(call option,--count,COUNT) $(call option,--seed,SEED) $(call option,--jobs,JOBS) $(call option,--events,EVENTS)
 
 .PHONY: apps
-apps: venv zookeeper ## Run Kafka, Solr, ClickHouse and the client libraries through five faults, and check their work; ONLY=kafka,restore
+apps: venv zookeeper ## Run Kafka, Solr, HBase, ClickHouse and the client libraries through five faults, and check their work; ONLY=kafka,restore
 	@$(RUN) tests.tools.apps $(call option,--only,ONLY)
 
 .PHONY: scale
