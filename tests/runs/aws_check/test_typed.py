@@ -69,7 +69,8 @@ def test_ctrl_c_removes_everything(region: Region, tmp_path: Path) -> None:
     here = environment(region, ADMIN_KEY, ADMIN_SECRET)
     here["PATH"] = f"{tmp_path}:{here['PATH']}"
     ec2, earlier = region.client("ec2"), applying()  # an interrupted run may have left some
-    running = subprocess.Popen([*CHECK, "--ami", "ami-1"], cwd=CHECKOUT, env=here, stdout=subprocess.PIPE, text=True)
+    image = ec2.register_image(Name="zkboot", Architecture="x86_64")["ImageId"]
+    running = subprocess.Popen([*CHECK, "--ami", image], cwd=CHECKOUT, env=here, stdout=subprocess.PIPE, text=True)
     try:
         (folder,) = region.wait_until(lambda: applying() - earlier, "Terraform applies")
         tags = [{"ResourceType": "vpc", "Tags": [{"Key": TAG, "Value": folder.name}]}]
