@@ -23,7 +23,7 @@ from zkboot.monitoring import figures
 from zkboot.settings import loading
 from zkboot.zookeeper import configuration, fourletter
 
-PORTS = (2181, 2888, 3888)  # client, quorum and election
+PORTS = (2181, 12888, 3888)  # client, quorum and election; connections of other tests to 2888 would pass for new ones
 DEAR = {
     "boto3",
     "botocore",
