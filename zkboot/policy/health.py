@@ -43,9 +43,12 @@ def working(quorum: Quorum, vitals: Vitals, leads: bool) -> Quorum:
 
 
 def needs_watching(w: ClusterView) -> bool:
-    """Whether the next check must be a full turn. Only such a turn of the leader puts a member that is back into DNS."""
+    """Whether the next check must be a full turn.
+
+    Only such a turn of the leader puts a member that is back into DNS, or sees that the group is calm enough to move a vote.
+    """
     misses = w.leads and w.quorum is not None and len(w.quorum.serving) < len(w.quorum.configuration.servers)
-    return bool(misses or w.seen.vitals.symptom or w.seen.vitals.cures)
+    return bool(misses or (w.leads and better_placed(w)) or w.seen.vitals.symptom or w.seen.vitals.cures)
 
 
 # --- a restart
@@ -153,3 +156,15 @@ def crowded_zone(w: ClusterView) -> str:
         return ""
     ((zone, count),) = Counter(map(w.zone, voters)).most_common(1)
     return zone if len(voters) - count < majority(len(voters)) else ""
+
+
+def better_placed(w: ClusterView) -> Server | None:
+    """A spare whose vote spreads the voters over the zones. The next change then demotes a voter of the crowded zone.
+
+    Auto Scaling spreads only instances, and does not know which of them vote.
+    """
+    voters = known_voters(w)
+    if not w.spares or not crowded_zone(w) or not len(voters) == len(w.voters_serving) == w.target:
+        return None
+    zones, spare = [w.zone(v) for v in voters], w.spares[0]
+    return spare if w.zone(spare) and zones.count(w.zone(spare)) + 1 < zones.count(crowded_zone(w)) else None

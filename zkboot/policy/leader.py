@@ -3,7 +3,7 @@
 from zkboot.model import Action, Change, Decision, Quorum, Role, Server
 from zkboot.policy.canary import about_others
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.health import crowded_zone, is_calm
+from zkboot.policy.health import better_placed, crowded_zone, is_calm
 from zkboot.policy.shared import as_voters, say, why_it_goes
 from zkboot.policy.terms import majority, tolerance
 
@@ -45,7 +45,7 @@ def next_change(w: ClusterView) -> Decision:
             (),
             f"{w.name(surplus)} becomes a spare: {len(voters)} voters, {w.target} wanted",
         )
-    if (spare := better_placed(w)) is not None:
+    if (spare := better_placed(w)) is not None and is_calm(w):
         return change(as_voters((spare,)), (), f"spare {w.name(spare)} becomes a voter: most voters are in {crowded_zone(w)}")
     gone = tuple(o for o in configuration.observers if w.server_terminated(o))
     if gone:
@@ -55,19 +55,6 @@ def next_change(w: ClusterView) -> Decision:
     tail = (f"; not serving: {w.names(missing)}" if missing else "") + why_it_stays(w) + about_others(w)
     ids = ", ".join(str(v.id) for v in voters)
     return say(Action.HEALTHY, f"healthy: server {w.own_server.id} leads, voters {ids}; {left_over} more may fail{tail}")
-
-
-def better_placed(w: ClusterView) -> Server | None:
-    """A spare whose vote spreads the voters over the zones. The next change then demotes a voter of the crowded zone.
-
-    Auto Scaling spreads only instances, and does not know which of them vote.
-    """
-    assert w.quorum is not None
-    voters = w.quorum.configuration.voters
-    if not w.spares or not len(voters) == len(w.voters_serving) == w.target or not is_calm(w) or not crowded_zone(w):
-        return None
-    zones, spare = [w.zone(v) for v in voters], w.spares[0]
-    return spare if w.zone(spare) and zones.count(w.zone(spare)) + 1 < zones.count(crowded_zone(w)) else None
 
 
 def demotable(w: ClusterView) -> Server | None:

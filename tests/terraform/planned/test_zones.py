@@ -67,3 +67,22 @@ def test_a_spare_in_the_empty_zone_gets_the_vote_of_a_member_in_the_crowded_one(
         zk.scale(4)
         assert zk.voters_zones() == "abc"
         assert len(zk.sim.nodes) == 4, "no instance is replaced for that"
+
+
+def test_the_leader_looks_again_soon_while_that_vote_must_wait() -> None:
+    """The quick check cannot see that the spare is in service now. It would leave the vote to the next audit."""
+    with stack(1) as zk:
+        zk.full = {"c"}
+        zk.scale(3)
+        process = zk.sim.leader()
+        assert process is not None
+        leader = zk.sim.nodes[process.name]
+        zk.full, zk.rebalances, zk.desired = set(), False, 4
+        zk.directed.wait(lambda: len(zk.sim.nodes) == 4, "a fourth instance")
+        launching = zk.directed.reach(zk.sim.living()[-1], "complete")
+        zk.sim.run(30.0)
+        assert leader.said.startswith("healthy") and zk.voters_zones() != "abc"
+        assert leader.files.notes["healthy"] is False
+        zk.directed.release(launching)
+        zk.settle()
+        assert zk.voters_zones() == "abc" and leader.files.notes["healthy"] is True
