@@ -12,6 +12,7 @@ AFTER_B = Generation(2, 10, whole=False, zxid=2)
 IMPORTED = AFTER_B._replace(order=Order(frozenset("xy"), done=True))
 INTERRUPTED = AFTER_B._replace(order=Order(frozenset("xy"), done=False))
 THIRD = Generation(3, 20)
+BEFORE_D = Generation(3, 20, whole=False, zxid=2, order=Order(frozenset("abc"), done=True))
 ALLOWED = [Excuse(1)]
 
 
@@ -33,6 +34,9 @@ def history(names: str, session_ended: bool, generations: list[Generation], excu
         ("xy", True, [INTERRUPTED, THIRD], [], ""),
         ("abcd", False, [INTERRUPTED, THIRD], [], ""),
         ("abc", True, [INTERRUPTED, THIRD._replace(whole=False, zxid=3)], [], ""),
+        ("ab", True, [AFTER_B, BEFORE_D], ALLOWED, ""),
+        ("ab", True, [WHOLE, BEFORE_D], ALLOWED, "(c to c) are gone"),
+        ("ab", True, [AFTER_B._replace(zxid=3), BEFORE_D], ALLOWED, "(c to c) are gone"),
         ("abc", False, [], ALLOWED, "says that nothing was lost"),
         ("abc", False, [WHOLE], ALLOWED, "says that nothing was lost"),
         ("abcd", True, [WHOLE], ALLOWED, "the session has ended"),

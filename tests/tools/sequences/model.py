@@ -93,20 +93,29 @@ def wrongs(history: History) -> Iterator[str]:
         excuses = [one.seconds for one in history.excuses if begun and first <= one.generation <= last]
         excuses += [LAST_SECONDS for one in begun if one.order and not one.order.done]  # the operator has given them up
         readings = [
-            list(_of_step(history, tree, later, since, max(excuses, default=0))) for tree, since in _sources(former, begun)
+            list(_of_step(history, tree, later, since, max(excuses, default=0)))
+            for tree, since in _sources(history, former, begun)
         ]
         found = [*min(readings, key=len), *_of_sessions(later, begun, bool(excuses))]
         yield from (f"in generation {last}, {wrong}" for wrong in found)
 
 
-def _sources(former: Sight, begun: Sequence[Generation]) -> Iterator[tuple[frozenset[str], Sequence[Generation]]]:
+def _sources(history: History, former: Sight, begun: Sequence[Generation]) -> Iterator[tuple[Set[str], Sequence[Generation]]]:
     """Yield the trees that may go on, each with the generations after it. A restore that was interrupted may count, or not."""
     for place, one in reversed(list(enumerate(begun))):
         if one.order:
-            yield one.order.tree, begun[place + 1 :]
+            yield one.order.tree - _beyond_reach(history, one), begun[place + 1 :]
             if one.order.done:
                 return
     yield former.tree, begun
+
+
+def _beyond_reach(history: History, restored: Generation) -> set[str]:
+    """Return the writes that no restore brings back: an earlier generation has lost them, and has named the same transaction."""
+    earlier = (one for one in history.generations if one.number < restored.number and not one.order and not one.whole)
+    if restored.zxid not in {one.zxid for one in earlier}:
+        return set()
+    return {write.name for write in history.writes.values() if write.zxid > restored.zxid}
 
 
 def _of_step(history: History, tree: Set[str], sight: Sight, begun: Sequence[Generation], allowed: float) -> Iterator[str]:
