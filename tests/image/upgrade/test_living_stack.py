@@ -1,4 +1,4 @@
-"""A living stack of 0.7.0, with that version's module and image, is upgraded and taken back as docs/operations.md says."""
+"""A living stack of a former release, with its module and image, is upgraded and taken back as docs/operations.md says."""
 
 import shutil
 import subprocess
@@ -24,23 +24,25 @@ from zkboot.errors import DONE
 from zkboot.settings.keys import Timing, Zookeeper
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(3600)]
-FORMER = "8c7f8a9"  # docs/compatibility.md
+RELEASES = {"0.7.0": "8c7f8a9", "0.8.0": "f2f5ab4"}
 CLUSTER, NAME, ZONE = "upgraded", "zk.upgraded.internal", "Z0123456789ABCDEFGHIJ"
 WAIT = ("status", "--wait", "--timeout", "20m")
 
 
-def unpack(folder: Path) -> None:
-    archive = subprocess.run(["git", "-C", str(CHECKOUT), "archive", FORMER], capture_output=True, check=False)
+def unpack(commit: str, folder: Path) -> None:
+    archive = subprocess.run(["git", "-C", str(CHECKOUT), "archive", commit], capture_output=True, check=False)
     if archive.returncode:
-        pytest.skip(f"SKIPPED, NOT PROVED: this checkout does not have the commit {FORMER}")
+        pytest.skip(f"SKIPPED, NOT PROVED: this checkout does not have the commit {commit}")
     subprocess.run(["tar", "-x", "-C", str(folder)], input=archive.stdout, check=True)
     (folder / ".venv").symlink_to(sys.prefix)
 
 
-@pytest.fixture
-def applied(golden: Image, tmp_path: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Applied]:
-    """The example of 0.7.0 with a DNS name, not applied yet."""
-    unpack(former := tmp_path_factory.mktemp("former"))
+@pytest.fixture(params=RELEASES)
+def applied(
+    request: pytest.FixtureRequest, golden: Image, tmp_path: Path, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Applied]:
+    """The example of that release with a DNS name, not applied yet."""
+    unpack(RELEASES[request.param], former := tmp_path_factory.mktemp("former"))
     with patch.object(image, "CHECKOUT", former):
         old = image.ensure(print)
     with FullRegion(old) as region:
@@ -109,7 +111,7 @@ def test_upgrade_under_writes_and_back(applied: Applied, golden: Image, tmp_path
 
     with client(zk.leader().address) as session:
         session.create("/last")
-    zk.wait_until(lambda: "created" in on_member(zk, "history", "/last"), "0.7.0 reads the stream of both versions", LONG)
+    zk.wait_until(lambda: "created" in on_member(zk, "history", "/last"), "it reads the stream of both versions", LONG)
     on_member(zk, "verify", "--latest", "--drill")
     assert not region.gateway.refused
 
