@@ -1,4 +1,4 @@
-"""The parts of `make aws-check` that need no ensemble: what it says before, how it judges, and what it finds to remove."""
+"""The parts of `make aws-check` that need no booted instance: what it says before, how it judges, and what it finds to remove."""
 
 import json
 import os
@@ -20,6 +20,9 @@ from tests.lab import interrupts
 from tests.lab.full.figures import extracted
 from tests.lab.full.tags import ending
 from tests.lab.narrator import Narrator
+from tests.lab.region import Region as LabRegion
+from tests.lab.settings import WITH_TLS
+from tests.tools.apps.lab import hosted
 from tests.tools.aws_check import assumptions, before, client, estimate, scene, stack, stories
 from tests.tools.aws_check.assumptions import Finding
 from tests.tools.aws_check.before import Account, Room
@@ -57,6 +60,19 @@ def test_the_longest_gap_may_begin_before_and_may_still_last(times: list[float],
 
 def test_only_acknowledged_writes_can_be_missing() -> None:
     assert missing([1, 2, 4, 6, 7, 8], [1, 3, 4]) == [[2, 2], [6, 8]]
+
+
+@pytest.mark.slow
+def test_the_client_finds_the_voters_of_an_ensemble_with_dns_records(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(client, "CERTIFICATE", tmp_path / "client.pem")
+    monkeypatch.setattr(client, "HOSTS", tmp_path / "hosts")
+    with LabRegion() as region:
+        zk = region.group(1, settings={**WITH_TLS, "dns": hosted(region)})
+        zk.wait_serving(1)
+        address = zk.leader().address
+        client.fetch(region.client("ssm"), "/zkboot/zk/client", client.CERTIFICATE)
+        client.HOSTS.write_text(f"{address}:{client.PORT}")
+        assert client.voters() == [address]
 
 
 def test_a_server_that_does_not_answer_is_soon_left_for_the_next(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

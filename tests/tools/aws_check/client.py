@@ -34,6 +34,7 @@ LOOK_EVERY = 3.0  # seconds between two looks at the members' addresses
 CONNECT = 2.0  # seconds until a server that does not answer is left for the next; kazoo would wait for a whole session timeout
 ANSWER = 3.0  # seconds until a write without an answer counts as unknown: neither acknowledged nor lost
 PORT = 2181
+READER = ("digest", "reader:reader")  # an ensemble with DNS records hides its configuration from all other clients
 
 
 def path_of(number: int) -> str:
@@ -183,7 +184,7 @@ def voters() -> list[str]:
     from kazoo.handlers.threading import KazooTimeoutError
 
     try:
-        with connected(5) as reader:
+        with connected(5, auth_data=[READER]) as reader:
             text = reader.get_async("/zookeeper/config").get(timeout=ANSWER)[0].decode()
     except (KazooException, KazooTimeoutError):
         return []
