@@ -50,9 +50,8 @@ class Gateway:
         self.faults: list[Fault] = []
         self._control = control
         self._lock = threading.Lock()
-        self._conditional = (
-            threading.Lock()
-        )  # moto checks a condition, then writes: without this lock, two writes could both succeed
+        # moto checks a condition and then writes, so two writes could both succeed. Its IAM fails if calls overlap.
+        self._alone = threading.Lock()
         self._server = make_server(address, port, self, threaded=True, request_handler=QuietHandler)
         self.url = f"http://{address}:{self._server.port}"
         self._thread = threading.Thread(target=self._server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True)
@@ -107,7 +106,7 @@ class Gateway:
             iam.authorize(needed, caller)
         if caller.account != iam.ACCOUNT:
             environ["HTTP_X_MOTO_ACCOUNT_ID"] = caller.account
-        with self._conditional if is_conditional(environ) else nullcontext():
+        with self._alone if is_conditional(environ) or call.action.startswith("iam:") else nullcontext():
             answer = run(MOTO, environ)
         if call.action == "s3:GetObject" and answer.status.startswith("404") and not iam.may_list(call, caller):
             return error_answer(call, "AccessDenied", "Access Denied")
