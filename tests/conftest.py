@@ -3,12 +3,13 @@
 It also prints a failure when it happens, and not only at the end of the run. In CI it lets a skipped test fail.
 """
 
-import os
 from pathlib import Path
 from typing import Any
 
 import pytest
 from xdist.scheduler import LoadScopeScheduling
+
+from tests.lab.isolation import forget_aws_settings
 
 # The tests of such a folder share a region, an image or an ensemble, which is slow to make and is made once in each process. The
 # stories are divided into two halves. The longest come first, so that no worker is left alone with one at the end. The image is
@@ -57,10 +58,7 @@ def pytest_xdist_make_scheduler(config: Any, log: Any) -> ByWhatIsShared:
 
 
 def pytest_sessionstart() -> None:
-    """Use only the lab's AWS: no AWS setting of the user reaches the tests."""
-    for name in [name for name in os.environ if name.startswith("AWS_")]:
-        del os.environ[name]
-    os.environ |= {"AWS_CONFIG_FILE": os.devnull, "AWS_SHARED_CREDENTIALS_FILE": os.devnull}
+    forget_aws_settings()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

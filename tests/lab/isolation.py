@@ -44,6 +44,13 @@ def isolated() -> bool:
     return HELPER in os.environ
 
 
+def forget_aws_settings() -> None:
+    """Use only the lab's AWS: no AWS setting of the user reaches this process."""
+    for name in [name for name in os.environ if name.startswith("AWS_")]:
+        del os.environ[name]
+    os.environ |= {"AWS_CONFIG_FILE": os.devnull, "AWS_SHARED_CREDENTIALS_FILE": os.devnull}
+
+
 def download(
     command: Sequence[str | Path], cwd: Path | None = None, env: Mapping[str, str] | None = None
 ) -> subprocess.CompletedProcess[str]:

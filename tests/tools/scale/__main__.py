@@ -7,7 +7,7 @@ from rich import box
 from rich.console import Console
 from rich.table import Table
 
-from tests.lab import interrupts
+from tests.lab import interrupts, isolation
 from tests.lab.machines import CHECKOUT
 from tests.tools.bench import machine
 from tests.tools.report import page, plot
@@ -31,6 +31,8 @@ COLUMNS = (
 
 def main() -> int:
     argparse.ArgumentParser(prog="python -m tests.tools.scale", description=(__doc__ or "").partition(": ")[2]).parse_args()
+    isolation.isolate()
+    isolation.forget_aws_settings()
     interrupts.catch()
     console = Console(highlight=False, width=None if sys.stdout.isatty() else 170)
     try:

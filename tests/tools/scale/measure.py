@@ -61,6 +61,7 @@ def cost(of: Ensemble, serves: bool, samples: int = SAMPLES) -> Cost:
     assert seen is not None
     after, bytes_after = of.node.region.calls(of.node.machine), asked.bytes
     calls = {name: count - before.get(name, 0) for name, count in sorted(after.items()) if count > before.get(name, 0)}
+    assert calls, "the turn has not reached the lab's AWS"
     took = timed(lambda: took_turn(of, world), samples)
     return Cost(calls, bytes_after - bytes_before, took, timed(lambda: decide(seen), samples))
 
