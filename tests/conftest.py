@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from xdist.scheduler import LoadScopeScheduling
 
-from tests.lab.isolation import forget_aws_settings
+from tests.lab.isolation import forget_aws_settings, isolate
 
 # The tests of such a folder share a region, an image or an ensemble, which is slow to make and is made once in each process. The
 # stories are divided into two halves. The longest come first, so that no worker is left alone with one at the end. The image is
@@ -107,8 +107,6 @@ class ToldAtOnce:
 
 @pytest.hookimpl(trylast=True)  # after pytest has registered its terminal plugin
 def pytest_configure(config: pytest.Config) -> None:
-    from tests.lab.isolation import isolate
-
     if not hasattr(config, "workerinput"):  # workers start later, in the same namespace
         isolate()
     terminal = config.pluginmanager.get_plugin("terminalreporter")
