@@ -9,8 +9,6 @@ from typing import Any
 import pytest
 from xdist.scheduler import LoadScopeScheduling
 
-from tests.lab.isolation import forget_aws_settings, isolate
-
 # The tests of such a folder share a region, an image or an ensemble, which is slow to make and is made once in each process. The
 # stories are divided into two halves. The longest come first, so that no worker is left alone with one at the end. The image is
 # built before its tests begin. Single files are listed only for their place in the order.
@@ -58,6 +56,8 @@ def pytest_xdist_make_scheduler(config: Any, log: Any) -> ByWhatIsShared:
 
 
 def pytest_sessionstart() -> None:
+    from tests.lab.isolation import forget_aws_settings  # only here, so that pytest can rewrite the lab's assertions
+
     forget_aws_settings()
 
 
@@ -107,6 +107,8 @@ class ToldAtOnce:
 
 @pytest.hookimpl(trylast=True)  # after pytest has registered its terminal plugin
 def pytest_configure(config: pytest.Config) -> None:
+    from tests.lab.isolation import isolate
+
     if not hasattr(config, "workerinput"):  # workers start later, in the same namespace
         isolate()
     terminal = config.pluginmanager.get_plugin("terminalreporter")
