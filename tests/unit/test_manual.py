@@ -5,6 +5,8 @@ import re
 from functools import cache
 from pathlib import Path
 
+from tests.unit.released.public import alarms
+
 CHECKOUT = Path(__file__).parents[2]
 
 
@@ -36,13 +38,9 @@ def test_each_quoted_sentence_is_said() -> None:
 
 
 def test_each_alarm_is_explained() -> None:
-    stack = (CHECKOUT / "terraform/alarms.tf").read_text(encoding="utf-8")
-    made = {
-        *re.findall(r"^      ([a-z-]+) = \{$", stack, re.MULTILINE),
-        *re.findall(r'alarm_name .*"\$\{local\.name\}-([a-z-]+)"', stack),
-    }
-    made |= set(re.findall(r"- alert: (.*)", (CHECKOUT / "docs/alerts.yml").read_text(encoding="utf-8")))
-    assert made == set(re.findall(r"^\| `([a-z-]+)` \|", section("Alarms"), re.MULTILINE))
+    alerts = set(re.findall(r"- alert: (.*)", (CHECKOUT / "docs/alerts.yml").read_text(encoding="utf-8")))
+    assert alarms() - alerts == {"boot-failed", "cannot-leave", "volume-impaired"}, "only these use AWS's own metrics"
+    assert alarms() | alerts == set(re.findall(r"^\| `([a-z-]+)` \|", section("Alarms"), re.MULTILINE))
 
 
 def test_the_readme_quotes_the_boot_log() -> None:

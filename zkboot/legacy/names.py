@@ -113,6 +113,7 @@ operator.difference restore.difference *
 operator.first_record restore.first_record *
 operator.former_settings legacy.constants SECRET
 operator.former_settings migrate.former_settings *
+operator.restore legacy.backups pick
 operator.restore legacy.constants instant_of
 operator.restore restore.first_record begin cluster_id why_not_now who_has_data going_on=why_not_now held=who_has_data
 operator.restore restore.whole *

@@ -1,7 +1,8 @@
 """Collects everything that docs/compatibility.md calls public, from the code of this checkout.
 
 `test_public.py` compares it with public.json, the list of what was released. At a release, `python -m tests.unit.released.public`
-adds what is new to that list. The Python names in the list are those of 0.1.0 to 0.7.0, and none is added.
+adds what is new to that list. The Python names in the list are those of 0.1.0 to 0.7.0, with the arguments that they took
+in 0.7.0, and none is added.
 """
 
 import argparse
@@ -38,6 +39,7 @@ def public() -> dict[str, Any]:
             path.name for path in (ROOT / "packer/files").iterdir() if path.suffix in (".service", ".timer", ".path")
         ),
         "metrics": sorted(METRICS),
+        "alarms": sorted(alarms()),
         "json keys": sorted({key for kind in schema["$defs"].values() for key in kind.get("properties", ())}),
     }
 
@@ -47,6 +49,15 @@ def commands() -> Iterator[tuple[str, list[str]]]:
     subparsers = next(a for a in parser._parser()._actions if isinstance(a, argparse._SubParsersAction))
     for name, command in subparsers.choices.items():
         yield name, sorted(option for action in command._actions for option in action.option_strings or [action.dest])
+
+
+def alarms() -> set[str]:
+    """The names of the stack's alarms, without the cluster's name."""
+    stack = (ROOT / "terraform/alarms.tf").read_text(encoding="utf-8")
+    return {
+        *re.findall(r"^      ([a-z-]+) = \{$", stack, re.MULTILINE),
+        *re.findall(r'"\$\{local\.name\}-([a-z]+-[a-z]+)"', stack),
+    }
 
 
 def blocks(folder: str) -> dict[str, dict[str, Any]]:

@@ -1,5 +1,6 @@
 """What a released version made public still works."""
 
+import inspect
 import subprocess
 import sys
 from importlib import import_module
@@ -13,9 +14,27 @@ def test_nothing_public_was_lost():
     assert list(lost(RELEASED, public() | {"names": RELEASED["names"]})) == []
 
 
-def test_each_released_module_still_has_its_names():
-    names = [(module, name) for module, its in RELEASED["names"].items() for name in ("__name__", *its)]
-    assert [f"{module}.{name}" for module, name in names if not hasattr(import_module(module), name)] == []
+def test_each_released_name_still_takes_its_arguments():
+    entries = [(module, entry) for module, its in RELEASED["names"].items() for entry in ("__name__", *its)]
+    assert [f"{module}.{entry}: {error}" for module, entry in entries if (error := broken(module, entry))] == []
+
+
+def broken(module, entry):
+    """Why a call of then fails today. An entry is `NAME`, or `NAME(needed optional= * by_name)`."""
+    name, called, listed = entry.rstrip(")").partition("(")
+    in_order, _, by_name = (part.split() for part in listed.partition("*"))
+    try:
+        thing = getattr(import_module(module), name)
+        if called:
+            today = inspect.signature(thing)
+            today.bind(**{word: None for word in in_order + by_name if not word.endswith("=")})
+            today.bind(**{word.rstrip("="): None for word in in_order + by_name})
+            placed = today.bind_partial(*(word.rstrip("=") for word in in_order)).arguments
+            if moved := [word for word, meant in placed.items() if isinstance(meant, str) and meant != word]:
+                return f"{moved} took the place of other arguments"
+    except (AttributeError, TypeError) as error:
+        return str(error)
+    return ""
 
 
 def test_zkboot_itself_uses_no_former_name():
