@@ -53,17 +53,39 @@ output "client_port" {
   value       = local.ports.client
 }
 
+locals {
+  balancer_entry = var.load_balancer ? "${aws_lb.clients[0].dns_name}:${local.ports.client}" : null
+  dns_entries = module.objects.dns == null ? null : join(",", [
+    for index in range(min(6, max(3, local.size))) : "${replace(module.objects.dns.name, "/^([^.]*)/", "$1-${index + 1}")}:${local.ports.client}"
+  ])
+  client_entries = var.load_balancer ? join(",", [for _ in range(3) : local.balancer_entry]) : local.dns_entries
+}
+
 output "connect_string" {
-  description = "What clients connect to, if `load_balancer` or `dns` is set. Otherwise null: `commands.addresses` prints the members' current addresses, which change."
-  value       = var.load_balancer ? "${aws_lb.clients[0].dns_name}:${local.ports.client}" : module.objects.dns != null ? "${module.objects.dns.name}:${local.ports.client}" : null
+  description = "One name and port, for a tool that takes only one: the load balancer's, or else that of `dns`. null without both: `commands.addresses` then prints the members' current addresses, which change."
+  value       = var.load_balancer ? local.balancer_entry : module.objects.dns != null ? "${module.objects.dns.name}:${local.ports.client}" : null
 }
 
 output "java_connect_string" {
-  description = "The connect string for Java clients, such as Curator, Kafka and Solr. It has several entries, because Java divides the session timeout among them: with one entry, a dead host can cost the session. null without `load_balancer` and `dns`."
-  value = !var.load_balancer && module.objects.dns == null ? null : join(",", formatlist("%s:%d", (
-    var.load_balancer ? [for _ in range(3) : aws_lb.clients[0].dns_name] :
-    [for index in range(min(6, max(3, local.size))) : replace(module.objects.dns.name, "/^([^.]*)/", "$1-${index + 1}")]
-  ), local.ports.client))
+  description = "The connect string for applications, in any language: the load balancer's name three times, or else `dns_connect_string`. Clients divide the session timeout among the entries: with one entry, a dead host can cost the session."
+  value       = local.client_entries
+}
+
+output "dns_connect_string" {
+  description = "The numbered names of `dns`, also with a load balancer: for clients that are set up to leave a dead host quickly. null without `dns`."
+  value       = local.dns_entries
+}
+
+# Terraform prints the outputs by the alphabet, so this name puts it after the long ones. They cannot be hidden as `sensitive`:
+# that would spread to each configuration that uses them.
+output "what_next" {
+  description = "What to type after the apply, and what to give to applications."
+  value = join("", concat(
+    ["The instances may still be booting. Wait until they serve:\n  zkboot status --cluster ${local.cluster} --region ${local.region} --wait\n"],
+    var.load_balancer ? ["Give your applications this connect string. It repeats the name, so that a client tries three times:\n  ${local.client_entries}\n"] :
+    module.objects.dns != null ? ["Give your applications this connect string:\n  ${local.client_entries}\n"] : [],
+    try(length(module.objects.alarms.emails), 0) > 0 ? ["Confirm AWS's first mail, or no alarm reaches you.\n"] : [],
+  ))
 }
 
 output "zone_id" {

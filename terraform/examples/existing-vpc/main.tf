@@ -1,6 +1,6 @@
 # An ensemble in existing subnets, for the clients of one security group, with some settings and with alarms by mail.
 #
-#   echo 'session_manager = true' >> image.pkrvars.hcl && make ami    # in the checkout's folder
+#   make ami ARGS="-var session_manager=true"    # in the checkout's folder
 #   terraform apply -var image_id=ami-0123456789abcdef0 -var vpc_id=vpc-0123456789abcdef0 -var 'subnet_tags={Tier="private"}' -var mail=ops@example.com
 
 terraform {
@@ -9,7 +9,7 @@ terraform {
   required_providers {
     aws = {
       source  = "hashicorp/aws"
-      version = "~> 6.17"
+      version = "~> 6.40"
     }
   }
 }
@@ -106,12 +106,12 @@ module "zookeeper" {
 }
 
 output "connect_string" {
-  description = "What clients connect to."
+  description = "One name and port, for a tool that takes only one."
   value       = module.zookeeper.connect_string
 }
 
 output "java_connect_string" {
-  description = "What Java clients connect to."
+  description = "The connect string for applications."
   value       = module.zookeeper.java_connect_string
 }
 
@@ -121,8 +121,9 @@ output "bucket" {
 }
 
 output "policies" {
-  description = "IAM policies for those who type `zkboot COMMAND --cluster`."
+  description = "IAM policies for those who type `zkboot COMMAND --cluster`: `terraform output policies` prints them."
   value       = module.zookeeper.policies
+  sensitive   = true # no secret, but long
 }
 
 output "settings" {
@@ -133,4 +134,9 @@ output "settings" {
 output "commands" {
   description = "Commands to copy."
   value       = module.zookeeper.commands
+}
+
+output "what_next" {
+  description = "What to type after the apply."
+  value       = module.zookeeper.what_next
 }

@@ -1,7 +1,7 @@
 # An ensemble in its own network, without internet access. The instances reach AWS's APIs through VPC endpoints.
 # Six of these endpoints have an interface in each of three zones. AWS bills these 18 interfaces by the hour.
 #
-#   echo 'session_manager = true' >> image.pkrvars.hcl && make ami    # in the checkout's folder
+#   make ami ARGS="-var session_manager=true"    # in the checkout's folder
 #   terraform init && terraform apply -var image_id=ami-0123456789abcdef0 -var mail=ops@example.com
 
 terraform {
@@ -10,7 +10,7 @@ terraform {
   required_providers {
     aws = {
       source  = "hashicorp/aws"
-      version = "~> 6.17"
+      version = "~> 6.40"
     }
   }
 }
@@ -145,12 +145,12 @@ module "zookeeper" {
 }
 
 output "connect_string" {
-  description = "What clients connect to."
+  description = "One name and port, for a tool that takes only one."
   value       = module.zookeeper.connect_string
 }
 
 output "java_connect_string" {
-  description = "What Java clients connect to."
+  description = "The connect string for applications."
   value       = module.zookeeper.java_connect_string
 }
 
@@ -160,8 +160,9 @@ output "bucket" {
 }
 
 output "policies" {
-  description = "IAM policies for those who type `zkboot COMMAND --cluster`."
+  description = "IAM policies for those who type `zkboot COMMAND --cluster`: `terraform output policies` prints them."
   value       = module.zookeeper.policies
+  sensitive   = true # no secret, but long
 }
 
 output "settings" {
@@ -172,4 +173,9 @@ output "settings" {
 output "commands" {
   description = "Commands to copy."
   value       = module.zookeeper.commands
+}
+
+output "what_next" {
+  description = "What to type after the apply."
+  value       = module.zookeeper.what_next
 }
