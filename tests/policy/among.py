@@ -187,7 +187,7 @@ def only_the_leader_changes_others(f: Facts, d: Decision) -> bool:
 
 @invariant(Action.RECONFIGURE)
 def a_serving_voter_steps_back_only_when_all_serve(f: Facts, d: Decision) -> bool:
-    """A voter becomes an observer only if there are more voters than the target.
+    """A voter becomes an observer only if there are more voters than the target, or if it is silent and terminating.
 
     A serving voter does so only if every voter serves, and the leader never does.
     """
@@ -197,7 +197,7 @@ def a_serving_voter_steps_back_only_when_all_serve(f: Facts, d: Decision) -> boo
     if not back:
         return True
     all_serve = f.serving_voters == len(voters)
-    above = len(voters) > f.target
+    above = len(voters) > f.target or all(f.server_going(s) and s.id not in f.quorum.serving for s in back)
     return above and all(s.id != f.quorum.leader and (all_serve or s.id not in f.quorum.serving) for s in back)
 
 

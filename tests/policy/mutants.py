@@ -36,9 +36,10 @@ from tests.policy.space import (
     piece,
 )
 from zkboot import policy
-from zkboot.model import Action, Backup, Decision, DiskState, Holds, Mode, Observation, Record, Unknown
+from zkboot.model import Action, Backup, Decision, DiskState, Holds, Mode, Observation, Record, Server, Unknown
 from zkboot.policy import decide, health, majority_lost, member, no_quorum, terminating
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.leader import are_a_burden
 from zkboot.policy.shared import not_adopted, say
 from zkboot.policy.table import BY_NUMBER, ROWS, Row
 from zkboot.policy.terms import ADOPTED, TOO_FEW, absent
@@ -310,6 +311,10 @@ def restored_at_any_age(w: ClusterView) -> bool:
     return majority_lost.backup_is_ahead(w) and isinstance(backup, Backup) and backup.age is not None
 
 
+def only_if_terminated(w: ClusterView, silent: tuple[Server, ...]) -> bool:
+    return silent == w.terminated_voters and are_a_burden(w, silent)
+
+
 def joiner_with_a_whole_disk(w: ClusterView) -> bool:
     running = w.seen.server.running and w.claimed_id is not None and w.of_generation
     return running and w.seen.disk.state is not DiskState.DAMAGED
@@ -405,6 +410,7 @@ HAND_MADE: tuple[Mutant, ...] = (
     ),
     helper("a server with a damaged disk counts as healthy", "serves_from_memory", member.serving_member),
     helper("created with one voter", "count_created", created_with_one),
+    helper("a silent voter keeps its vote until it is terminated", "are_a_burden", only_if_terminated),
     helper("any voter may become a spare", "demotable", any_voter_steps_back),
     helper("a former single voter sets a pending configuration aside too early", "may_have_committed", nothing),
     helper("a joining server's disk is checked while data is copied to it", "runs_as_joiner", joiner_with_a_whole_disk),

@@ -203,6 +203,17 @@ def the_leader_mends_what_it_can(f: Facts, d: Decision) -> bool:
     return d.action is Action.RECONFIGURE if must else True
 
 
+@invariant(Action.HEALTHY)
+def a_voter_that_was_given_up_does_not_weaken_the_ensemble(f: Facts, d: Decision) -> bool:
+    """A leader is healthy only if no more voters could fail without the votes of silent, terminating members."""
+    if not leads_in_peace(f):
+        return True
+    assert f.quorum is not None
+    voters = f.quorum.configuration.voters
+    kept = [v for v in voters if v.id in f.quorum.serving or not f.server_going(v)]
+    return tolerance(f.serving_voters, len(kept)) == tolerance(f.serving_voters, len(voters))
+
+
 @invariant(Action.RECONFIGURE)
 def a_reconfiguration_changes_something(f: Facts, d: Decision) -> bool:
     """Every reconfiguration changes the configuration."""

@@ -115,6 +115,7 @@ def test_a_zone_is_lost_and_a_successor_is_let_in(region: Region) -> None:
         with region.lose_zone("c") as disrupted:
             (successor,) = zk.wait_until(new, "a successor is launched in another zone")
             zk.wait_until(lambda: region.lifecycle(successor) == "InService", "it is let in")
+            zk.wait_until(lambda: len(zk.voters()) == 3, "the voter in the lost zone has no vote")
             ledger.wait_writing()
             assert disrupted.met
         assert successor.address in {voter.address for voter in zk.voters()}

@@ -72,6 +72,25 @@ def test_a_member_does_not_leave_the_ensemble_to_a_stuck_one(directed: Director,
     assert "stays until" in nodes[1].said and "0 more may fail" in nodes[2].said and nodes[2].files.notes["mute"] == 1
 
 
+@pytest.mark.parametrize("size", [3, 5])
+def test_a_minority_may_fail_again_after_hosts_that_ec2_cannot_terminate_are_replaced(directed: Director, size: int) -> None:
+    sim, nodes = directed.sim, leader_last(directed.grow(size), directed)
+    for node in nodes[: size // 2]:
+        sim.power_off(node)
+        node.machine.lifecycle = "Terminating:Wait"
+    sim.fleet.frozen = False
+    directed.wait(lambda: sum(m.lifecycle == "InService" for m in sim.fleet.in_group()) == size, "their replacements")
+    directed.run(20)
+    for node in nodes[-(size // 2) :]:
+        sim.power_off(node)
+    directed.run(20)
+    assert sim.leader() is not None
+    for node in nodes:
+        sim.boot(node)
+    directed.ends_well()
+    assert directed.record().generation == 1
+
+
 @pytest.mark.parametrize("fault", ["stuck", "off"])
 def test_the_leader_watches_an_observer_that_does_not_serve(directed: Director, nodes: list[Node], fault: str) -> None:
     leader, spare = nodes[2], directed.another(4)

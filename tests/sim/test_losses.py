@@ -83,6 +83,15 @@ def test_nothing_is_lost_if_the_ends_of_a_majority_are_known(
     assert ends_whole(directed) == whole
 
 
+def test_two_survivors_of_four_voters_have_every_write(directed: Director) -> None:
+    nodes = directed.grow(3)
+    directed.another(5)
+    directed.wait(lambda: (leader := directed.sim.leader()) and len(leader.committed.voters) == 4, "four voters")
+    directed.run(5)
+    directed.terminate(*nodes[:2])
+    assert ends_whole(directed)
+
+
 def test_nothing_is_lost_although_aws_does_not_answer_at_first(directed: Director) -> None:
     nodes = directed.grow(3)
     directed.back_up()

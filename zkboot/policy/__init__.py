@@ -58,30 +58,42 @@ def decide(seen: Observation, rows: tuple[Row, ...] | None = None) -> Decision:
 
 def conditions(w: ClusterView) -> tuple[str, ...]:
     """The conditions whose duration matters later: those that hold now, and earlier ones whose state is unknown now."""
-    held = [name for name in w.seen.condition_ages if name not in (STUCK, DIFFERS, UNWELL)]
+    if isinstance(w.seen.quorum, Unknown):
+        judged = (STUCK, DIFFERS, UNWELL, NO_QUORUM, SILENT, UNSEEN)
+        earlier = (name for name in w.seen.condition_ages if name not in judged and not name.startswith(TOO_FEW))
+        return (*_of_this_node(w), *earlier)
+    return (*_of_this_node(w), *(_beside_a_quorum(w) if w.quorum else _without_a_quorum(w)), *_not_listed(w))
+
+
+def _of_this_node(w: ClusterView) -> list[str]:
     found = [SILENT] if w.seen.server.running and not w.serves else []
     found += health.ailments(w)
     found += [LEFT] if w.seen.limits.named and terminating.has_left(w) else []
-    found += [UNSEEN] if w.quorum is None else []
-    if isinstance(w.seen.quorum, Unknown):
-        return (*found, *(name for name in held if name not in (NO_QUORUM, SILENT, UNSEEN) and not name.startswith(TOO_FEW)))
-    if w.quorum is None:
-        readable = not isinstance(w.seen.reports, Unknown) and w.group is not None
-        found += [NO_QUORUM]
-        if w.record is not None and readable:
-            found += [too_few_at(w.record.revision)] if w.too_few else []
-        else:
-            found += [name for name in held if name.startswith(TOO_FEW)]
-    elif joining.waits_alone(w):
-        found += [ALONE]
-    elif canary.is_compared(w) and not canary.shortcoming(w.seen.comparison):
-        found += [AS_GOOD]
+    return found + ([UNSEEN] if w.quorum is None else [])
+
+
+def _beside_a_quorum(w: ClusterView) -> list[str]:
+    if joining.waits_alone(w):
+        return [ALONE]
+    return [AS_GOOD] if canary.is_compared(w) and not canary.shortcoming(w.seen.comparison) else []
+
+
+def _without_a_quorum(w: ClusterView) -> list[str]:
+    if w.record is None or w.group is None or isinstance(w.seen.reports, Unknown):
+        return [NO_QUORUM, *_as_before(w, TOO_FEW)]
+    return [NO_QUORUM, too_few_at(w.record.revision)] if w.too_few else [NO_QUORUM]
+
+
+def _not_listed(w: ClusterView) -> list[str]:
+    """One that EC2 still lists as terminated counts too: it forgets such an instance later, and then nothing must begin anew."""
     if w.record is None or w.group is None or not w.group.lists_me:
-        return (*found, *(name for name in held if name.startswith(absent(""))))
-    # One that EC2 still lists as terminated counts too: it forgets such an instance later, and then nothing must begin anew.
+        return _as_before(w, absent(""))
     listed = w.group.instances
     unnamed = w.voters if w.quorum is None else unclaimed(w.record, w.quorum.configuration)
     holders = {c.instance_id for c in w.record.members.values()} | {h for s in unnamed if (h := w.instance_of(s)) is not None}
     holders |= {w.record.seed} - {""}  # it may have ended before it held an id
-    gone = (i for i in sorted(holders) if i not in listed or listed[i].state == "terminated")
-    return (*found, *(absent(i) for i in gone))
+    return [absent(i) for i in sorted(holders) if i not in listed or listed[i].state == "terminated"]
+
+
+def _as_before(w: ClusterView, beginning: str) -> list[str]:
+    return [name for name in w.seen.condition_ages if name.startswith(beginning)]

@@ -16,7 +16,7 @@ def why_it_stays(w: ClusterView) -> str:
 
 
 def next_change(w: ClusterView) -> Decision:
-    """The leader's change for this turn: the first one that applies. Terminating instances are left out."""
+    """The leader's change for this turn: the first one that applies. A terminating member that serves leaves by itself."""
     assert w.quorum is not None and w.own_server is not None
     configuration = w.quorum.configuration
     voters, terminated, serving = configuration.voters, w.terminated_voters, len(w.voters_serving)
@@ -27,9 +27,14 @@ def next_change(w: ClusterView) -> Decision:
     if terminated and w.spares:
         text = f"spare {w.name(w.spares[0])} becomes a voter in place of the terminated {w.name(terminated[0])}"
         return change(as_voters(w.spares[:1]), terminated[:1], text)
-    left = len(voters) - len(terminated)
-    if terminated and left and (tolerance(serving, left) > tolerance(serving, len(voters)) or len(voters) > w.target):
+    if are_a_burden(w, terminated):
         return change((), terminated, f"terminated voters are removed: {w.names(terminated)}")
+    given_up = tuple(v for v in voters if v in terminated or (w.leaving(v) and v.id not in w.quorum.serving))
+    if are_a_burden(w, given_up):
+        # EC2 cannot call an instance terminated while its zone is lost. As an observer it can still come back, and leave.
+        silent = next(v for v in given_up if v not in terminated)
+        text = f"{w.name(silent)} loses its vote: it does not serve, and Auto Scaling is terminating its instance"
+        return change((silent._replace(role=Role.OBSERVER),), (), text)
     staying = [v for v in voters if not w.leaving(v) and not w.never_votes(v)]
     if len(staying) < w.target and w.spares:
         # ZooKeeper requires that a majority of the new voters has all data, and it does not count observers.
@@ -55,6 +60,14 @@ def next_change(w: ClusterView) -> Decision:
     tail = (f"; not serving: {w.names(missing)}" if missing else "") + why_it_stays(w) + about_others(w)
     ids = ", ".join(str(v.id) for v in voters)
     return say(Action.HEALTHY, f"healthy: server {w.own_server.id} leads, voters {ids}; {left_over} more may fail{tail}")
+
+
+def are_a_burden(w: ClusterView, silent: tuple[Server, ...]) -> bool:
+    """Whether more voters could fail without these, or there are more voters than the target."""
+    assert w.quorum is not None
+    voters, serving = len(w.quorum.configuration.voters), len(w.voters_serving)
+    stronger = tolerance(serving, voters - len(silent)) > tolerance(serving, voters)
+    return 0 < len(silent) < voters and (stronger or voters > w.target)
 
 
 def demotable(w: ClusterView) -> Server | None:

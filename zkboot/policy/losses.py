@@ -1,8 +1,9 @@
 """Whether a new generation lacks writes that clients have seen.
 
-A write is acknowledged only when a majority of the voters has logged it. So if the final data of a majority is known, the newest
-of it has every acknowledged write: ZooKeeper's own election rests on the same. A voter's data is final if its server cannot take
-part in a quorum any more. That is so for a survivor of a lost majority, and for a terminated member that left a last report.
+A write is acknowledged only when a majority of the voters has logged it. So if the final data of at least half of the voters is
+known, it includes a member of that majority, and the newest of it has every acknowledged write. ZooKeeper's own election rests on
+the same. A voter's data is final if its server cannot take part in a quorum any more. That is so for a survivor of a lost
+majority, and for a terminated member that left a last report.
 
 A last report is a promise to stay stopped. A member that boots again must replace the report before it starts its server.
 
@@ -13,7 +14,7 @@ earlier generations have lost stays in the record.
 from zkboot.model import Backup, Configuration, DiskState, Holds, Loss, Record, Server, State
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.conflicts import conflict
-from zkboot.policy.ranking import Rank, wins
+from zkboot.policy.ranking import Rank, has_every_write, with_proposals
 from zkboot.policy.terms import rank
 from zkboot.text import instant
 
@@ -76,18 +77,17 @@ def final(w: ClusterView, voter: Server) -> Rank | None:
 
 
 def electorates(w: ClusterView) -> list[Configuration]:
-    """The newest committed configuration and each later proposal: a majority of any of them may have acknowledged a write."""
+    """The configurations whose voters may have acknowledged a write."""
     if w.record is None or not has_begun(w.record) or w.newest is None:
         return []
-    return [w.newest, *(d.pending for d in w.contents.values() if d.pending and d.pending.version > w.newest.version)]
+    return with_proposals(w.newest, w.contents.values())
 
 
 def has_all(w: ClusterView, held: Rank) -> bool:
-    """Whether data that is so new is proved to have every acknowledged write: it would win an election."""
+    """Whether data that is so new is proved to have every acknowledged write."""
     if (end := proved_end(w.record)) is not None:
         return held[1] >= end
-    found = [configuration.voters for configuration in electorates(w)]
-    return bool(found) and all(wins(held, filter(None, (final(w, v) for v in voters)), len(voters)) for voters in found)
+    return has_every_write(held, electorates(w), lambda voter: final(w, voter))
 
 
 def loses_nothing(w: ClusterView, backup: Backup) -> bool:

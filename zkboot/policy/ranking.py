@@ -1,9 +1,9 @@
 """Which data is the newest, and whether it has every acknowledged write. Nodes and the operator's machine both ask here. Pure."""
 
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 from typing import NamedTuple
 
-from zkboot.model import Archive, Configuration, Identity, Record, Report
+from zkboot.model import Archive, Configuration, Data, Identity, Record, Report, Server
 from zkboot.policy.terms import majority, rank
 
 Rank = tuple[int, int]  # epoch and zxid: the higher, the newer
@@ -47,24 +47,28 @@ def newest_first(found: Iterable[Candidate], record: Record | None, observers: C
 
 
 def wins(held: Rank, known: Iterable[Rank], voters: int) -> bool:
-    """Whether data that is so new would win an election among so many voters. `known` is the final data of some of them."""
-    return sum(held >= theirs and held[1] >= theirs[1] for theirs in known) >= majority(voters)
+    """Whether no majority of so many voters can have had newer data. `known` is the final data of some of them.
+
+    Those that have no newer data must be in every majority: two of three voters, and also two of four.
+    """
+    return sum(held >= theirs and held[1] >= theirs[1] for theirs in known) > voters - majority(voters)
+
+
+def with_proposals(newest: Configuration, disks: Iterable[Data]) -> list[Configuration]:
+    """The newest committed configuration and each later proposal: a majority of any of them may have acknowledged a write."""
+    return [newest, *(data.pending for data in disks if data.pending and data.pending.version > newest.version)]
+
+
+def has_every_write(held: Rank, electorates: Sequence[Configuration], final: Callable[[Server], Rank | None]) -> bool:
+    """The proof that nothing is lost; `losses` says why it holds. `final` ranks the final data of a voter, if known."""
+    return bool(electorates) and all(wins(held, filter(None, map(final, c.voters)), len(c.voters)) for c in electorates)
 
 
 def proved(reports: Sequence[Report]) -> list[int]:
-    """The ends of logs that these last reports prove to have every acknowledged write, newest first. `losses` says why.
-
-    Each would win an election among the voters of the newest configuration, and of each later proposal.
-    """
-    final = {(report.server_id, report.address): report.data for report in reports if report.data and report.data.committed}
-    committed = [data.committed for data in final.values() if data.committed]
-    if not committed:
-        return []
-    newest = max(committed, key=lambda configuration: configuration.version)
-    electorates = [newest, *(data.pending for data in final.values() if data.pending and data.pending.version > newest.version)]
-
-    def known(among: Configuration) -> list[Rank]:
-        return [rank(data) for voter in among.voters if (data := final.get((voter.id, voter.address)))]
-
-    ranks = sorted(set(map(rank, final.values())), reverse=True)
-    return [end[1] for end in ranks if all(wins(end, known(among), len(among.voters)) for among in electorates)]
+    """The ends of logs that these last reports prove to have every acknowledged write, newest first."""
+    disks = {(report.server_id, report.address): report.data for report in reports if report.data and report.data.committed}
+    newest = max((data.committed for data in disks.values() if data.committed), key=lambda c: c.version, default=None)
+    electorates = with_proposals(newest, disks.values()) if newest else []
+    final = {server: rank(data) for server, data in disks.items()}
+    ends = sorted(set(final.values()), reverse=True)
+    return [end[1] for end in ends if has_every_write(end, electorates, lambda voter: final.get((voter.id, voter.address)))]
