@@ -102,12 +102,12 @@ def follow(store: Store, cluster: str, memory: str) -> tuple[Accepted, str]:
     """What a member accepts now, and an addition to its turn's sentence. Raises UnknownFact if that is unknown.
 
     It also mends the list and the ledger from each other. The file `memory` has what this member saw last, so that it reads the
-    ledger only after a change. Raises OSError.
+    ledger only after a change, and only its new pages. Raises OSError.
     """
     last, stored = _remembered(memory), _stored(store, cluster)
     if stored is not None and stored.etag == last.etag:
         return stored, ""
-    known = ledger.read(store, cluster)
+    known = _ledger(store, cluster, last, stored)
     words = known.words.union(last.words)
     accepted = _rebuilt(store, cluster, words) if stored is None else stored.without_revoked(words)
     words, said, etag = words | accepted.words, _changes(last.marks, accepted.marks), accepted.etag
@@ -122,7 +122,7 @@ def follow(store: Store, cluster: str, memory: str) -> tuple[Accepted, str]:
         etag, said = "", f"{said}; could not copy the list of client certificates: {error}"
     if words or etag:
         files.make_folder(os.path.dirname(memory))
-        files.write(memory, json.dumps(_Seen(etag, sorted(words), accepted.marks)._asdict()))
+        files.write(memory, json.dumps(_Seen(etag, sorted(words), accepted.marks, known.pages, known.last)._asdict()))
     return accepted, said
 
 
@@ -130,6 +130,21 @@ class _Seen(NamedTuple):
     etag: str = ""  # of a list that agrees with the ledger
     words: Collection[str] = ()
     marks: Mapping[str, str] = {SHARED: SHARED}
+    pages: int = 0  # of the ledger
+    last_page: str = ""
+
+
+def _ledger(store: Store, cluster: str, last: _Seen, stored: Accepted | None) -> ledger.Ledger:
+    """The new pages are enough if the ledger had all words at the last look, and they explain each change of the list.
+
+    Otherwise a page may be lost, or written in the place of a lost one. Then all are read, so that the ledger can be mended.
+    """
+    if stored is not None and last.etag and last.pages:
+        known = ledger.read(store, cluster, ledger.Ledger(frozenset(last.words), last.pages, last.last_page))
+        revoked = {REVOKED + mark for _, mark in last.marks.items() - stored.marks.items()}
+        if stored.words | revoked <= known.words:
+            return known
+    return ledger.read(store, cluster)
 
 
 def _remembered(memory: str) -> _Seen:

@@ -18,14 +18,19 @@ PAGE = 4096  # characters in a parameter
 class Ledger(NamedTuple):
     words: frozenset[str] = frozenset()
     pages: int = 0
+    last: str = ""  # the text of the last page
 
 
-def read(store: Store, cluster: str) -> Ledger:
-    """Raises UnknownFact."""
-    pages: list[str] = []
-    while (page := store.secret(_parameter(cluster, len(pages) + 1))) is not None:
-        pages.append(page)
-    return Ledger(frozenset(" ".join(pages).split()), len(pages))
+UNREAD = Ledger()
+
+
+def read(store: Store, cluster: str, known: Ledger = UNREAD) -> Ledger:
+    """Read on after the `known` pages. If the last of them has changed, all are read: the ledger was lost. Raises UnknownFact."""
+    if known.pages and store.secret(_parameter(cluster, known.pages)) != known.last:
+        known = UNREAD
+    while (page := store.secret(_parameter(cluster, known.pages + 1))) is not None:
+        known = Ledger(known.words.union(page.split()), known.pages + 1, page)
+    return known
 
 
 def add(store: Store, cluster: str, known: Ledger, words: Iterable[str]) -> None:

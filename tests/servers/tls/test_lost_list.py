@@ -125,6 +125,28 @@ def test_an_older_list_brings_no_revoked_certificate_back(zk: Cluster) -> None:
     assert trusted(zk.first) == ONLY_KAFKA and zk.in_bucket() == (["kafka"], False)
 
 
+def test_a_member_reads_only_the_new_pages(zk: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    zk.first.tls.prepare(None)
+    zk.revoke("kafka")
+    asked, secret = [], zk.store.secret
+    monkeypatch.setattr(zk.store, "secret", lambda name: asked.append(name) or secret(name))
+    assert zk.first.tls.prepare(None) == "; client certificates revoked: kafka"
+    assert [name.rpartition(".")[2] for name in asked if "ledger" in name] == ["4", "5", "6"]
+
+
+@pytest.mark.parametrize("lost", [(1, 2, 3, 4), (3,), (4,)])
+def test_a_revocation_in_the_place_of_lost_pages_is_seen_and_they_are_mended(zk: Cluster, lost: tuple[int, ...]) -> None:
+    zk.first.tls.prepare(None)
+    older, words = clients.read(zk.store, zk.name)._replace(etag=""), ledger.read(zk.store, zk.name).words
+    zk.region.client("ssm").delete_parameters(Names=[f"/zkboot/{zk.name}/clients/ledger.{page}" for page in lost])
+    zk.revoke("kafka")
+    zk.first.tls.prepare(None)
+    zk.lose_list()
+    clients.write(zk.store, zk.name, older)
+    zk.first.tls.prepare(None)
+    assert trusted(zk.first) == ["members"] and words < ledger.read(zk.store, zk.name).words
+
+
 def test_issue_keeps_a_certificate_unless_it_was_revoked(zk: Cluster) -> None:
     file = zk.issue("kafka")
     zk.lose_list()
@@ -168,4 +190,4 @@ def test_two_writers_of_the_ledger_lose_no_word() -> None:
     many = {f"a-long-name-of-an-application-{number}" for number in range(200)}
     for words in (many, {"kafka"}):
         ledger.add(ssm, "orders", ledger.Ledger(), words)
-    assert ledger.read(ssm, "orders") == (many | {"kafka"}, 3) and max(map(len, ssm.held.values())) <= 4096
+    assert ledger.read(ssm, "orders")[:2] == (many | {"kafka"}, 3) and max(map(len, ssm.held.values())) <= 4096
