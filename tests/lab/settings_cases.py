@@ -61,6 +61,7 @@ WRONG: Mapping[str, tuple[Any, str]] = {
     "zookeeper.jvm_flags": (["-Xmx1g"], "must be options that begin with - (the heap is zookeeper.heap), not "),
     "zookeeper.shared_archive": ("zookeeper.jsa", 'must be "" or an absolute path without .. or a slash at its end, not '),
     "zookeeper.tls": ("yes", 'must be "off", "on" or "required", not "yes"'),
+    "zookeeper.sasl": ("required", 'must be "on" or "off", not "required"'),
     "zookeeper.tls_names": (["two words"], "must be a host name or an IP address, not "),
     "zookeeper.extra": ({"dataDir": "/data"}, "zkboot writes dataDir itself: set node.data_dir instead"),
     "timing.recover_interval": ("minutely", 'must be a number, not "minutely"'),

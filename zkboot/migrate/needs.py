@@ -5,12 +5,11 @@ from typing import NamedTuple
 
 from zkboot.backup.sequence import extended_types
 from zkboot.settings.keys import Settings, Zookeeper
+from zkboot.settings.sasl_properties import JAAS, SASL
 from zkboot.settings.sizing import MIB
 from zkboot.zookeeper import zoo_cfg
 from zkboot.zookeeper.znodes import Znode
 
-SASL = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
-JAAS = "java.security.auth.login.config"
 BUILT_IN = ("world", "digest", "ip")  # schemes of ACLs that every server knows
 REQUEST = 20  # bytes of a setData request beside its path and data
 
@@ -40,10 +39,10 @@ def of(tree: Iterable[tuple[str, Znode]], settings: Settings) -> Needs:
             f"{largest[1]!r} is too large to be written again: set zookeeper.jute_maxbuffer to the old servers' jute.maxbuffer,"
             f" or to {(largest[0] // MIB + 1) * MIB}"
         )
-    if (path := schemes.pop("sasl", "")) and not (JAAS in own and SASL in own.values()):
+    if (path := schemes.pop("sasl", "")) and settings.zookeeper.sasl != "on" and not (JAAS in own and SASL in own.values()):
         found.settings.append(
-            f'ACLs, such as that of {path!r}, need SASL: set "authProvider.sasl" = "{SASL}" in zookeeper.extra, and'
-            f' "-D{JAAS}=FILE" in zookeeper.jvm_flags. Passwords also need zookeeper.extra.fips-mode = false'
+            f'ACLs, such as that of {path!r}, need SASL: set zookeeper.sasl = "on", and put the passwords into the SSM parameter'
+            f' /zkboot/{settings.cluster}/sasl. For Kerberos, add "-D{JAAS}=FILE" to zookeeper.jvm_flags in their place'
         )
     for scheme, path in schemes.items():
         needed = "certificates with the old subjects" if scheme == "x509" else "the old servers' authProvider in zookeeper.extra"

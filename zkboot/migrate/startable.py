@@ -12,8 +12,9 @@ from pathlib import Path
 from zkboot.errors import SettingsError
 from zkboot.migrate import former_server
 from zkboot.migrate.former_settings import HIDDEN
-from zkboot.migrate.needs import JAAS, SASL, java_properties
+from zkboot.migrate.needs import java_properties
 from zkboot.settings.keys import Node, Settings
+from zkboot.settings.sasl_properties import JAAS, SASL
 from zkboot.zookeeper import jvm, service
 
 OLDEST = (3, 9, 5)  # of ZooKeeper, for a server that zkboot starts

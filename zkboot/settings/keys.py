@@ -142,6 +142,14 @@ class Zookeeper(NamedTuple):
         tuple[str, ...], Rule("more DNS names that clients call this node by, for its certificate", form=HOST)
     ] = ()
     extra: Annotated[Mapping[str, Passed], Rule("other keys of zoo.cfg, written there unchanged")] = {}
+    sasl: Annotated[
+        str,
+        Rule(
+            "on: clients can log in by SASL, with the passwords in the SSM parameter /zkboot/<cluster>/sasl;"
+            ' with tls = "required", they then need a certificate or such a login',
+            form=SWITCH,
+        ),
+    ] = "off"
 
 
 class Backup(NamedTuple):

@@ -77,7 +77,9 @@ IN_SERVER_LINES: Mapping[str, Refusal] = {
     "weight.*": Refusal("each voter must have exactly one vote; remove it"),
 }
 
-LOGIN = "zkboot reads the configuration without a login, so it would not see the quorum; remove it, and protect znodes with ACLs"
+LOGIN = (
+    'zkboot would not see the quorum; remove it. To require a login, set zookeeper.tls = "required", and for SASL zookeeper.sasl'
+)
 DIGESTS = "zkboot logs in with its own digest to change the members, and this login would fail; remove it"
 TEST = "it is only for ZooKeeper's own tests, and breaks the order of transactions; remove it"
 GAP = "an observer would write no log. If it became a voter, its log would have a gap that ZooKeeper does not notice; remove it"

@@ -15,14 +15,16 @@ X509 = "org.apache.zookeeper.server.auth.X509AuthenticationProvider"
 NETTY = "org.apache.zookeeper.server.NettyServerCnxnFactory"
 
 
-def lines(level: Level, folder: str, required: bool) -> Mapping[str, str]:
+def lines(level: Level, folder: str, required: bool, sasl: bool = False) -> Mapping[str, str]:
     """The lines for a server with this TLS level. `folder` has its certificate files.
 
-    If `required` is true, the server refuses clients without a certificate.
+    If `required` is true, the server refuses clients without a certificate; with `sasl`, only those that have no SASL login
+    either. The scheme `digest` must never count as a login: it accepts any password.
     """
     if level is Level.PLAIN:
         return {}
     own, members, everybody = f"{folder}/node.pem", f"{folder}/members.pem", f"{folder}/everybody.pem"
+    schemes = "x509,sasl" if sasl else "x509"
     return {
         "sslQuorum": _truth(level >= Level.SPEAKS),
         "portUnification": _truth(level < Level.ALONE),
@@ -41,7 +43,7 @@ def lines(level: Level, folder: str, required: bool) -> Mapping[str, str]:
         "ssl.clientAuth": "want",
         "ssl.enabledProtocols": "TLSv1.3,TLSv1.2",
         **_stores("ssl", own, everybody),
-        **({"enforce.auth.enabled": "true", "enforce.auth.schemes": "x509"} if required and level is Level.ALONE else {}),
+        **({"enforce.auth.enabled": "true", "enforce.auth.schemes": schemes} if required and level is Level.ALONE else {}),
     }
 
 

@@ -1,4 +1,5 @@
 """Manages TLS on this node: makes and renews its certificate, stores its server's level, and lets zkboot itself connect.
+It also fetches the clients' SASL passwords, at the same moments.
 
 The CAs' keys are only in the memory of this process, and only while it signs a certificate. They are never on the disk.
 """
@@ -13,7 +14,9 @@ from zkboot.errors import Stale, UnknownFact
 from zkboot.model import Level
 from zkboot.policy.names import names_of
 from zkboot.record import store as records
+from zkboot.settings.sasl_properties import jaas_file
 from zkboot.steps import step
+from zkboot.tls import sasl
 from zkboot.tls.levels import for_new_member, speaks
 from zkboot.tls.wish import of_newcomer
 from zkboot.world import Clock, Metadata, Store, Tls
@@ -51,6 +54,13 @@ class NodeTls(Tls):
         return held.level if held and held.level else Level.PLAIN
 
     def prepare(self, level: Level | None) -> str:
+        said = self._prepare_certificate(level)
+        if path := jaas_file(self._settings):
+            with files.unknown_on_error():
+                said += sasl.follow(self._store, self._settings.cluster, path)
+        return said
+
+    def _prepare_certificate(self, level: Level | None) -> str:
         with files.unknown_on_error():
             held = tls_folder.read(self._conf_dir)
             if level is None:

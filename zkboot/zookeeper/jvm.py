@@ -10,6 +10,7 @@ from zkboot import files
 from zkboot.errors import SettingsError
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
+from zkboot.settings.sasl_properties import JAAS, jaas_file
 from zkboot.zookeeper import configuration, own_load, tls_folder
 
 MAIN = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
@@ -43,6 +44,9 @@ def arguments(settings: Settings, memory: int, logback: str = "") -> list[str]:
         *([f"-XX:SharedArchiveFile={zookeeper.shared_archive}", "-Xshare:auto"] if zookeeper.shared_archive else []),
         *(_diagnostics(sizing.bytes_of(heap)) if node.service == "systemd" else []),
         *(TLS_FLAGS if (held := tls_folder.read(node.conf_dir)) and held.level else ()),
+        "-Dfile.encoding=UTF-8",  # ZooKeeper's digest hashes paths in this charset, which on Java 17 is the locale's
+        # No server starts if this file is missing, and a scratch server has none.
+        *([f"-D{JAAS}={jaas}"] if (jaas := jaas_file(settings)) and files.exists(jaas) else []),
         *zookeeper.jvm_flags,
         f"-Dlogback.configurationFile={logback or own_logback(settings)}",
         f"-Dzkboot.elections={LOG_FOLDER if node.service == 'systemd' else node.run_dir}/elections",  # zkboot-watch.path reads it

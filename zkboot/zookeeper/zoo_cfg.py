@@ -5,7 +5,7 @@ from os.path import realpath
 
 from zkboot import files
 from zkboot.errors import UnknownFact
-from zkboot.settings import metrics_properties, properties, sizing
+from zkboot.settings import metrics_properties, properties, sasl_properties, sizing
 from zkboot.settings.keys import Node, Settings, Zookeeper
 from zkboot.settings.problems import written_as
 from zkboot.zookeeper import configuration, formats
@@ -59,6 +59,7 @@ def render(settings: Settings, init_limit: int, digest: str, dynamic_file: str |
         extra={
             **passed_on(settings.zookeeper),
             **_votes(settings),
+            **_sasl(settings),
             **_tls(settings),
             **metrics_properties.lines(settings.zookeeper.metrics_port),
         },
@@ -175,6 +176,11 @@ def _words(zookeeper: Zookeeper) -> str:
     return ", ".join(dict.fromkeys([*own, *filter(None, given)]))
 
 
+def _sasl(settings: Settings) -> Mapping[str, str]:
+    """The lines of zoo.cfg for SASL, except those that the operator has set."""
+    return {name: value for name, value in sasl_properties.lines(settings).items() if name not in _given(settings.zookeeper)}
+
+
 def _tls(settings: Settings) -> Mapping[str, str]:
     """The lines of zoo.cfg for TLS. Raises OSError."""
     from zkboot.settings import tls_properties
@@ -183,4 +189,5 @@ def _tls(settings: Settings) -> Mapping[str, str]:
     held = tls_folder.read(settings.node.conf_dir)
     if held is None or held.level is None:
         return {}
-    return tls_properties.lines(held.level, tls_folder.place(settings.node.conf_dir), settings.zookeeper.tls == "required")
+    required, sasl = settings.zookeeper.tls == "required", settings.zookeeper.sasl == "on"
+    return tls_properties.lines(held.level, tls_folder.place(settings.node.conf_dir), required, sasl)

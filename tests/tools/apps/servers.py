@@ -69,6 +69,7 @@ class Store(Program):
 
 class Kafka(Store):
     name, title, source, steps = "kafka", "Kafka 3.9, two brokers", "kafka", "[steps](after-lost-writes.md#kafka)"
+    flags: tuple[str, ...] = ()  # of the brokers' JVMs
 
     def start(self) -> None:
         with self.place.operator() as client:  # the session of a broker that was killed lasts a while
@@ -84,7 +85,7 @@ class Kafka(Store):
                 "log.cleaner.enable": "false",
             }
             (self.folder / f"{number}.properties").write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
-            self.java("kafka.Kafka", f"{number}.properties")
+            self.java(*self.flags, "kafka.Kafka", f"{number}.properties")
         brokers = ",".join(f"127.0.0.1:{port}" for port in self.ports[:2])
         self._client = self.java("-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "Client", brokers, asked=True)
 
