@@ -20,12 +20,27 @@
       <pattern>%replace(%d{ISO8601} %m%n){'^\S+ \S+ (?!LOOKING).*\n$', ''}</pattern>
     </encoder>
   </appender>
+  <!--
+    With audit.enable, one line for each write. Clients choose parts of it, so it has an appender of its own: no znode's name can
+    hide a line, and no line break can begin a false one. A refused write is routine, and not the ERROR that ZooKeeper calls it.
+    zkboot's write probe is left out.
+  -->
+  <appender name="audit" class="ch.qos.logback.core.ConsoleAppender">
+    <encoder>
+      <pattern>%replace(%d{ISO8601} [myid:%X{myid}] INFO  [audit] %replace(%m){'\R', ' '}%n){'^.*\toperation=setData\tznode=/zkboot/none\tresult=failure\n', ''}</pattern>
+    </encoder>
+  </appender>
+  <logger name="org.apache.zookeeper.audit.Slf4jAuditLogger" additivity="false">
+    <appender-ref ref="audit"/>
+  </logger>
   <logger name="org.apache.zookeeper.server.quorum.QuorumPeer">
     <appender-ref ref="elections"/>
   </logger>
   <logger name="org.apache.zookeeper.server.quorum.LeaderSessionTracker" level="WARN"/>
   <logger name="org.apache.zookeeper.server.quorum.LearnerSessionTracker" level="WARN"/>
   <logger name="org.apache.zookeeper.server.quorum.UpgradeableSessionTracker" level="WARN"/>
+  <logger name="org.apache.zookeeper.server.auth.SaslServerCallbackHandler" level="WARN"/>
+  <logger name="org.apache.zookeeper.server.auth.X509AuthenticationProvider" level="WARN"/>
   <!-- Each four-letter word is logged at INFO, and zkboot asks each minute. -->
   <logger name="org.apache.zookeeper.server.NIOServerCnxn" level="WARN"/>
   <logger name="org.apache.zookeeper.server.NettyServerCnxn" level="WARN"/>
