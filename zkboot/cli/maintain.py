@@ -67,7 +67,7 @@ def _with_new_password(options: Namespace) -> int:
     "zkboot client issue kafka --cluster orders",
     option("task issue|list|revoke", "what to do", choices=["issue", "list", "revoke"]),
     option("name NAME", "the application; `shared` is the certificate that all clients can share", nargs="?", default=""),
-    option("--ca FILE", "with issue: accept the certificates of this CA, such as your company's, under that name"),
+    option("--ca FILE", "with issue: accept the certificates of this CA, such as your company's; FILE:2 chooses from a bundle"),
     CONFIRM,
     *FROM_ANYWHERE,
 )
@@ -100,7 +100,9 @@ def client(options: Namespace) -> int:
         fetch += " --query Parameter.Value --output text"
         if made.identity == clients.THEIR_OWN:
             speak(f"the certificates of the CA {made.name} are accepted until {made.expires}", **made._asdict())
-            speak(f"each client appends this to its key and certificate: {fetch} >> client.pem")
+            speak(
+                f"each client joins this file with its key and certificate, as docs/security.md says: {fetch} > {made.name}.pem"
+            )
         else:
             speak(f"{made.name} has the identity x509:{made.identity} until {made.expires}", **made._asdict())
             speak(f"fetch its file: (umask 077; {fetch} > client.pem)")

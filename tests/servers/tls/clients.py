@@ -4,6 +4,7 @@ import os
 import re
 import subprocess
 from pathlib import Path
+from textwrap import dedent
 
 from kazoo.exceptions import KazooException
 from kazoo.handlers.threading import KazooTimeoutError
@@ -28,9 +29,9 @@ def fetched(zk: Group, name: str) -> dict[str, object]:
     return {"use_ssl": True, "ca": str(file), "certfile": str(file), "keyfile": str(file)}
 
 
-def gets_in(zk: Group, options: dict[str, object]) -> bool:
+def gets_in(zk: Group, options: dict[str, object], address: str = "") -> bool:
     try:
-        with ensemble.client(zk.living[0].address, 3, **options) as client:
+        with ensemble.client(address or zk.living[0].address, 3, **options) as client:
             return bool(client.exists("/"))
     except (KazooException, KazooTimeoutError):
         return False
@@ -43,13 +44,24 @@ def in_java(zk: Group, options: dict[str, object], *lines: str) -> str:
         flags += [f"ssl.{store}.location={options.get(store) or options['certfile']}"]
         flags += [f"ssl.{store}.password={PASSWORD}"] * (store in options)
     java = ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{zookeeper_home()}/lib/*", *(f"-Dzookeeper.{flag}" for flag in flags)]
-    asked, typed = [*java, "org.apache.zookeeper.ZooKeeperMain", "-server", zk.living[0].address], "\n".join([*lines, "quit\n"])
-    ended = subprocess.run(asked, input=typed, capture_output=True, text=True, timeout=LONG, check=False)
+    asked, said = [*java, "org.apache.zookeeper.ZooKeeperMain", "-server", zk.living[0].address], "\n".join([*lines, "quit\n"])
+    ended = subprocess.run(asked, input=said, capture_output=True, text=True, timeout=LONG, check=False)
     return ended.stdout + ended.stderr
+
+
+def passage(page: str, holding: str) -> str:
+    """The block of the manual that has this text."""
+    blocks = re.findall(r"(?:^    .*\n)+", (Path(__file__).parents[3] / "docs" / page).read_text(), re.MULTILINE)
+    (block,) = (block for block in blocks if holding in block)
+    return dedent(block)
 
 
 def as_in_the_manual(page: str, holding: str, folder: Path) -> None:
     """Run the block of commands that has this text."""
-    blocks = re.findall(r"(?:^    .*\n)+", (Path(__file__).parents[3] / "docs" / page).read_text(), re.MULTILINE)
-    (block,) = (block for block in blocks if holding in block)
-    subprocess.run(["sh", "-ec", block], cwd=folder, env=os.environ | {"STORE_PASSWORD": PASSWORD}, check=True, timeout=LONG)
+    typed(passage(page, holding), folder)
+
+
+def typed(commands: str, folder: Path) -> None:
+    """Run commands without a terminal. Each question gets the password as its answer."""
+    environment, answers = os.environ | {"STORE_PASSWORD": PASSWORD}, f"{PASSWORD}\n".encode() * 3
+    subprocess.run(["sh", "-ec", commands], cwd=folder, env=environment, input=answers, check=True, start_new_session=True)

@@ -1,5 +1,6 @@
 """Clients use certificates of their company's CA, which openssl has made. None passes for one of zkboot's."""
 
+import shutil
 import subprocess
 import time
 from pathlib import Path
@@ -13,21 +14,35 @@ from kazoo.exceptions import NoAuthError
 from kazoo.security import make_acl
 
 from tests.lab import ensemble
+from tests.lab.group import Group
 from tests.lab.laptop import CLUSTER, Agents, account, zkboot
 from tests.lab.region import BUCKET
 from tests.lab.settings import PATIENT, merged
 from tests.lab.story import LONG
 from tests.lab.tls import CONFIRM, done
-from tests.servers.tls.clients import as_in_the_manual, fetched, gets_in, in_java, secret
+from tests.servers.tls.clients import as_in_the_manual, fetched, gets_in, in_java, passage, secret, typed
 from zkboot.errors import UsageError
 from zkboot.tls import authority, company
 
-EC = ("ec", "-pkeyopt", "ec_paramgen_curve:P-256")
+
+def curve(name: str) -> tuple[str, ...]:
+    return "ec", "-pkeyopt", f"ec_paramgen_curve:{name}"
+
+
+EC = curve("P-256")
 CA, CLIENT = ("basicConstraints=critical,CA:TRUE", "keyUsage=keyCertSign"), ("basicConstraints=CA:FALSE",)
 
 
-def made(folder: Path, name: str, subject: str, extensions: tuple[str, ...], by: str = "", key: tuple[str, ...] = EC) -> Path:
-    command = ["openssl", "req", "-x509", "-noenc", "-newkey", *key, "-subj", subject, "-days", "90"]
+def made(
+    folder: Path,
+    name: str,
+    subject: str,
+    extensions: tuple[str, ...],
+    by: str = "",
+    key: tuple[str, ...] = EC,
+    more: tuple[str, ...] = (),
+) -> Path:
+    command = ["openssl", "req", "-x509", "-noenc", "-newkey", *key, "-subj", subject, "-days", "90", "-utf8", *more]
     command += ["-keyout", f"{name}.key", "-out", f"{name}.crt", *(f"-addext={one}" for one in extensions)]
     subprocess.run(command + ["-CA", f"{by}.crt", "-CAkey", f"{by}.key"] * bool(by), cwd=folder, check=True, capture_output=True)
     return folder / f"{name}.crt"
@@ -44,26 +59,117 @@ def respelled(folder: Path, name: str, by: str, kind: _ASN1Type, organization: s
     (folder / f"{name}.crt").write_text(authority.pem_of(builder.sign(key, hashes.SHA256())))  # type: ignore[arg-type]
 
 
-def test_a_file_that_is_not_one_cas_certificate_is_refused(tmp_path: Path) -> None:
+def test_a_ca_by_which_no_client_gets_in_is_refused(tmp_path: Path) -> None:
     ca, now = made(tmp_path, "ca", "/O=Acme/CN=Root", CA), time.time()
-    (tmp_path / "two").write_text(ca.read_text() * 2)
     (tmp_path / "empty").touch()
+    (tmp_path / "cut").write_text(ca.read_text()[:300])
     for path, at, says in (
         (tmp_path / "none", now, "cannot be read: No such file"),
         (tmp_path / "empty", now, "holds no certificate"),
-        (tmp_path / "ca.key", now, "holds no certificate"),
-        (tmp_path / "two", now, "holds 2 certificates"),
+        (tmp_path / "cut", now, "or a damaged one"),
+        (tmp_path / "ca.key", now, "holds no certificate, but a private key"),
         (made(tmp_path, "app", "/CN=app", CLIENT, "ca"), now, "is not that of a CA"),
         (made(tmp_path, "alike", "/O=orders/CN=member", CA), now, "begins with O=orders"),
+        (made(tmp_path, "curve", "/CN=CA", CA, key=curve("brainpoolP384r1")), now, "on the curve brainpoolP384r1"),
+        (made(tmp_path, "short", "/CN=CA", CA, key=("rsa:768",)), now, "768 bits"),
+        (made(tmp_path, "web", "/CN=CA", (*CA, "extendedKeyUsage=serverAuth")), now, "lacks clientAuth"),
         (ca, now + 91 * 86_400, "expired on"),
     ):
         with pytest.raises(UsageError, match=says):
             company.read(str(path), "orders", at)
     found = company.read(str(ca), "orders", now)
     assert company.is_for(company.cross_signed(found, "acme", "orders", now), found)
-    for content in (found.public_bytes(serialization.Encoding.DER), b"\xef\xbb\xbf" + ca.read_bytes().replace(b"\n", b"\r\n")):
-        ca.write_bytes(content)
-        assert company.read(str(ca), "orders", now) == found
+
+
+PKCS_7, KEPT = "openssl crl2pkcs7 -nocrl -certfile ca.crt", "-passout env:STORE_PASSWORD"
+KEYTOOL = "keytool -importcert -noprompt -file ca.crt -keystore given -storepass:env STORE_PASSWORD -storetype"
+
+
+@pytest.mark.filterwarnings("error")
+@pytest.mark.parametrize(
+    ("making", "form"),
+    [
+        ("openssl x509 -in ca.crt -outform DER > given", ""),
+        ("openssl x509 -in ca.crt -text | cat ca.key - ca.crt > given", ""),
+        ("grep -v CERTIFICATE ca.crt > given", ""),
+        (r"sed 's/$/\\n/' ca.crt | tr -d '\n' > given", ""),
+        ("sed 's/$/\\r/' ca.crt | iconv -t UTF-16 > given", ""),
+        (f"{PKCS_7} -outform DER > given", ""),
+        (f"{PKCS_7} | sed s/PKCS7/CERTIFICATE/ > given", ""),
+        ("openssl x509 -in ca.crt -addtrust clientAuth > given", "TRUSTED CERTIFICATE"),
+        (f"openssl pkcs12 -export -legacy -in ca.crt -inkey ca.key {KEPT} > given", "PKCS 12"),
+        pytest.param(f"{KEYTOOL} PKCS12", "PKCS 12", marks=pytest.mark.long),
+        pytest.param(f"{KEYTOOL} JKS", "JKS", marks=pytest.mark.long),
+    ],
+)
+def test_each_form_is_read_or_its_refusal_converts_it(tmp_path: Path, making: str, form: str) -> None:
+    ca, path = made(tmp_path, "ca", "/O=Acme/CN=Root", CA, more=("-set_serial", "0")), tmp_path / "given"
+    typed(making, tmp_path)
+    if form:
+        with pytest.raises(UsageError, match=form) as refused:
+            company.read(str(path), "orders", time.time())
+        typed(refused.value.next_step.removeprefix("convert it: "), tmp_path)
+        path = tmp_path / "ca.pem"
+    assert authority.pem_of(company.read(str(path), "orders", time.time())) == ca.read_text()
+
+
+def test_the_operator_chooses_from_a_bundle(tmp_path: Path) -> None:
+    root, below = made(tmp_path, "root", "/CN=Root", CA), made(tmp_path, "below", "/CN=Services", CA, "root")
+    (both := tmp_path / "both").write_text(root.read_text().rstrip() + below.read_text())
+    for named in (str(both), f"{both}:0", f"{both}:3"):
+        with pytest.raises(UsageError, match=r"both:1  root CA, CN=Root\n.*both:2  intermediate CA, CN=Services"):
+            company.read(named, "orders", time.time())
+    assert authority.pem_of(company.read(f"{both}:2", "orders", time.time())) == below.read_text()
+
+
+def joined(zk: Group, folder: Path, name: str = "acme") -> dict[str, object]:
+    """The options of a client whose app.key and app.crt are joined as the manual says."""
+    (folder / "acme.pem").write_text(secret(zk, f"clients/{name}"))
+    as_in_the_manual("security.md", "storeutl", folder)
+    file = str(shutil.copy(folder / "client.pem", folder / f"{time.time_ns()}.pem"))
+    return {"use_ssl": True, "ca": file, "certfile": file, "keyfile": file}
+
+
+@pytest.mark.long
+def test_kazoo_and_java_get_in_with_what_companies_hand_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    rsa, pss = ("rsa:2048",), ("rsa-pss", "-pkeyopt", "rsa_keygen_bits:2048")
+    cas = {"root": rsa, "p384": curve("P-384"), "p521": curve("P-521"), "pss": pss, "edwards": ("ed25519",)}
+    for name, key in cas.items():
+        made(tmp_path, name, f"/O=Äcme/CN={name}", CA, key=key)
+    for name in ("below", "only"):
+        made(tmp_path, name, f"/O=Acme/CN={name}", CA, "root")
+    convert = passage("security.md", "app.p7b").splitlines()
+    store = f"openssl pkcs12 -export -in own.crt -inkey own.key -certfile below.crt {KEPT}"
+    jks = "keytool -importkeystore -srckeystore own.p12 -destkeystore app.jks -deststoretype JKS"
+    cases = [  # the CA of --ca, the one that signs, the client's key, and how app.key and app.crt come about
+        *(
+            (name, name, key if "ec" in key else EC, "openssl x509 -in own.crt -outform DER > app.crt")
+            for name, key in cas.items()
+        ),
+        ("root", "below", rsa, "cat root.crt below.crt own.crt > app.crt; openssl rsa -traditional -in own.key > app.key"),
+        ("only", "only", EC, 'printf %s "$(cat own.crt only.crt root.crt)" | sed "s/$/\\r/" > app.crt'),
+        ("only", "only", EC, "cp own.crt app.crt; openssl ec -in own.key -outform DER > app.der", convert[1]),
+        ("root", "below", EC, f"openssl crl2pkcs7 -nocrl -certfile below.crt -certfile own.crt > app.p7b; {convert[0]}"),
+        ("root", "below", rsa, f"{store} -legacy > app.p12; {convert[3]}"),
+        ("root", "below", rsa, f"{store} > own.p12; {jks}", "rm app.p12", *convert[2:]),
+    ]
+    with account() as region:
+        Agents(region, monkeypatch)
+        zk = region.cluster(1, settings=merged(PATIENT, {"zookeeper": {"tls": "required"}}))
+        zk.wait_until(lambda: zk.in_service(1), "it serves", LONG)
+        locked_out = []
+        for name, by, key, *commands in cases:
+            done("client", "issue", name, "--ca", str(tmp_path / f"{name}.crt"))
+            made(tmp_path, "own", "/O=Acme/CN=billing", (*CLIENT, "authorityKeyIdentifier=keyid,issuer:always"), by, key)
+            for command in ("cp own.key app.key", *commands):
+                typed(command, tmp_path)
+            app = joined(zk, tmp_path, name)
+            zk.wait_until(lambda app=app: gets_in(zk, app), f"kazoo gets in after {commands}", 40)
+            as_in_the_manual("clients.md", "keystore.p12", tmp_path)
+            stores = {"keyStore": tmp_path / "keystore.p12", "trustStore": tmp_path / "truststore.p12"}
+            locked_out += [(name, commands, *files) for files in (app, stores) if "zookeeper]" not in in_java(zk, files, "ls /")]
+            done("client", "revoke", name, *CONFIRM)  # only the next case's CA may let it in
+    assert not locked_out
 
 
 @pytest.mark.long
@@ -77,10 +183,7 @@ def test_its_clients_get_in_under_their_own_names_until_it_is_revoked(tmp_path: 
         if spelled:
             respelled(tmp_path, "app", by, *spelled)
         own.write_text(own.read_text() + between.read_text() * (by == "between"))
-        (tmp_path / "acme.pem").write_text(secret(zk, "clients/acme"))
-        as_in_the_manual("security.md", "app.key", tmp_path)
-        file = str((tmp_path / "client.pem").rename(tmp_path / f"{time.time_ns()}.pem"))
-        return {"use_ssl": True, "ca": file, "certfile": file, "keyfile": file}
+        return joined(zk, tmp_path)
 
     with account() as region:
         Agents(region, monkeypatch)

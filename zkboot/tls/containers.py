@@ -1,0 +1,65 @@
+"""Reads certificates from a file as companies hand it out: PEM, DER or bare base64, alone or in PKCS 7, also saved by Windows."""
+
+import base64
+import codecs
+import re
+import shlex
+import warnings
+from contextlib import suppress
+
+from cryptography import x509
+from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.hazmat.primitives.serialization import pkcs7
+
+from zkboot.errors import UsageError
+
+LONGEST = 1 << 20  # bytes of a file that are read
+BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 #]+)-----(.*?)(?:-----END|\Z)", re.DOTALL)
+WITH_CERTIFICATES = re.compile(r"(X509 )?CERTIFICATE|PKCS ?#?7.*|CMS")  # Windows labels PKCS 7 as CERTIFICATE
+PKCS_12 = re.compile(rb"\x30(\x80|\x82..|\x83...)\x02\x01\x03\x30", re.DOTALL)  # a sequence that begins with the version, 3
+JAVA_STORES = (bytes.fromhex("feedfeed"), bytes.fromhex("cececece"))  # JKS and JCEKS
+ADVICE = "name a file with the certificate of the CA that signs the clients' certificates"
+
+
+def certificates(path: str) -> list[x509.Certificate]:
+    """Each certificate once, in the file's order. There is at least one. Raises UsageError."""
+    try:
+        with open(path, "rb") as file:
+            content = file.read(LONGEST)
+    except OSError as error:
+        raise UsageError(f"{path} cannot be read: {error.strerror}", ADVICE) from error
+    wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    text = content.decode("utf-16" if wide else "utf-8-sig", errors="replace").replace("\\r", "").replace("\\n", "\n")  # of JSON
+    blocks = BLOCK.findall(text)
+    with suppress(ValueError):
+        content = base64.b64decode("".join(text.split()), validate=True)
+    _expect_no_key_store(path, content)
+    if any(label == "TRUSTED CERTIFICATE" for label, _ in blocks):
+        convert = f"openssl storeutl -certs {shlex.quote(path)} > ca.pem"
+        raise UsageError(f"{path} has OpenSSL's form TRUSTED CERTIFICATE", f"convert it: {convert}")
+    try:
+        encoded = [base64.b64decode(body) for label, body in blocks if WITH_CERTIFICATES.fullmatch(label)]
+        found = [one for der in (encoded if blocks else [content]) for one in _in_der(der)]
+    except (ValueError, UnsupportedAlgorithm, x509.InvalidVersion) as error:
+        raise UsageError(f"{path} holds no certificate that zkboot can read, or a damaged one", ADVICE) from error
+    if not found:
+        raise UsageError(f"{path} holds no certificate{f', but a {blocks[0][0].lower()}' if blocks else ''}", ADVICE)
+    return list(dict.fromkeys(found))
+
+
+def _expect_no_key_store(path: str, content: bytes) -> None:
+    """A store needs a password, and may hold keys. Without -legacy, OpenSSL 3 refuses the ciphers of older Windows and Java."""
+    name = shlex.quote(path)
+    if content.startswith(JAVA_STORES):
+        raise UsageError(f"{path} is a Java key store (JKS)", f"convert it: keytool -list -rfc -keystore {name} > ca.pem")
+    if PKCS_12.match(content):
+        openssl = f"openssl pkcs12 -legacy -nokeys -in {name} -out ca.pem"
+        raise UsageError(f"{path} is a PKCS 12 store (.p12, .pfx)", f"convert it: {openssl}")
+
+
+def _in_der(der: bytes) -> list[x509.Certificate]:
+    """Raises ValueError."""
+    with warnings.catch_warnings(action="ignore"):  # of old habits, such as the serial number 0, or PKCS 7 in BER
+        with suppress(ValueError):
+            return pkcs7.load_der_pkcs7_certificates(der)
+        return [x509.load_der_x509_certificate(der)]
