@@ -5,15 +5,21 @@ import time
 from collections.abc import Iterator, Sequence
 from itertools import count
 from pathlib import Path
+from typing import Any
 
 from tests.lab.servers import IDENTITY
 from zkboot.backup import archive, survey
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, Manifest
+from zkboot.backup.place import Place
+from zkboot.backup.repository import Repository
 from zkboot.backup.store import Listing, Upload
 from zkboot.errors import Damaged
 from zkboot.model import Identity
+from zkboot.restore.node_backups import NodeBackups
+from zkboot.settings.keys import Settings
 from zkboot.stream import segments
+from zkboot.stream.buckets import Buckets
 from zkboot.zookeeper import formats, txnlog
 
 BACKUPS, STREAMS = "backups/test/", "streams/test/"
@@ -54,6 +60,14 @@ class Bucket:
 
     def abort_unfinished(self, key: str) -> int:
         return 0
+
+
+def repository(store: Any, prefix: str = BACKUPS, bucket: str = "b") -> Repository:
+    return Repository(store, Place(bucket, prefix))
+
+
+def node_backups(store: Any, settings: Settings, copy: Any = None) -> NodeBackups:
+    return NodeBackups(Buckets.of(settings, store, copy), settings, lambda tell: None)
 
 
 def back_up(bucket: Bucket, data: Path, identity: Identity = IDENTITY) -> Manifest:

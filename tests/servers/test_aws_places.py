@@ -64,7 +64,7 @@ def test_the_bucket_as_it_was(found: Node) -> None:
 
 
 def test_a_place_is_not_changed_even_by_a_writer(found: Node) -> None:
-    store = places.reader(under(found, "read"), Place(VAULT, "backups/zk/read/"))
+    store = places.read_only(under(found, "read"), Place(VAULT, "backups/zk/read/")).store
     assert isinstance(store, ReadOnly) and not store.list("backups/zk/read/").objects
     with pytest.raises(ZkbootError, match="changes nothing"):
         store.put("backups/zk/read/a", b"")
@@ -73,16 +73,18 @@ def test_a_place_is_not_changed_even_by_a_writer(found: Node) -> None:
 def test_hidden_backups_and_copies_are_traces(found: Node) -> None:
     settings = under(found, "traces", copy_bucket=VAULT)
     first, second, key = S3Backups(settings), S3Backups.of_copies(settings), "backups/zk/traces/a"
-    assert second is not None and traces.in_buckets(first, settings) == ""
+    assert second is not None and traces.in_buckets(places.buckets(settings), settings) == ""
     second.put(key, b"")
-    assert f"add `--from s3://{VAULT}/backups/zk/traces/`" in traces.in_buckets(first, settings)
+    assert f"add `--from s3://{VAULT}/backups/zk/traces/`" in traces.in_buckets(places.buckets(settings), settings)
     second.delete(key)
-    assert f"add `--from s3://{VAULT}/backups/zk/traces/ --as-of TIME`" in traces.in_buckets(first, settings)
+    assert f"add `--from s3://{VAULT}/backups/zk/traces/ --as-of TIME`" in traces.in_buckets(places.buckets(settings), settings)
     first.put(key, b"")
     first.delete(key)
-    assert traces.in_buckets(first, settings).startswith(f"a deleted backup under s3://{BUCKET}/backups/zk/traces/ (")
+    assert traces.in_buckets(places.buckets(settings), settings).startswith(
+        f"a deleted backup under s3://{BUCKET}/backups/zk/traces/ ("
+    )
     with found.region.deny("s3:ListBucketVersions"), pytest.raises(Denied):
-        traces.in_buckets(first, settings)
+        traces.in_buckets(places.buckets(settings), settings)
 
 
 def test_a_bucket_of_that_name_in_another_account_gets_nothing(found: Node) -> None:

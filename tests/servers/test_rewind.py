@@ -8,12 +8,12 @@ import pytest
 from kazoo.client import KazooClient, KazooState
 
 from tests.lab.servers import IDENTITY, PASSWORD, Machine, machines, wait_for
-from tests.lab.stream import BACKUPS, LARGEST, Bucket, back_up, records, ship
+from tests.lab.stream import BACKUPS, LARGEST, Bucket, back_up, node_backups, records, ship
 from tests.servers.backup.ensemble import client
+from zkboot.backup.repository import Repository
 from zkboot.model import Configuration, DiskState, Mode
 from zkboot.restore import drill, subtree
 from zkboot.restore.difference import COUNTING, Change
-from zkboot.restore.unpack import NodeBackups
 from zkboot.settings.keys import Backup
 from zkboot.zookeeper import membership, rewind
 from zkboot.zookeeper.transactions import TTL
@@ -60,7 +60,7 @@ def test_clients_are_told_and_numbers_go_on(tmp_path: Path, monkeypatch: pytest.
             machine.disk.archive()
             if forget:
                 shutil.rmtree(machine.data.parent / "archive")
-            NodeBackups(bucket, settings, print).unpack(BACKUPS + base.name, f"restore-{generation}", IDENTITY, 1, print, int)
+            node_backups(bucket, settings).unpack(BACKUPS + base.name, f"restore-{generation}", IDENTITY, 1, print, int)
             machine.disk.bring_back(f"restore-{generation}")
             assert "with 31 ephemeral znodes" in build(machine, generation)
             lead(machine)
@@ -91,7 +91,7 @@ def test_clients_are_told_and_numbers_go_on(tmp_path: Path, monkeypatch: pytest.
             later.append(draw(zk, "/later"))
         assert drawn == sorted(set(drawn)) and later[0] < later[1]
         ship(bucket, records(machine.data, base.last), base.last, identity=IDENTITY._replace(generation=4))
-        drill.drill(bucket, settings, base, "a test", states.append)
+        drill.drill(Repository.of(bucket, settings), settings, base, "a test", states.append)
         assert "transactions of the stream" in states[-1] and "as the ensemble's was" in states[-1]
 
 

@@ -13,7 +13,7 @@ from zkboot.backup.store import Listing
 from zkboot.errors import UnknownFact, UsageError
 from zkboot.model import Quorum
 from zkboot.settings.keys import Aws, Settings
-from zkboot.upkeep import lease, schedule, tasks
+from zkboot.upkeep import due, lease, schedule
 from zkboot.world import HookWait, Stored
 
 DAY = 86_400.0
@@ -58,7 +58,7 @@ def test_the_first_goes_at_once_the_others_when_it_does_not() -> None:
 
 def test_one_follower_makes_the_first_backup_while_others_still_observe() -> None:
     seen = quorum(1, observers=(4, 5))
-    assert [own for own in (None, 1, 2, 3, 4, 5) if tasks.is_first_follower(SimpleNamespace(quorum=seen, server_id=own))] == [2]
+    assert [own for own in (None, 1, 2, 3, 4, 5) if due.is_first_follower(SimpleNamespace(quorum=seen, server_id=own))] == [2]
 
 
 def test_exactly_one_goes_while_none_is_late() -> None:
@@ -169,4 +169,4 @@ def test_whoever_leaves_within_minutes_makes_no_backup(waits: float | str | None
         return None if waits is None else HookWait(BEGAN - waits, BEGAN + DAY)
 
     world: Any = SimpleNamespace(group=SimpleNamespace(wait=wait))
-    assert tasks.is_kept(world, Settings("orders", Aws(bucket="b")), BEGAN) is kept
+    assert due.is_kept(world, Settings("orders", Aws(bucket="b")), BEGAN) is kept

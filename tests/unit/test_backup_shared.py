@@ -10,9 +10,11 @@ from typing import Any
 
 import pytest
 
+from tests.lab.stream import repository
 from tests.unit.backups import manifest_of
 from zkboot.backup import age_file, catalogue
 from zkboot.backup.manifest import ARCHIVE, CURRENT, DRILLED, MANIFEST, VERIFIED, File, instant_of, to_json
+from zkboot.backup.repository import Repository
 from zkboot.backup.store import Listing
 from zkboot.errors import UnknownFact
 from zkboot.model import Identity
@@ -22,6 +24,7 @@ from zkboot.restore.moment import END, Point
 from zkboot.restore.whole import Asked, Chosen
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import segments
+from zkboot.stream.buckets import Buckets
 from zkboot.upkeep import copies, prune, table, tasks
 from zkboot.zookeeper.generation import Generation
 
@@ -63,7 +66,7 @@ def choose(settings: Settings, held: Sequence[tuple[str, str]], own: str | None,
     store = SimpleNamespace(get=lambda key: None, secret=lambda name: own)
     shelf: Any = Shelf(held)
     world: Any = SimpleNamespace(store=store)
-    return whole.choose(world, shelf, settings, Asked(*asked or (None, None, True)), lambda text: None)
+    return whole.choose(world, Repository.of(shelf, settings), settings, Asked(*asked or (None, None, True)), lambda text: None)
 
 
 def test_a_lost_region_is_told_whose_backups_there_are_and_what_to_type(settings: Settings) -> None:
@@ -111,7 +114,7 @@ def test_the_age_of_the_copies_is_that_of_ones_own(settings: Settings) -> None:
         backups=SimpleNamespace(moved=lambda cluster_id: ""),
     )
     said: list[str] = []
-    tasks.scheduled(leaving, first, settings, said.append, second)
+    tasks.scheduled(leaving, Buckets.of(settings, first, second), settings, said.append)
     known = age_file.read(settings.node.state_dir)
     assert known and (known.name, known.as_of) == (OLD, instant_of(OLD)), said
 
@@ -121,8 +124,7 @@ def test_while_nothing_is_written_the_copy_is_as_young_as_its_backup(settings: S
     first, second = Shelf([(OLD, "eu")]), Shelf([(OLD, "eu")])
     first.objects[f"{PREFIX}{OLD}{CURRENT}"] = b""
     world: Any = SimpleNamespace(metadata=SimpleNamespace(terminating=lambda: False))
-    buckets: Any = first, second
-    tasks.scheduled(world, buckets[0], settings, lambda text: None, buckets[1])
+    tasks.scheduled(world, Buckets.of(settings, first, second), settings, lambda text: None)
     known = age_file.read(settings.node.state_dir)
     assert known and known.as_of == NOW, "else the alarm for old backups rings"
 
@@ -141,7 +143,7 @@ def test_a_drill_of_an_import_does_not_stand_for_ones_own(settings: Settings) ->
 
     world: Any = SimpleNamespace(metadata=SimpleNamespace(me=me))
     with pytest.raises(UnknownFact, match="it is due"):
-        tasks.drill_scheduled(world, store, daily, lambda text: None)
+        tasks.drill_scheduled(world, Repository.of(store, daily), daily, lambda text: None)
 
 
 def test_what_the_other_region_copied_later_hides_no_lacking_copy() -> None:
@@ -162,6 +164,6 @@ def test_the_rules_of_one_region_delete_nothing_of_the_other(settings: Settings)
     second.objects |= dict.fromkeys(streams.values(), b"")
     world: Any = SimpleNamespace(store=SimpleNamespace(get=lambda key: None))
     strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0, stream_days=0))
-    planned = prune.plan(world, second, strict, table.read(first, PREFIX))
+    planned = prune.plan(world, Repository.of(second, strict), strict, table.read(repository(first, PREFIX)))
     assert planned.delete == (OLD,) and planned.segments == (streams["eu"],)
     assert planned.kept[US] == "another region has copied it"

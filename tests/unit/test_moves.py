@@ -5,11 +5,10 @@ from typing import Any
 
 import pytest
 
-from tests.lab.stream import BACKUPS, STREAMS, Bucket
+from tests.lab.stream import BACKUPS, STREAMS, Bucket, node_backups, repository
 from zkboot.backup import moved
 from zkboot.errors import UnknownFact
 from zkboot.model import Configuration, Data, Holds, Identity, Report, Server
-from zkboot.restore.unpack import NodeBackups
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import beginnings, last_reports, segments
 
@@ -45,8 +44,8 @@ THREE = voters(1, 1, 2, 3)
 def test_only_a_majority_of_each_possible_configuration_proves_an_end(reports: list[Report], ends: list[int]) -> None:
     bucket = Bucket()
     for report in reports:
-        last_reports.write(bucket, BACKUPS, report)
-    assert last_reports.ends(bucket, BACKUPS, OWN) == [END + zxid for zxid in ends]
+        last_reports.write(repository(bucket), report)
+    assert last_reports.ends(repository(bucket), OWN) == [END + zxid for zxid in ends]
 
 
 @pytest.mark.parametrize(
@@ -54,11 +53,11 @@ def test_only_a_majority_of_each_possible_configuration_proves_an_end(reports: l
 )
 def test_a_later_generation_ends_the_proof(key: str) -> None:
     bucket = Bucket()
-    last_reports.write(bucket, BACKUPS, last(1, 7, voters(1, 1)))
+    last_reports.write(repository(bucket), last(1, 7, voters(1, 1)))
     bucket.put(beginnings.key_of(STREAMS, "c", beginnings.Beginning(2, 1, 1)), b"")
-    assert last_reports.ends(bucket, BACKUPS, OWN) == [END + 7]
+    assert last_reports.ends(repository(bucket), OWN) == [END + 7]
     bucket.put(key, b"")
-    assert last_reports.ends(bucket, BACKUPS, OWN) == []
+    assert last_reports.ends(repository(bucket), OWN) == []
 
 
 class Away:
@@ -66,18 +65,17 @@ class Away:
         raise UnknownFact("timeout")
 
 
-def test_a_node_keeps_what_the_copy_said_last(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_node_keeps_what_the_copy_said_last(tmp_path: Path) -> None:
     settings = Settings("test", Aws("b"), node=Node(state_dir=str(tmp_path)), backup=Backup(prefix=BACKUPS, copy_bucket="copies"))
     copies = Bucket()
 
     def said(second: Any) -> str:
-        monkeypatch.setattr(NodeBackups, "_second", lambda self: second)
-        return NodeBackups(Bucket(), settings, print).moved("c")
+        return node_backups(Bucket(), settings, second).moved("c")
 
     assert said(Away()) == said(copies) == ""
-    moved.write(copies, BACKUPS, "c", 0x10, "new\x1b")
+    moved.write(repository(copies), "c", 0x10, "new\x1b")
     assert "in cluster new\\x1b" in said(copies) and f"--since 0x11 --from s3://copies/{BACKUPS} --of c`" in said(Away())
     copies.put(moved.key_of(BACKUPS, "c"), b"[")
     assert "restored elsewhere" in said(copies)
-    moved.write(copies, BACKUPS, "new", 0x20, "c")
+    moved.write(repository(copies), "new", 0x20, "c")
     assert said(copies) == said(Away()) == ""

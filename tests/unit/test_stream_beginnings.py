@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from tests.lab.stream import BACKUPS, STREAMS
+from tests.lab.stream import BACKUPS, STREAMS, node_backups, repository
 from tests.unit.backups import manifest_of
 from tests.unit.streams import NOTHING, SETTINGS, Cluster, Written
 from zkboot.backup import manifest as manifests
@@ -14,7 +14,6 @@ from zkboot.backup.store import Listing
 from zkboot.errors import Denied
 from zkboot.model import Identity, Origin
 from zkboot.restore import moment
-from zkboot.restore.unpack import NodeBackups
 from zkboot.stream import beginnings
 from zkboot.stream.beginnings import Beginning
 
@@ -26,7 +25,7 @@ class Known(Cluster):
 
     def __init__(self) -> None:
         super().__init__(0)
-        self.backups = NodeBackups(self.bucket, SETTINGS, lambda tell: None)
+        self.backups = node_backups(self.bucket, SETTINGS)
         self.write(2)
         self.back_up()
         self.write(3)
@@ -49,7 +48,7 @@ class Known(Cluster):
         self.ship()
 
     def found(self, point: moment.Point = moment.END) -> tuple[str, list[int]]:
-        found = moment.find(self.bucket, SETTINGS, point, "c")
+        found = moment.find(repository(self.bucket), point, "c")
         return found.manifest.cluster_id, [found.manifest.last, *(record.zxid for record in moment.records(found))]
 
 
@@ -102,7 +101,7 @@ def test_a_member_that_has_lost_a_log_hides_no_writes(others_tell: bool) -> None
     if others_tell:
         cluster.ship()
     assert cluster.found()[1] == [E1 + 2, E1 + 3, E1 + 4, E1 + 5, *((E2 + 1, E2 + 2) if others_tell else ())]
-    assert bool(moment.find(cluster.bucket, SETTINGS, moment.END, "c").gap) != others_tell
+    assert bool(moment.find(repository(cluster.bucket), moment.END, "c").gap) != others_tell
 
 
 def test_a_stream_that_may_not_be_listed_is_not_empty(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -118,7 +117,7 @@ def test_a_stream_that_may_not_be_listed_is_not_empty(monkeypatch: pytest.Monkey
     monkeypatch.setattr(cluster.bucket, "list", refusing)
     newest = cluster.backups.newest("c")
     assert newest is not None and newest.age is None and "AccessDenied" in newest.unread
-    assert "AccessDenied" in moment.find(cluster.bucket, SETTINGS, moment.END, "c").gap
+    assert "AccessDenied" in moment.find(repository(cluster.bucket), moment.END, "c").gap
 
 
 def test_generations_of_older_versions_continue_the_one_before() -> None:

@@ -4,15 +4,13 @@ import time
 
 import pytest
 
-from tests.lab.stream import BACKUPS, STREAMS
+from tests.lab.stream import BACKUPS, STREAMS, node_backups, repository
 from tests.unit.streams import BEGAN, SETTINGS, Cluster, Written, backed_up_twice
 from zkboot.backup import catalogue, retention
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import DIFFERS, MANIFEST, VERIFIED
-from zkboot.backup.repository import Repository
 from zkboot.errors import UsageError
 from zkboot.restore import moment
-from zkboot.restore.unpack import NodeBackups
 from zkboot.restore.whole import moment_of
 from zkboot.stream import keep, segments
 from zkboot.upkeep import copies, schedule
@@ -33,7 +31,7 @@ def life(seed: int) -> Cluster:
 
 def found_at(cluster: Cluster, point: moment.Point) -> tuple[list[int], str]:
     """The zxids of the history up to that moment, from the backup on, and the gap."""
-    found = moment.find(cluster.bucket, SETTINGS, point, "c")
+    found = moment.find(repository(cluster.bucket), point, "c")
     zxids = [found.manifest.last, *(record.zxid for record in moment.records(found))]
     assert zxids[-1] == found.last
     return zxids, found.gap
@@ -132,10 +130,10 @@ def test_a_stream_without_its_backup_leaves_the_newest_backup_alone() -> None:
     cluster.ship()
     cluster.bucket.delete(f"{BACKUPS}{first.name}{MANIFEST}")
     with pytest.raises(moment.TooEarly, match="no backup is left from which the stream"):
-        moment.find(cluster.bucket, SETTINGS, moment.END, "c")
+        moment.find(repository(cluster.bucket), moment.END, "c")
     (second,) = catalogue.read(cluster.bucket, BACKUPS).entries
     cluster.bucket.put(f"{BACKUPS}{second.name}{VERIFIED}", b"")
-    newest = NodeBackups(cluster.bucket, SETTINGS, lambda tell: None).newest("c")
+    newest = node_backups(cluster.bucket, SETTINGS).newest("c")
     assert newest and newest.name == second.name and not newest.streamed
 
 
@@ -173,20 +171,20 @@ def test_the_future_is_refused() -> None:
     local = time.strftime("%Y-%m-%d %H:%M", time.gmtime(time.time() + 3600))
     for typed, why in ((local, "in the future: it is 20"), ("2400000000000", "in the future"), ("0x1000000007", "later epoch")):
         with pytest.raises(UsageError, match=why):
-            moment_of(cluster.bucket, SETTINGS, moment.point_of(typed), "c")
+            moment_of(repository(cluster.bucket), moment.point_of(typed), "c")
 
 
 def test_a_backup_that_differed_gives_way_to_the_older_one_and_the_stream() -> None:
     cluster, first, second = backed_up_twice()
-    bucket, backups = cluster.bucket, NodeBackups(cluster.bucket, SETTINGS, lambda tell: None)
+    bucket, backups = cluster.bucket, node_backups(cluster.bucket, SETTINGS)
     bucket.put(f"{BACKUPS}{second}{DIFFERS}", b"")
     newest = backups.newest("c")
     assert newest and (newest.name, newest.zxid) == (first, cluster.history[-1].zxid)
-    assert moment_of(bucket, SETTINGS, moment.END, "c").entry.name == first
+    assert moment_of(repository(bucket), moment.END, "c").entry.name == first
     bucket.put(f"{BACKUPS}{first}{DIFFERS}", b"")
     newest = backups.newest("c")
     assert newest and newest.age is None, "only an operator restores it"
-    assert moment_of(bucket, SETTINGS, moment.END, "c").entry.name == second
+    assert moment_of(repository(bucket), moment.END, "c").entry.name == second
 
 
 def test_a_backup_that_differed_replaces_nothing_and_its_copy_and_successor_are_doubted() -> None:
@@ -195,10 +193,10 @@ def test_a_backup_that_differed_replaces_nothing_and_its_copy_and_successor_are_
     bucket.put(f"{BACKUPS}{second}{DIFFERS}", b"")
     listed = catalogue.read(bucket, BACKUPS)
     assert first in retention.kept(listed.entries, retention.Rules(newest=1), listed.date)
-    both = list(Repository(bucket, BACKUPS).usable("c"))[::-1]
+    both = list(repository(bucket).usable(listed, "c"))[::-1]
     bucket.delete_all(keep.outdated(bucket.list(STREAMS), STREAMS, 0, both, "c"))
     assert found_at(cluster, moment.END) == (tail(cluster.history, 11), "")
-    copies.copy_missing(bucket, copy, SETTINGS, "i-1", lambda: None, print)
-    assert moment.find(copy, SETTINGS, moment.END, "c").entry.name == first
+    copies.copy_missing(repository(bucket), repository(copy), "i-1", lambda: None, print)
+    assert moment.find(repository(copy), moment.END, "c").entry.name == first
     cluster.back_up()
     assert schedule.drill_due(listed, 3600) < 0 <= schedule.drill_due(catalogue.read(bucket, BACKUPS), 3600)

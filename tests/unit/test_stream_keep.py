@@ -8,14 +8,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.lab import zk_data
-from tests.lab.stream import STREAMS, Bucket
+from tests.lab.stream import STREAMS, Bucket, repository
 from zkboot.backup.catalogue import Entry
 from zkboot.backup.manifest import Manifest, name_of
 from zkboot.backup.retention import DAY
 from zkboot.backup.store import Listing
 from zkboot.model import Identity
 from zkboot.stream import keep, segments
-from zkboot.stream.replay import Part, Stream
+from zkboot.stream.replay import Span, Stream
 from zkboot.stream.segments import Segment
 
 NOW = 1_795_000_000.0
@@ -88,7 +88,7 @@ def test_merging_changes_no_transaction_and_can_end_at_any_moment(monkeypatch: p
     said: list[str] = []
     for _ in range(30):
         try:
-            keep.merge(bucket, STREAMS, "c", confirm, said.append)
+            keep.merge_small(repository(bucket), "c", confirm, said.append)
         except Killed:
             assert held(bucket) == before
     assert held(bucket) == before and spanning in bucket.objects
@@ -109,9 +109,9 @@ def test_a_reader_finds_everything_although_its_segments_are_merged_meanwhile() 
     before = listed()
     for_all, for_one, for_instant = (Stream(bucket, before, listed) for _ in range(3))
     instant = for_instant.instant(E1 + 15)
-    keep.merge(bucket, STREAMS, "c", lambda: None, lambda text: None)
+    keep.merge_small(repository(bucket), "c", lambda: None, lambda text: None)
     assert not set(before) & set(listed()), "all were merged"
-    assert [record.zxid for record in for_all.records([Part(E1, E1 + 40)])] == list(range(E1 + 1, E1 + 41))
+    assert [record.zxid for record in for_all.records([Span(E1, E1 + 40)])] == list(range(E1 + 1, E1 + 41))
     assert [record.zxid for record in for_one.read(before[1])] == list(range(E1 + 11, E1 + 21))
     assert instant is not None and for_instant.instant(E1 + 15) == instant
 
@@ -121,4 +121,4 @@ def held(bucket: Bucket) -> set[int]:
     listing = bucket.list(STREAMS)
     stream = Stream(bucket, segments.listed(listing.objects.items(), STREAMS, "c"))
     parts = keep.runs(sorted(s for s in stream.segments if keep.is_within_epoch(s)))
-    return {record.zxid for part in parts if part.after < part.last for record in stream.records([Part(*part)])}
+    return {record.zxid for part in parts if part.after < part.last for record in stream.records([Span(*part)])}

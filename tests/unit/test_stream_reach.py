@@ -7,15 +7,18 @@ from typing import Any
 
 import pytest
 
+from tests.lab.stream import repository
 from tests.unit.backups import manifest_of
 from zkboot.backup import age_file
 from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, File, instant_of, name_of, to_json
+from zkboot.backup.repository import Repository
 from zkboot.backup.store import Listing
 from zkboot.model import Identity, Unknown
 from zkboot.restore import reach
 from zkboot.restore.reach import Reach
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import segments
+from zkboot.stream.buckets import Buckets
 from zkboot.stream.segments import MOST
 from zkboot.upkeep import table, tasks
 
@@ -65,7 +68,7 @@ class Bucket:
     ],
 )
 def test_how_far_it_goes_on(written: list[tuple[int, int, int, float]], expected: Reach, gap: str) -> None:
-    found = reach.look(Bucket(*written), "streams/orders/", ORDERS, 10)
+    found = reach.look(repository(Bucket(*written), "backups/orders/"), ORDERS, 10)
     assert (found, found.gap) == (expected, gap)
 
 
@@ -73,10 +76,10 @@ def test_the_segments_of_a_week_are_not_listed() -> None:
     """Only if none leads on from the backup, which may then be in one that is longer than all others."""
     week = [(at, at + 10, 1, 60.0) for at in range(0, 1_000_000, 10)]
     bucket = Bucket(*week)
-    assert reach.look(bucket, "streams/orders/", ORDERS, 900_000).last == 1_000_000
+    assert reach.look(repository(bucket, "backups/orders/"), ORDERS, 900_000).last == 1_000_000
     assert bucket.listed == (1_000_000 - 900_000 + MOST) // 10
     merged = Bucket((0, 900_010, 1, 60.0), (900_010, 900_020, 1, 50.0))
-    assert reach.look(merged, "streams/orders/", ORDERS, 900_000).last == 900_020
+    assert reach.look(repository(merged, "backups/orders/"), ORDERS, 900_000).last == 900_020
 
 
 @pytest.mark.parametrize(
@@ -98,7 +101,7 @@ def test_a_gap_makes_a_backup_due_each_hour(
         metadata=SimpleNamespace(terminating=lambda: True), group=SimpleNamespace(wait=lambda hook: None)
     )
     told: list[str] = []
-    tasks.scheduled(leaving, bucket, settings, told.append)
+    tasks.scheduled(leaving, Buckets.of(settings, bucket), settings, told.append)
     assert told[-1] == said
     assert (f"{gap}: a new backup goes on from there" in told) == bool(gap)
     known = age_file.read(node.state_dir)
@@ -116,7 +119,8 @@ def test_a_gap_in_the_second_bucket_makes_one_due_too(tmp_path: Path) -> None:
         metadata=SimpleNamespace(terminating=lambda: True), group=SimpleNamespace(wait=lambda hook: None)
     )
     told: list[str] = []
-    tasks.scheduled(leaving, first, Settings("orders", Aws("b"), node, backup=backup), told.append, second)
+    settings = Settings("orders", Aws("b"), node, backup=backup)
+    tasks.scheduled(leaving, Buckets.of(settings, first, second), settings, told.append)
     gap = "in copies, the stream lacks the transactions after 0x14, up to 0x19"
     assert told == [
         "no backup is due: the next one in 22 h",
@@ -130,7 +134,7 @@ def test_a_gap_in_the_second_bucket_makes_one_due_too(tmp_path: Path) -> None:
 def test_the_list_of_backups_says_how_far_the_stream_goes_on() -> None:
     bucket: Any = Bucket((5, 20, 1, 9.0))
     bucket.add_backup(7200)
-    listed = table.read(bucket, "backups/orders/")._replace(stream=Reach(20, 9.0))
+    listed = table.read(repository(bucket, "backups/orders/"))._replace(stream=Reach(20, 9.0))
     assert table.as_text(listed).endswith("\nthe stream goes on from the newest verified one to 0x14, 9.0 s ago")
     assert json.loads(table.as_json(listed))["stream"] == {"zxid": "0x14", "age": 9.0, "gap": None}
     broken = listed._replace(stream=Reach(10, None))
@@ -142,9 +146,9 @@ def test_the_list_does_not_look_for_the_stream_of_an_import() -> None:
     bucket: Any = Bucket((5, 20, 1, 9.0))
     bucket.add_backup(7200)
     bucket.add_backup(3600, "another ZooKeeper's", had_quorum=False)
-    listed = table.read(bucket, "backups/orders/")
+    listed = table.read(repository(bucket, "backups/orders/"))
     settings = Settings("orders", Aws("b"), backup=Backup(prefix="backups/orders/", bucket="b"))
-    listed = listed._replace(stream=reach.of_backups(bucket, settings, listed.complete))
+    listed = listed._replace(stream=reach.of_backups(Repository.of(bucket, settings), listed.complete))
     assert table.as_text(listed).endswith("\nthe stream goes on from the newest verified one to 0x14, 9.0 s ago")
     own, imported = map(json.loads, table.as_json(listed).splitlines())
     assert own["stream"]["gap"] is None and "stream" not in imported

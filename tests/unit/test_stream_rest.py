@@ -5,10 +5,9 @@ from pathlib import Path
 import pytest
 
 from tests.lab import zk_data
-from tests.lab.stream import BACKUPS, STREAMS
+from tests.lab.stream import BACKUPS, STREAMS, node_backups
 from tests.unit.streams import SETTINGS, backed_up_twice
 from zkboot.model import Identity
-from zkboot.restore.unpack import NodeBackups
 from zkboot.settings.keys import Node
 from zkboot.stream import ship
 from zkboot.stream.tail import Tail
@@ -19,7 +18,7 @@ E1, SEEDED = 1 << 32, 70_000 << 32
 def test_the_rest_of_a_log_counts_only_for_those_who_name_its_transaction(tmp_path: Path) -> None:
     bucket = backed_up_twice()[0].bucket
     zk_data.write_log(tmp_path / "version-2", range(E1 + 1, E1 + 21))
-    backups = NodeBackups(bucket, SETTINGS._replace(node=Node(data_dir=str(tmp_path), data_log_dir=str(tmp_path))), print)
+    backups = node_backups(bucket, SETTINGS._replace(node=Node(data_dir=str(tmp_path), data_log_dir=str(tmp_path))))
     before = set(bucket.objects)
     assert backups.reaching("c", E1 + 20) is None
     backups.send_rest(Identity("c", 1), 2, E1 + 20)

@@ -1,4 +1,4 @@
-"""Reads backups in any bucket, also as they were at an earlier time: `--from` and `--as-of`.
+"""Opens repositories: the cluster's own two, and what `--from` and `--as-of` name.
 
 "Retaining multiple versions of objects with S3 Versioning" in the S3 User Guide: a deletion only adds a delete marker. S3 itself
 sets the time of each version and marker, in whole seconds. So whoever breaks in cannot change what the bucket held before.
@@ -12,9 +12,11 @@ from botocore.exceptions import ClientError
 from zkboot.aws.backups import LIMITS, MIB, Bucket, S3Backups, of_second_bucket
 from zkboot.aws.session import asking, code_of, date_of
 from zkboot.backup.place import Place
+from zkboot.backup.repository import Repository
 from zkboot.backup.store import Listing, ReadOnly
 from zkboot.errors import Damaged, UnknownFact, UsageError
 from zkboot.settings.keys import Settings
+from zkboot.stream.buckets import Buckets
 from zkboot.text import instant
 
 
@@ -100,19 +102,29 @@ class BucketAsOf(Versions):
             raise
 
 
-def settings_at(settings: Settings, place: Place) -> Settings:
-    """The settings with that place instead of the cluster's own.
+def buckets(settings: Settings, quick: bool = False) -> Buckets:
+    """The cluster's own buckets. A `quick` call to the copy gives up after some seconds."""
+    return Buckets.of(settings, S3Backups(settings), S3Backups.of_copies(settings, quick))
+
+
+def read_only(settings: Settings, place: Place) -> Repository:
+    there = _reaching(settings, place.bucket)
+    reader = S3Backups(there) if place.as_of is None else BucketAsOf(there, place.as_of)
+    return Repository(ReadOnly(reader), place, settings.backup.stream != "off")
+
+
+def has_versions(settings: Settings, place: Place) -> bool:
+    return Versions(_reaching(settings, place.bucket)).has_any(place.prefix)
+
+
+def _reaching(settings: Settings, bucket: str) -> Settings:
+    """The settings for a client of that bucket.
 
     The cluster's own buckets are reached as the settings say. Any other is in Amazon's S3, which names its region when asked.
     """
     backup = settings.backup
-    if place.bucket == backup.copy_bucket:
-        settings = of_second_bucket(settings)
-    elif place.bucket != backup.bucket:
-        settings = settings._replace(backup=backup._replace(bucket=place.bucket, endpoint="", profile=""))
-    return settings._replace(backup=settings.backup._replace(prefix=place.prefix))
-
-
-def reader(settings: Settings, place: Place) -> ReadOnly:
-    there = settings_at(settings, place)
-    return ReadOnly(S3Backups(there) if place.as_of is None else BucketAsOf(there, place.as_of))
+    if bucket == backup.copy_bucket:
+        return of_second_bucket(settings)
+    if bucket == backup.bucket:
+        return settings
+    return settings._replace(backup=backup._replace(bucket=bucket, endpoint="", profile=""))

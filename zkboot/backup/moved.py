@@ -12,7 +12,7 @@ from zkboot import files
 from zkboot.text import readable
 
 if TYPE_CHECKING:
-    from zkboot.backup.store import Store
+    from zkboot.backup.repository import Repository
 
 SCHEMA = 1
 MOVED = ".moved.json"
@@ -22,16 +22,18 @@ def key_of(prefix: str, cluster_id: str) -> str:
     return f"{prefix}{cluster_id}{MOVED}"
 
 
-def write(store: "Store", prefix: str, old: str, zxid: int, new: str) -> None:
+def write(repository: "Repository", old: str, zxid: int, new: str) -> None:
     """Say that cluster `new` has the data of cluster `old`, up to `zxid`. It may have lost its own to `old` before."""
+    store, prefix = repository.store, repository.prefix
     store.put(key_of(prefix, old), json.dumps({"schema": SCHEMA, "zxid": hex(zxid), "to": new}).encode())
     if store.get(key_of(prefix, new)) is not None:
         store.delete(key_of(prefix, new))
 
 
-def read(store: "Store", bucket: str, prefix: str, cluster_id: str) -> str:
+def read(repository: "Repository", cluster_id: str) -> str:
     """What the mark says, and what to type; "" if there is none. Raises UnknownFact."""
-    body = store.get(key_of(prefix, cluster_id))
+    bucket, prefix, _ = repository.place
+    body = repository.store.get(key_of(prefix, cluster_id))
     if body is None:
         return ""
     try:

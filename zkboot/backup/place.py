@@ -1,4 +1,4 @@
-"""A place that is only read: the backups under a prefix of any bucket, with their stream, as they are now or were at a time.
+"""A place: the backups under a prefix of any bucket, with their stream, as they are now or were at a time.
 
 As text it is `s3://BUCKET/PREFIX/`. The record names the time too, in Unix seconds: `s3://BUCKET@1795344420/PREFIX/`.
 """
@@ -31,3 +31,11 @@ def parse_place(text: str) -> Place:
     if found is None or not forms.BUCKET.fits(found["bucket"]) or not forms.PREFIX.fits(found["prefix"]):
         raise UsageError(f"{text!r} is no place of backups", "write the bucket and the prefix, as in s3://BUCKET/backups/orders/")
     return Place(found["bucket"], found["prefix"], int(found["as_of"]) if found["as_of"] else None)
+
+
+def stream_prefix(backups: str) -> str:
+    """What the keys of a cluster's segments begin with. `backups` is `backup.prefix`: `backups/orders/` gives `streams/orders/`.
+
+    Every look for backups lists all that is under their prefix, so the stream has its own.
+    """
+    return f"streams/{backups.removeprefix('backups/')}"

@@ -4,8 +4,8 @@ import os
 import sys
 from argparse import Namespace
 from contextlib import nullcontext
+from typing import TYPE_CHECKING
 
-from zkboot.backup.store import Store
 from zkboot.cli.command import FROM_ANYWHERE, Document, Group, OnMember, command, one_of, option
 from zkboot.cli.first_backup import with_first_backup
 from zkboot.cli.hints import place_of
@@ -14,7 +14,7 @@ from zkboot.cli.repair import NEW_GENERATION, new_generation
 from zkboot.cli.shared import (
     advice_on_damage,
     backup_lock,
-    bucket_of,
+    buckets_of,
     confirm,
     nothing_done,
     print_as,
@@ -25,6 +25,9 @@ from zkboot.cli.shared import (
 )
 from zkboot.errors import DONE, FAILED, UsageError, ZkbootError
 from zkboot.settings.keys import Settings
+
+if TYPE_CHECKING:
+    from zkboot.backup.repository import Repository
 
 BESIDE_A_SERVER = 10  # nice: a tenth of a busy processor, as an operator waits for it; the timer's unit gets less
 COPIES = option("--copies", "use the copies in the second bucket (backup.copy_bucket)")
@@ -54,11 +57,10 @@ def backup(options: Namespace) -> int:
     if beside and not options.scheduled:
         os.nice(BESIDE_A_SERVER)
 
-    from zkboot.aws.backups import S3Backups  # these imports are half the work of a small backup
-    from zkboot.backup import progress
+    from zkboot.backup import progress  # these imports are half the work of a small backup
     from zkboot.upkeep import tasks
 
-    given = world(settings), S3Backups(settings), settings, speaker(options), S3Backups.of_copies(settings)
+    given = world(settings), buckets_of(settings), settings, speaker(options)
     with progress.kept(progress.resting()) if beside else nullcontext():
         if options.scheduled:
             tasks.scheduled(*given, lambda: backup_lock(options, settings))
@@ -79,9 +81,9 @@ def backups(options: Namespace) -> int:
     from zkboot.restore import reach
     from zkboot.upkeep import table
 
-    settings, store, _ = opened(options)
-    listed = table.read(store, settings.backup.prefix)
-    listed = listed._replace(stream=learn(lambda: reach.of_backups(store, settings, listed.complete)))
+    _, repository = opened(options)
+    listed = table.read(repository)
+    listed = listed._replace(stream=learn(lambda: reach.of_backups(repository, listed.complete)))
     print_as(options, listed, lambda told: place_of(options).text(table.as_text(told)), table.as_json)
     return FAILED if listed.unreadable else DONE
 
@@ -106,21 +108,22 @@ def verify(options: Namespace) -> int:
     from zkboot.restore import drill
     from zkboot.upkeep import tasks
 
-    settings, store, place = opened(options)
-    if place and options.drill:
+    settings, repository = opened(options)
+    if repository.read_only and options.drill:
         raise UsageError("a drill uses the cluster's own backups:", "remove --drill, or --from and --as-of")
     if options.scheduled and not options.drill:
         raise UsageError("--scheduled works only with --drill:", "add --drill")
     show_progress(options)
     by = os.uname().nodename
     lock = backup_lock(options, settings) if options.drill else nullcontext()
-    advice = "try an older backup, or an earlier --as-of" if place else "it is marked as damaged; zkboot backup makes a new one"
-    with lock, advice_on_damage(advice):
+    marked = "it is marked as damaged; zkboot backup makes a new one"
+    with lock, advice_on_damage("try an older backup, or an earlier --as-of" if repository.read_only else marked):
         if options.scheduled:
-            tasks.drill_scheduled(world(settings), store, settings, speaker(options))
+            tasks.drill_scheduled(world(settings), repository, settings, speaker(options))
+        elif options.drill:
+            drill.drill(repository, settings, repository.named_or_latest(options.name, by), by, speaker(options))
         else:
-            check = drill.drill if options.drill else verify.verify
-            check(store, settings, verify.chosen(store, settings, options.name, by), by, speaker(options))
+            verify.read_back(repository, repository.named_or_latest(options.name, by), by, speaker(options))
     return DONE
 
 
@@ -140,12 +143,12 @@ def prune(options: Namespace) -> int:
     from zkboot.upkeep import prune, table, tasks
 
     settings = settings_of(options)
-    store = bucket_of(settings)
+    repository = buckets_of(settings).first
     if options.dry_run:
-        print_as(options, prune.plan(world(settings), store, settings), table.plan_as_text, table.plan_as_json)
+        print_as(options, prune.plan(world(settings), repository, settings), table.plan_as_text, table.plan_as_json)
         return DONE
     with backup_lock(options, settings):
-        tasks.prune_now(world(settings), store, settings, speaker(options))
+        tasks.prune_now(world(settings), repository, settings, speaker(options))
     return DONE
 
 
@@ -170,8 +173,8 @@ def history(options: Namespace) -> int:
     from zkboot.restore import history, moment
 
     since = moment.point_of(options.since)
-    settings, store, cluster_id = _past(options)
-    told = history.read(store, settings, cluster_id, options.path, options.below, since)
+    _, repository, cluster_id = _past(options)
+    told = history.read(repository, cluster_id, options.path, options.below, since)
     print_as(options, told, lambda told: past.history(told, options.below, place_of(options)), past.history_json)
     return DONE if told.events else FAILED
 
@@ -198,10 +201,10 @@ def show(options: Namespace) -> int:
     from zkboot.zookeeper.znodes import Depth
 
     point = moment.point_of(options.before) if options.at is None else moment.up_to(options.at)
-    settings, store, cluster_id = _past(options)
-    found = moment.find(store, settings, point, cluster_id)
+    _, repository, cluster_id = _past(options)
+    found = moment.find(repository, point, cluster_id)
     depth = Depth.ALONE if options.raw else Depth.NAMES
-    told = past.seen(options.path, found, moment.znodes_at(store, settings, found, options.path, depth))
+    told = past.seen(options.path, found, moment.znodes_at(repository, found, options.path, depth))
     if not options.raw:
         print_as(options, told, past.show, past.show_json)
     elif told.znode is None:
@@ -223,12 +226,12 @@ def top(options: Namespace) -> int:
     from zkboot.restore import moment, top
 
     since = moment.point_of(options.since)
-    settings, store, cluster_id = _past(options)
-    print_as(options, top.read(store, settings, cluster_id, since), past.top, past.top_json)
+    settings, repository, cluster_id = _past(options)
+    print_as(options, top.read(repository, settings, cluster_id, since), past.top, past.top_json)
     return DONE
 
 
-def _past(options: Namespace) -> tuple[Settings, Store, str]:
+def _past(options: Namespace) -> tuple[Settings, "Repository", str]:
     """The settings, the bucket, and the id of the cluster whose past is asked for."""
     from zkboot.restore.whole import whose
     from zkboot.zookeeper.znodes import path_of
@@ -236,8 +239,8 @@ def _past(options: Namespace) -> tuple[Settings, Store, str]:
     if getattr(options, "path", None) is not None:
         options.path = path_of(options.path)
     show_progress(options)
-    settings, store, _ = opened(options)
-    return settings, store, meant(options, settings, store) or whose(world(settings), store, settings)
+    settings, repository = opened(options)
+    return settings, repository, meant(options, repository) or whose(world(settings), repository, settings)
 
 
 @command(
@@ -296,10 +299,10 @@ def restore(options: Namespace) -> int:
     end = Point(zxid=point_of(getattr(options, "end", None)).zxid)
     before, adopt = point_of(options.before), options.adopt_cluster_id or options.place is not None
     with nothing_done(), advice_on_damage("nothing was done; zkboot backups lists the other backups"):
-        there, store, place = opened(options)
-        asked = whole.Asked(options.name, before, adopt, end, meant(options, there, store), place)
-        chosen = whole.choose(world(settings), store, there, asked, speaker(options))
-        effect = question.of_restore(options, world(settings), bucket_of(settings), settings, chosen)
+        _, repository = opened(options)
+        asked = whole.Asked(options.name, before, adopt, end, meant(options, repository))
+        chosen = whole.choose(world(settings), repository, settings, asked, speaker(options))
+        effect = question.of_restore(options, world(settings), buckets_of(settings).first, settings, chosen)
     if options.dry_run:
         speaker(options)(f"without --dry-run, this command {effect}")
         return DONE
@@ -314,8 +317,8 @@ def _restore_to(options: Namespace) -> int:
     if not options.to or any(getattr(options, name) for name in others):
         raise UsageError("--to needs a folder, and works only with a backup's name, --latest or --before")
     point = moment.point_of(options.before)
-    settings, store, cluster_id = _past(options)
-    export.write(store, settings, cluster_id, options.name, point, options.to, speaker(options))
+    _, repository, cluster_id = _past(options)
+    export.write(repository, cluster_id, options.name, point, options.to, speaker(options))
     return DONE
 
 
@@ -329,7 +332,7 @@ def _restore_path(options: Namespace, settings: Settings) -> int:
     path, here = restore_path.checked(options.path), world(settings)
     with nothing_done():
         living = restore_path.Living.of(here, settings)
-        past = restore_path.past_of(here, bucket_of(settings), settings, options.before)
+        past = restore_path.past_of(here, buckets_of(settings).first, settings, options.before)
         found = restore_path.compare(living, past, path, options.delete_newer, options.reuse_numbers)
     print_as(options, found, restore_path.as_text, restore_path.as_json)
     if found.plan.empty or options.dry_run:

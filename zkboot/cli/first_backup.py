@@ -4,7 +4,7 @@ from argparse import Namespace
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from zkboot.cli.shared import bucket_of, loop, patience_of, settings_of, speaker, world
+from zkboot.cli.shared import buckets_of, loop, patience_of, settings_of, speaker, world
 from zkboot.errors import DONE, ZkbootError, if_ended
 from zkboot.host.clock import NodeClock
 from zkboot.loop.lock import node_lock
@@ -38,12 +38,11 @@ def with_first_backup(options: Namespace, begin: "Callable[[World, Settings, Say
 
 
 def _back_up(settings: Settings, speak: Callable[[str], None]) -> None:
-    from zkboot.aws.backups import S3Backups
     from zkboot.upkeep import tasks
 
     if settings.backup.interval:
         with node_lock(f"{settings.node.state_dir}/backup", patience_of(settings), speak, NodeClock()):
-            tasks.make_first(world(settings), bucket_of(settings), settings, speak, S3Backups.of_copies(settings))
+            tasks.make_first(world(settings), buckets_of(settings), settings, speak)
 
 
 def _without(options: Namespace, *keys: str) -> Namespace:

@@ -11,7 +11,7 @@ from zkboot.cli.bucket import BESIDE_A_SERVER
 from zkboot.cli.command import CONFIRM, Document, Group, OnMember, command, option
 from zkboot.cli.shared import (
     backup_lock,
-    bucket_of,
+    buckets_of,
     confirm,
     loop,
     nothing_done,
@@ -154,7 +154,7 @@ def import_(options: Namespace) -> int:
     os.nice(BESIDE_A_SERVER)
     asked = loading.Asked(options.path, options.data_log_dir)
     with backup_lock(options, settings), nothing_done():
-        made = importing.bring(world(settings), bucket_of(settings), settings, asked, speak)
+        made = importing.bring(world(settings), buckets_of(settings).first, settings, asked, speak)
     again = f"zkboot restore {made.name} --adopt-cluster-id"
     again = f"{again} --cluster {settings.cluster}" if remote else f"sudo {again}"
     speak(f"imported {options.path} as backup {made.name}; to continue from it, type: {again}", backup=made.name)

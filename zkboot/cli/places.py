@@ -2,33 +2,33 @@
 
 import os
 from argparse import Namespace
+from typing import TYPE_CHECKING
 
 from zkboot.backup.place import Place, parse_place
-from zkboot.backup.store import Store
-from zkboot.cli.shared import bucket_of, expect_node, settings_of
+from zkboot.cli.shared import buckets_of, expect_node, settings_of
 from zkboot.errors import SettingsError, UsageError
 from zkboot.settings import forms
 from zkboot.settings.keys import Settings
 
+if TYPE_CHECKING:
+    from zkboot.backup.repository import Repository
 
-def opened(options: Namespace) -> tuple[Settings, Store, Place | None]:
-    """The settings with that bucket and prefix, the bucket, and its place if it is only read. Raises UsageError."""
+
+def opened(options: Namespace) -> tuple[Settings, "Repository"]:
+    """The command's own settings, and the repository that the flags name. Raises UsageError."""
     from zkboot.aws import places
 
     as_of = _second_of(options.as_of)
     if options.place is not None:
         place = parse_place(options.place + "/" * options.place[-1:].isalnum())._replace(as_of=as_of)
         settings = _settings_for(options, place)
-        return places.settings_at(settings, place), places.reader(settings, place), place
-    own = settings_of(options)
-    settings = _of_copies(options, own) if getattr(options, "copies", False) else own
-    if as_of is None:
-        return settings, bucket_of(settings), None
-    place = Place(settings.backup.bucket, settings.backup.prefix, as_of)
-    return settings, places.reader(own, place), place
+        return settings, places.read_only(settings, place)
+    settings = settings_of(options)
+    own = _own_repository(options, settings)
+    return settings, own if as_of is None else places.read_only(settings, own.place._replace(as_of=as_of))
 
 
-def meant(options: Namespace, settings: Settings, store: Store) -> str | None:
+def meant(options: Namespace, repository: "Repository") -> str | None:
     """The id of the cluster whose data the operator means; None if it is the command's own cluster. Raises Refused."""
     from zkboot.restore.whole import only_writer
 
@@ -39,10 +39,8 @@ def meant(options: Namespace, settings: Settings, store: Store) -> str | None:
     if options.place is None:
         return None
     if name := getattr(options, "name", None):
-        from zkboot.backup import verify
-
-        return verify.chosen(store, settings, name, os.uname().nodename).cluster_id
-    return only_writer(store, settings)
+        return repository.named_or_latest(name, os.uname().nodename).cluster_id
+    return only_writer(repository)
 
 
 def _second_of(text: str | None) -> int | None:
@@ -75,11 +73,12 @@ def _settings_for(options: Namespace, place: Place) -> Settings:
     return settings_of(options)
 
 
-def _of_copies(options: Namespace, settings: Settings) -> Settings:
-    from zkboot.aws.backups import of_second_bucket
-
-    if not settings.backup.copy_bucket:
+def _own_repository(options: Namespace, settings: Settings) -> "Repository":
+    first, copy = buckets_of(settings)
+    if not getattr(options, "copies", False):
+        return first
+    if copy is None:
         raise UsageError("there is no second bucket: backup.copy_bucket is not set")
     if getattr(options, "scheduled", False):
         raise UsageError("scheduled drills use the first bucket:", "remove --copies or --scheduled")
-    return of_second_bucket(settings)
+    return copy

@@ -2,8 +2,8 @@
 
 from argparse import Namespace
 
+from zkboot.backup.repository import Repository
 from zkboot.backup.source import source_of
-from zkboot.backup.store import Store
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.loop.turn import plan
 from zkboot.model import Observation, Record, State
@@ -49,7 +49,7 @@ def _expect_possible(world: World, settings: Settings, seen: Observation | None,
         raise commands.Refused(f"{serving}: nothing was done. To replace it anyway, add --replace-live")
 
 
-def of_restore(options: Namespace, world: World, store: Store, settings: Settings, chosen: Chosen) -> str:
+def of_restore(options: Namespace, world: World, repository: Repository, settings: Settings, chosen: Chosen) -> str:
     """The effect of a restore, and what is lost by it. Raises Refused."""
     if not chosen.recorded or (_is_answered(options, settings) and not options.dry_run):
         return chosen.effect
@@ -62,7 +62,7 @@ def of_restore(options: Namespace, world: World, store: Store, settings: Setting
         return f"{chosen.effect}. All present data leaves the ensemble, and {SESSIONS}"
     if _is_proved_whole(world, seen, chosen):
         return f"{chosen.effect}. No write is lost"
-    return f"{chosen.effect}. {_later(store, settings, seen.record.cluster_id, chosen.last)}, and {SESSIONS}"
+    return f"{chosen.effect}. {_later(repository, seen.record.cluster_id, chosen.last)}, and {SESSIONS}"
 
 
 def _is_proved_whole(world: World, seen: Observation, chosen: Chosen) -> bool:
@@ -72,10 +72,10 @@ def _is_proved_whole(world: World, seen: Observation, chosen: Chosen) -> bool:
         return False
 
 
-def _later(store: Store, settings: Settings, cluster_id: str, last: int) -> str:
+def _later(repository: Repository, cluster_id: str, last: int) -> str:
     """The bucket may lack the newest transactions, so its count is only the least."""
     try:
-        end = moment.find(store, settings, moment.END, cluster_id, differed=True)
+        end = moment.find(repository, moment.END, cluster_id, differed=True)
         way = end.stream.way(last, end.last) if last < end.last else []
     except ZkbootError as error:
         return f"All later transactions leave the ensemble (their number is unknown: {error.problem})"

@@ -24,6 +24,7 @@ from zkboot.settings.loading import DEFAULT_PATH, load_with_origins
 
 if TYPE_CHECKING:
     from zkboot.loop.turn import Turn
+    from zkboot.stream.buckets import Buckets
     from zkboot.world import World
 
 T = TypeVar("T")
@@ -31,23 +32,23 @@ T = TypeVar("T")
 
 def world(settings: Settings) -> "World":
     """The world of this node: AWS, the server, the disk, the clock and the backups."""
-    from zkboot.aws.backups import S3Backups
+    from zkboot.aws import places
     from zkboot.aws.group import AutoScaling, node_metadata
     from zkboot.aws.route53 import Route53
     from zkboot.aws.s3 import S3Store
-    from zkboot.restore.unpack import NodeBackups
+    from zkboot.restore.node_backups import NodeBackups
     from zkboot.tls.node import NodeTls
     from zkboot.world import NO_NAMES, World
     from zkboot.zookeeper.disk import NodeDisk
     from zkboot.zookeeper.server import NodeServer
 
-    metadata, store, backups = node_metadata(settings), S3Store(settings), S3Backups(settings)
+    metadata, store = node_metadata(settings), S3Store(settings)
     tls = NodeTls(settings, store, metadata, NodeClock())
 
-    def copy(tell: Callable[[str], None]) -> None:
+    def back_up(tell: Callable[[str], None]) -> None:
         from zkboot.upkeep import tasks
 
-        tasks.make_now(world(settings), backups, settings, tell, S3Backups.of_copies(settings))
+        tasks.make_now(world(settings), buckets_of(settings), settings, tell)
 
     return World(
         store=store,
@@ -58,16 +59,20 @@ def world(settings: Settings) -> "World":
         ),
         disk=NodeDisk(settings),
         clock=NodeClock(),
-        backups=NodeBackups(backups, settings, copy),
+        backups=NodeBackups(places.buckets(settings, quick=True), settings, back_up),
         tls=tls,
         names=Route53(settings) if settings.dns.name else NO_NAMES,
     )
 
 
 def bucket_of(settings: Settings) -> Store:
-    from zkboot.aws.backups import S3Backups
+    return buckets_of(settings).first.store
 
-    return S3Backups(settings)
+
+def buckets_of(settings: Settings) -> "Buckets":
+    from zkboot.aws import places
+
+    return places.buckets(settings)
 
 
 def patience_of(settings: Settings) -> float:

@@ -1,14 +1,132 @@
-"""Former functions that took a store and settings. Today's take a `Repository`."""
+"""Former functions that took a store with settings or a prefix. Today's take a `Repository`, or `Buckets`."""
 
-from zkboot.backup.catalogue import Catalogue, Entry
-from zkboot.backup.manifest import Manifest
+import inspect
+from collections.abc import Callable, Container
+from typing import Any
+
+from zkboot.aws.backups import S3Backups
+from zkboot.backup import verify as verifying
+from zkboot.backup.manifest import MANIFEST, NAME_LENGTH, Manifest
+from zkboot.backup.place import Place
 from zkboot.backup.repository import Repository
 from zkboot.backup.store import Store
-from zkboot.restore import whole
+from zkboot.migrate import importing
+from zkboot.model import Identity
+from zkboot.restore import drill as drills
+from zkboot.restore import history, moment, node_backups, reach, restore_path, whole
 from zkboot.settings.keys import Settings
+from zkboot.stream import keep, replay
+from zkboot.stream.buckets import Buckets
+from zkboot.upkeep import copies, inventory, making, old_archives, table, tasks
+from zkboot.upkeep import due as dues
+from zkboot.upkeep import prune as pruning
 
 
-def pick(
-    store: Store, settings: Settings, listed: Catalogue, asked: whole.Asked, own: str | None, by: str
-) -> tuple[Entry, Manifest]:
-    return whole.pick(Repository(store, settings.backup.prefix, listed), settings, asked, own, by)
+def _former(function: Callable[..., Any], parameters: str) -> Callable[..., Any]:
+    """Today's function with its former parameters. One that ends with `=` may be left out."""
+    kind, wanted = inspect.Parameter.POSITIONAL_OR_KEYWORD, inspect.signature(function).parameters
+    defaults = {name.rstrip("="): None if name.endswith("=") else inspect.Parameter.empty for name in parameters.split()}
+    signature = inspect.Signature([inspect.Parameter(name, kind, default=default) for name, default in defaults.items()])
+
+    def call(*arguments: Any, **named: Any) -> Any:
+        given = signature.bind(*arguments, **named).arguments
+        return function(**{name: value for name, value in (given | _repositories(given, wanted)).items() if name in wanted})
+
+    call.__signature__ = signature  # type: ignore[attr-defined]
+    return call
+
+
+def _repositories(given: dict[str, Any], wanted: Container[str]) -> dict[str, Any]:
+    """The former arguments as repositories, under each name that today's functions have for them."""
+    if "settings" not in given:
+        return {"repository": _under(given["store"], given["prefix"] if "prefix" in given else given["backups"])}
+    store: Any = given.get("store", given.get("first"))
+    buckets = Buckets.of(given["settings"], store, given.get("second"))
+    names = {"self": buckets.first, "repository": buckets.first, "second": buckets.copy, "buckets": buckets}
+    return names if "repository" in wanted else names | {"first": buckets.first}
+
+
+def _under(store: Store, prefix: str) -> Repository:
+    return Repository(store, Place("", prefix))
+
+
+def _of_stream(store: Store, prefix: str) -> Repository:
+    return _under(store, f"backups/{prefix.removeprefix('streams/')}")
+
+
+chosen = _former(Repository.named_or_latest, "store settings name by")
+load = _former(Repository.manifest_or_mark, "store settings name by")
+mark_damaged = _former(Repository.mark_damaged, "store settings name by damage")
+verify = _former(verifying.read_back, "store settings manifest by tell known=")
+copy_missing = _former(copies.copy_missing, "first second settings by confirm tell")
+copy_backup = _former(copies.copy, "first second settings manifest confirm")
+copy_over = _former(copies.copy_over, "first second settings node held tell")
+copies_of = _former(copies.copies_of, "listed second settings tell")
+gap_in_any = _former(copies.gap_in_any, "store second settings listed copied tell")
+drill = _former(drills.drill, "store settings manifest by tell")
+unpack = _former(drills.unpack, "store settings manifest data_dir")
+already_backed_up = _former(making.already_backed_up, "store settings node begun found tell")
+begin = _former(making.begin, "store settings")
+copy = _former(making.copy, "store settings node found begun held tell")
+finish = _former(making.finish, "store settings made held check")
+hot = _former(making.hot, "store settings node held tell")
+make = _former(making.make, "world store settings node held tell")
+still_current = _former(making.still_current, "store settings node newest tell")
+stopped = _former(making.stopped, "world store settings node held tell")
+upload = _former(making.upload, "store settings found listed held tell")
+delete_outdated = _former(old_archives.delete_outdated, "world store settings listed tell")
+plan = _former(pruning.plan, "world store settings first=")
+prune = _former(pruning.prune, "store settings planned confirm tell")
+delete_old = _former(pruning.delete_old, "world store settings held tell first=")
+merge_stream = _former(pruning.merge_stream, "store settings held tell")
+of_catalogue = _former(table.of_catalogue, "store prefix listed")
+read_table = _former(table.read, "store prefix")
+due = _former(dues.by_time, "store settings listed interval")
+superseded = _former(dues.superseded, "store settings listed")
+gap_after = _former(inventory.gap_after, "store settings listed tell")
+own_backups = _former(inventory.own_backups, "store settings counts= enough=")
+drill_scheduled = _former(tasks.drill_scheduled, "world store settings tell")
+make_now = _former(tasks.make_now, "world store settings tell second=")
+prune_now = _former(tasks.prune_now, "world store settings tell")
+scheduled = _former(tasks.scheduled, "world store settings tell second=")
+bring = _former(importing.bring, "world store settings asked tell")
+choose = _former(whole.choose, "world store settings asked tell")
+pick = _former(whole.pick, "store settings listed asked own by")
+whose = _former(whole.whose, "world store settings")
+past_of = _former(restore_path.past_of, "world store settings before")
+read_history = _former(history.read, "store settings cluster_id path below")
+earliest = _former(moment.earliest, "store settings cluster_id")
+find = _former(moment.find, "store settings point cluster_id")
+subtree_of = _former(moment.subtree_of, "store settings manifest path")
+znodes_at = _former(moment.znodes_at, "store settings found path")
+of_backups = _former(reach.of_backups, "store settings listed")
+read_stream = _former(replay.stream_of, "store backups cluster_id")
+
+
+def mark(store: Store, settings: Settings, name: str, kind: str, **facts: object) -> None:
+    Repository.of(store, settings).mark(name, kind, **facts)
+
+
+def is_another_backup(second: Store, key: str, manifest: Manifest) -> bool:
+    return copies.is_another_backup(_under(second, key.removesuffix(manifest.name + MANIFEST)), manifest)
+
+
+def delete(store: Store, stem: str) -> None:
+    pruning.delete(_under(store, stem[:-NAME_LENGTH]), stem[-NAME_LENGTH:])
+
+
+def look(store: Store, prefix: str, ensemble: Identity, begin: int) -> reach.Reach:
+    return reach.look(_of_stream(store, prefix), ensemble, begin)
+
+
+def merge(store: Store, prefix: str, cluster_id: str, confirm: Callable[[], None], tell: verifying.Tell) -> None:
+    keep.merge_small(_of_stream(store, prefix), cluster_id, confirm, tell)
+
+
+def mark_segments(store: Store, damage: replay.DamagedStream) -> None:
+    damage.mark(_under(store, ""))
+
+
+class NodeBackups(node_backups.NodeBackups):
+    def __init__(self, store: Store, settings: Settings, copy: Callable[[verifying.Tell], None]) -> None:
+        super().__init__(Buckets.of(settings, store, S3Backups.of_copies(settings, quick=True)), settings, copy)

@@ -25,25 +25,40 @@ aws.descriptions legacy.aws *
 aws.logs aws.logs Told=StoredEvent
 aws.segments legacy.aws refusal
 backup.cold upkeep.cold *
-backup.copies upkeep.copies * bring=copy_missing is_anothers=is_another_backup lacking=missing
+backup.copies legacy.backups bring=copy_missing copy=copy_backup copy_missing is_another_backup is_anothers=is_another_backup
+backup.copies upkeep.copies * lacking=missing
+backup.drill legacy.backups drill unpack
 backup.drill restore.drill *
 backup.lease upkeep.lease * Held=LeaseTaken
-backup.making upkeep.making * needless=already_backed_up
+backup.making legacy.backups already_backed_up begin copy finish hot make needless=already_backed_up still_current stopped upload
+backup.making upkeep.making *
 backup.manifest legacy.constants ZXID
 backup.node upkeep.node * look=read_node
+backup.old_archives legacy.backups delete_outdated
 backup.old_archives upkeep.old_archives *
+backup.prune legacy.backups delete plan prune
 backup.prune upkeep.prune *
+backup.restore legacy.backups NodeBackups
 backup.restore legacy.constants split
 backup.restore restore.unpack *
 backup.schedule upkeep.schedule *
 backup.scratch restore.scratch *
 backup.seen backup.age_file * Seen=NewestBackup
-backup.set_aside upkeep.old_archives * WHILE=KEPT_FOR give_up=delete_outdated
+backup.set_aside legacy.backups give_up=delete_outdated
+backup.set_aside upkeep.old_archives * WHILE=KEPT_FOR
 backup.sizes text *
+backup.table legacy.backups of_catalogue read=read_table
 backup.table upkeep.table *
-backup.tasks upkeep.tasks * own=own_backups pruned=prune_now typed=make_now
+backup.tasks legacy.backups copies_of copy_over delete_old drill_scheduled due gap_after gap_in_any make_now merge_stream
+backup.tasks legacy.backups own=own_backups own_backups prune_now pruned=prune_now scheduled superseded typed=make_now
+backup.tasks upkeep.copies any_copy copy_is_late
+backup.tasks upkeep.due is_kept
+backup.tasks upkeep.inventory remember was_drilled was_verified
+backup.tasks upkeep.lease T
+backup.tasks upkeep.tasks *
 backup.turn upkeep.schedule * LOOK=TIMER_PERIOD
 backup.unpacked restore.unpacked *
+backup.verify legacy.backups chosen load mark mark_damaged verify
 backups backup.tasks *
 cli cli.parser * STATED=RECORDED
 cli legacy.constants LATER
@@ -69,6 +84,8 @@ explain legacy.policy *
 figures monitoring.figures *
 importing migrate *
 importing.given migrate.inputs *
+importing.importing backup.repository MODE=IMPORT
+importing.importing legacy.backups bring
 importing.importing migrate.importing *
 importing.loading migrate.loading *
 legacy.aws_keys settings.aws_keys *
@@ -113,10 +130,11 @@ operator.difference restore.difference *
 operator.first_record restore.first_record *
 operator.former_settings legacy.constants SECRET
 operator.former_settings migrate.former_settings *
-operator.restore legacy.backups pick
+operator.restore legacy.backups choose pick whose
 operator.restore legacy.constants instant_of
 operator.restore restore.first_record begin cluster_id why_not_now who_has_data going_on=why_not_now held=who_has_data
 operator.restore restore.whole *
+operator.restore_path legacy.backups past_of
 operator.restore_path legacy.constants left
 operator.restore_path loop.say printable=readable
 operator.restore_path restore.moment not_yet
@@ -158,10 +176,17 @@ settings_keys settings.keys *
 settings_problems legacy.constants COMPRESSION UNBEARABLE VERIFIED WRITTEN_PREFIXES
 settings_problems settings.problems *
 settings_problems settings.properties DIGESTS LOGIN
+stream.history legacy.backups read=read_history
 stream.history restore.history *
+stream.keep legacy.backups merge
+stream.moment legacy.backups earliest find subtree_of znodes_at
 stream.moment restore.moment *
+stream.reach legacy.backups look of_backups
 stream.reach restore.reach *
+stream.replay legacy.backups mark_damaged=mark_segments read=read_stream
+stream.replay stream.replay Part=Span
 stream.replay legacy.constants PIECE Piece as_log
+stream.segments backup.place prefix_of=stream_prefix
 stream.verify legacy.constants MANY
 stream.verify restore.verify *
 systemd host.systemd *

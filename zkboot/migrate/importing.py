@@ -12,10 +12,9 @@ import uuid
 from contextlib import suppress
 
 from zkboot import __version__
-from zkboot.backup import catalogue
 from zkboot.backup.manifest import Manifest
+from zkboot.backup.repository import IMPORT, Repository
 from zkboot.backup.sequence import extended_types
-from zkboot.backup.store import Store
 from zkboot.backup.verify import Tell
 from zkboot.errors import UnknownFact
 from zkboot.migrate import loading
@@ -27,10 +26,8 @@ from zkboot.settings.loading import Settings
 from zkboot.upkeep import lease, making, prune
 from zkboot.world import World
 
-MODE = "import"  # in the manifest, in place of hot and cold
 
-
-def bring(world: World, store: Store, settings: Settings, asked: Asked, tell: Tell) -> Manifest:
+def bring(world: World, repository: Repository, settings: Settings, asked: Asked, tell: Tell) -> Manifest:
     """Make a backup from the files, and start a server from it. After an error or a signal, nothing is left of it.
 
     Raises Damaged, NoRoom, UnknownFact, ZkbootError.
@@ -38,10 +35,10 @@ def bring(world: World, store: Store, settings: Settings, asked: Asked, tell: Te
     me, began = world.metadata.me(), time.monotonic()
     with lease.held(world.store, settings.cluster, me.instance_id) as (held, _):
         if held.upload:
-            store.abort_unfinished(held.upload)
+            repository.store.abort_unfinished(held.upload)
         with loading.loaded(settings, asked, tell) as found:
-            listed, whose = catalogue.read(store, settings.backup.prefix), _foreign(world, settings, found.identity)
-            name, written = making.upload(store, settings, found.survey, listed, held, tell)
+            listed, whose = repository.catalogue(), _foreign(world, settings, found.identity)
+            name, written = making.upload(repository, settings, found.survey, listed, held, tell)
         made = Manifest(
             name=name,
             cluster=settings.cluster,
@@ -49,7 +46,7 @@ def bring(world: World, store: Store, settings: Settings, asked: Asked, tell: Te
             generation=whose.generation,
             server_id=0,
             instance_id=me.instance_id,
-            mode=MODE,
+            mode=IMPORT,
             had_quorum=False,  # other servers of that ensemble may have newer data
             epoch=written.last >> 32,
             extended_types=extended_types(settings),
@@ -59,11 +56,11 @@ def bring(world: World, store: Store, settings: Settings, asked: Asked, tell: Te
             **written._asdict(),
         )
         try:
-            making.finish(store, settings, made, held, lambda: None)
-            drill.drill(store, settings, made, me.instance_id, tell)
+            making.finish(repository, made, held, lambda: None)
+            drill.drill(repository, settings, made, me.instance_id, tell)
         except BaseException:
             with suppress(UnknownFact):
-                prune.delete(store, f"{settings.backup.prefix}{name}")
+                prune.delete(repository, name)
             raise
     return made
 

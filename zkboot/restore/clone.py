@@ -5,7 +5,7 @@ from itertools import chain
 from typing import BinaryIO
 
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.store import Store
+from zkboot.backup.repository import Repository
 from zkboot.restore import moment
 from zkboot.settings.keys import Settings
 from zkboot.zookeeper.blocks import Block
@@ -15,18 +15,18 @@ from zkboot.zookeeper.znodes import in_snapshot
 READ = 1  # in the permissions of an ACL
 
 
-def warning(store: Store, settings: Settings, manifest: Manifest, stream: Iterable[Block]) -> str:
+def warning(repository: Repository, settings: Settings, state: moment.Moment) -> str:
     """Raises Damaged, UnknownFact."""
-    theirs = manifest.cluster
+    theirs = state.manifest.cluster
     text = f"The znodes may hold secrets and addresses of {theirs}: applications of {settings.cluster} may then connect there"
-    if closed := closed_znodes(store, settings, manifest, stream):
+    if closed := closed_znodes(repository, state.manifest, state.stream.blocks(state.parts)):
         which = f"{len(closed):,} znodes, such as" if len(closed) > 1 else "the znode"
         text += f". Clients of {settings.cluster} cannot read {which} {min(closed)!r}"
         text += f": the ACLs allow only certificates of {theirs}"
     return text
 
 
-def closed_znodes(store: Store, settings: Settings, manifest: Manifest, stream: Iterable[Block]) -> set[str]:
+def closed_znodes(repository: Repository, manifest: Manifest, stream: Iterable[Block]) -> set[str]:
     """The znodes that only clients with a certificate of the backup's cluster may read, after these further transactions."""
     closed: set[str] = set()
 
@@ -41,7 +41,7 @@ def closed_znodes(store: Store, settings: Settings, manifest: Manifest, stream: 
         for path, znode in in_snapshot(file, name, lambda path: True):
             note(path, znode.acl)
 
-    for block in chain(moment.of_backup(store, settings, manifest, load), stream):
+    for block in chain(moment.of_backup(repository, manifest, load), stream):
         if closed or b"x509" in block.data:
             for change in (one for record in block.records() if record.changes for one in effect_of(record, "a log").changes):
                 if change.creates or change.deletes or change.kind == SET_ACL:

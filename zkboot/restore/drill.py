@@ -11,11 +11,10 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from zkboot import files
-from zkboot.backup import catalogue
-from zkboot.backup.manifest import ARCHIVE, DIFFERS, DRILLED, VERIFIED, Manifest
+from zkboot.backup.manifest import DIFFERS, DRILLED, VERIFIED, Manifest
+from zkboot.backup.repository import Repository
 from zkboot.backup.sequence import expect_fit
-from zkboot.backup.store import Store
-from zkboot.backup.verify import Tell, figures, mark, mark_damaged
+from zkboot.backup.verify import Tell, figures
 from zkboot.errors import Damaged, UnknownFact, ZkbootError
 from zkboot.restore import moment
 from zkboot.restore.moment import Moment
@@ -41,7 +40,7 @@ class Took(NamedTuple):
         return self.unpacking + self.start
 
 
-def drill(store: Store, settings: Settings, manifest: Manifest, by: str, tell: Tell) -> None:
+def drill(repository: Repository, settings: Settings, manifest: Manifest, by: str, tell: Tell) -> None:
     """Unpack a backup, verify it, start a server from it, and compare the data. The results are stored as marks of the backup.
 
     If the stream continues the backup, the server also gets all transactions of the stream, as in a restore.
@@ -51,12 +50,12 @@ def drill(store: Store, settings: Settings, manifest: Manifest, by: str, tell: T
     """
     note = f"{settings.node.state_dir}/{FAILED}"
     try:
-        _with_stream(store, settings, manifest, by, tell)
+        _with_stream(repository, settings, manifest, by, tell)
     except UnknownFact:
         raise
     except ZkbootError as error:
         with suppress(OSError, UnknownFact):
-            files.write(note, f"{catalogue.read(store, settings.backup.prefix).date} {error}")
+            files.write(note, f"{repository.catalogue().date} {error}")
         raise
     with suppress(OSError):
         files.remove(note)
@@ -68,29 +67,29 @@ def failure(settings: Settings, passed: float) -> str:
     return why if float(when) >= passed else ""
 
 
-def _with_stream(store: Store, settings: Settings, manifest: Manifest, by: str, tell: Tell) -> None:
+def _with_stream(repository: Repository, settings: Settings, manifest: Manifest, by: str, tell: Tell) -> None:
     expect_fit(manifest, settings)
-    stream = _after(store, settings, manifest)
+    stream = _after(repository, manifest)
     if stream is None:
-        return _drill(store, settings, manifest, by, tell)
+        return _drill(repository, settings, manifest, by, tell)
     try:
-        _drill(store, settings, manifest, by, tell, stream)
+        _drill(repository, settings, manifest, by, tell, stream)
     except TooSmall as short:
         tell(f"the backup is drilled without the stream, and a restore takes longer than this drill; with it, {short.problem}")
-        _drill(store, settings, manifest, by, tell)
+        _drill(repository, settings, manifest, by, tell)
     except OtherData as difference:
         tell(f"{difference}; the backup is drilled again without the stream")
-        _drill(store, settings, manifest, by, tell)
+        _drill(repository, settings, manifest, by, tell)
         raise ZkbootError(
             f"the backup {manifest.name} is good, but the stream after it is not: {difference}. If zkboot status names a tree"
             " that differs, repair that first. Make a new backup, from which the stream continues: zkboot backup"
         ) from difference
 
 
-def _after(store: Store, settings: Settings, manifest: Manifest) -> Moment | None:
+def _after(repository: Repository, manifest: Manifest) -> Moment | None:
     """The end of the stream, if a restore to it begins with this backup."""
     with suppress(moment.TooEarly):
-        found = moment.find(store, settings, moment.END, manifest.cluster_id)
+        found = moment.find(repository, moment.END, manifest.cluster_id)
         if found.manifest.name == manifest.name and found.parts:
             return found
     return None
@@ -100,8 +99,10 @@ class OtherData(Exception):
     """A server that started from a backup and the stream has other data than the ensemble had."""
 
 
-def _drill(store: Store, settings: Settings, manifest: Manifest, by: str, tell: Tell, stream: Moment | None = None) -> None:
-    listed = catalogue.read(store, settings.backup.prefix)
+def _drill(
+    repository: Repository, settings: Settings, manifest: Manifest, by: str, tell: Tell, stream: Moment | None = None
+) -> None:
+    listed = repository.catalogue()
     age, last, needed = listed.date - listed.named(manifest.name).as_of, manifest.last, NO_STREAM
     if stream is not None:
         stream, needed = verify_stream(stream)
@@ -109,12 +110,12 @@ def _drill(store: Store, settings: Settings, manifest: Manifest, by: str, tell: 
         stream = stream if stream.parts else None
     with scratch(settings, manifest, needed) as server:
         try:
-            unpacking = unpack(store, settings, manifest, server.data)
+            unpacking = unpack(repository, manifest, server.data)
         except Damaged as damage:
-            mark_damaged(store, settings, manifest.name, by, damage)
+            repository.mark_damaged(manifest.name, by, damage)
             raise
         with step("mark verified"):
-            mark(store, settings, manifest.name, VERIFIED, by=by, sha256=manifest.sha256, seconds=round(unpacking, 3))
+            repository.mark(manifest.name, VERIFIED, by=by, sha256=manifest.sha256, seconds=round(unpacking, 3))
         if stream is not None:
             unpacking += add(stream, server.data)
         try:
@@ -127,7 +128,7 @@ def _drill(store: Store, settings: Settings, manifest: Manifest, by: str, tell: 
             if stream is not None:
                 raise OtherData(difference) from difference
             with step("mark drilled"):
-                mark(store, settings, manifest.name, DIFFERS, by=by, difference=str(difference))
+                repository.mark(manifest.name, DIFFERS, by=by, difference=str(difference))
             raise ZkbootError(
                 f"{difference}. The backup's files are intact. Check that this node has the ensemble's ZooKeeper version and"
                 f" settings, then repeat the drill on another node: zkboot verify {manifest.name} --drill"
@@ -135,17 +136,15 @@ def _drill(store: Store, settings: Settings, manifest: Manifest, by: str, tell: 
     facts = {"nodes": found.nodes, "digest": found.digest.value if found.digest and wanted.digest else None, "age": round(age)}
     seconds = {"unpacking": round(took.unpacking, 3), "start": round(took.start, 3), "seconds": round(took.restore, 3)}
     with step("mark drilled"):
-        mark(store, settings, manifest.name, DRILLED, by=by, **facts, **seconds)
+        repository.mark(manifest.name, DRILLED, by=by, **facts, **seconds)
     tell(sentence(manifest, stream, wanted, found, took, age))
 
 
-def unpack(store: Store, settings: Settings, manifest: Manifest, data_dir: str) -> float:
+def unpack(repository: Repository, manifest: Manifest, data_dir: str) -> float:
     """Unpack the archive's files below `data_dir`, and verify every byte. Returns how many seconds that took."""
     began = time.monotonic()
     with files.unknown_on_error(), Files(Folders(data_dir, data_dir)) as written, step("unpack"):
-        written.unpack(
-            manifest, store.read(f"{settings.backup.prefix}{manifest.name}{ARCHIVE}"), "unpacking", zlib
-        )  # as gzip would
+        written.unpack(manifest, repository.archive(manifest.name), "unpacking", zlib)  # as gzip would
     return time.monotonic() - began
 
 

@@ -9,15 +9,12 @@ import shutil
 from collections.abc import Iterable, Iterator
 
 from zkboot import files
-from zkboot.backup import catalogue
-from zkboot.backup.manifest import ARCHIVE
-from zkboot.backup.store import Store
+from zkboot.backup.repository import Repository
 from zkboot.backup.verify import Tell
 from zkboot.errors import UsageError, ZkbootError
 from zkboot.restore import moment
 from zkboot.restore.moment import Point
 from zkboot.restore.unpacked import Files, Folders
-from zkboot.settings.keys import Settings
 from zkboot.settings.sizing import MIB
 from zkboot.zookeeper import formats
 from zkboot.zookeeper.blocks import Block
@@ -26,13 +23,11 @@ EXPORTED = "zkboot-export"  # a file with the names and sizes of the others, by 
 BUFFER = 0xFFFFF  # bytes: ZooKeeper's default for jute.maxbuffer
 
 
-def write(
-    store: Store, settings: Settings, cluster_id: str, name: str | None, point: Point | None, folder: str, tell: Tell
-) -> int:
+def write(repository: Repository, cluster_id: str, name: str | None, point: Point | None, folder: str, tell: Tell) -> int:
     """Write the backup `name`, or else that moment. Returns the last transaction. After an error the folder is empty again."""
-    prefix, folder = settings.backup.prefix, os.path.abspath(folder)
-    found = None if name else moment.find(store, settings, point or moment.END, cluster_id)
-    manifest = found.manifest if found else catalogue.load(store, prefix, catalogue.read(store, prefix).named(name or "").name)
+    folder = os.path.abspath(folder)
+    found = None if name else moment.find(repository, point or moment.END, cluster_id)
+    manifest = found.manifest if found else repository.manifest(repository.catalogue().named(name or "").name)
     new = f"{folder}/unfinished"  # a server must not start from half of the files
     largest = manifest.largest
 
@@ -47,7 +42,7 @@ def write(
             raise UsageError(f"{folder} is not empty: nothing was done", "name a new folder")
         try:
             with Files(Folders(new, new)) as written:
-                written.unpack(manifest, store.read(f"{prefix}{manifest.name}{ARCHIVE}"), "unpacking")
+                written.unpack(manifest, repository.archive(manifest.name), "unpacking")
                 written.add(measured(found.stream.blocks(found.parts, "adding") if found else ()))
             files.write(f"{new}/version-2/{EXPORTED}", _inventory(f"{new}/version-2"))
             files.rename(f"{new}/version-2", f"{folder}/version-2")

@@ -3,10 +3,9 @@
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from zkboot.backup.store import Store
+from zkboot.backup.repository import Repository
 from zkboot.restore import moment
 from zkboot.restore.moment import END, Moment, Point
-from zkboot.settings.loading import Settings
 from zkboot.zookeeper.transactions import SETS, Change, effect_of, header_of
 from zkboot.zookeeper.znodes import Depth, Znode
 
@@ -38,10 +37,10 @@ class History(NamedTuple):
     cleared: tuple[int, int] | None = None  # if the last event ended a recursive delete: its first zxid, and its other znodes
 
 
-def read(store: Store, settings: Settings, cluster_id: str, path: str, below: bool, since: Point = END) -> History:
+def read(repository: Repository, cluster_id: str, path: str, below: bool, since: Point = END) -> History:
     """The life of the znode `path`; with `below`, also of all znodes below it. Raises ZkbootError, Damaged, UnknownFact."""
-    whole = moment.earliest(store, settings, cluster_id, since)
-    tree = moment.subtree_of(store, settings, whole.manifest, path, Depth.ALL if below else Depth.ALONE)
+    whole = moment.earliest(repository, cluster_id, since)
+    tree = moment.subtree_of(repository, whole.manifest, path, Depth.ALL if below else Depth.ALONE)
     events = sorted(event for name, znode in tree.znodes.items() for event in _of_znode(name, znode))
     events = [event for event in events if since.has_come(event.zxid, event.instant)]
     for record in (record for block in whole.stream.blocks(whole.parts) for record in block.having(tree.signs)):

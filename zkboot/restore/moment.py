@@ -11,15 +11,13 @@ from typing import BinaryIO, NamedTuple, cast
 from zkboot.backup import archive, progress
 from zkboot.backup.catalogue import Catalogue, Entry
 from zkboot.backup.compressed import FAST
-from zkboot.backup.manifest import ARCHIVE, Manifest
-from zkboot.backup.repository import Repository
+from zkboot.backup.manifest import Manifest
+from zkboot.backup.repository import Repository, Usable
 from zkboot.backup.source import Source
-from zkboot.backup.store import Store
 from zkboot.errors import Damaged, UsageError, ZkbootError
 from zkboot.restore import when
-from zkboot.settings.loading import Settings
 from zkboot.stream import replay
-from zkboot.stream.replay import Part, Stream
+from zkboot.stream.replay import Span, Stream
 from zkboot.stream.segments import Segment
 from zkboot.text import instant_in_ms
 from zkboot.zookeeper import blocks, formats
@@ -77,7 +75,7 @@ class Moment(NamedTuple):
     age: float  # seconds since the cluster is known to have been in this state
     gap: str  # why this is earlier than the moment that was asked for; "" if it is not
     stream: Stream
-    parts: tuple[Part, ...]  # the way from the backup to `last`
+    parts: tuple[Span, ...]  # the way from the backup to `last`
 
     @property
     def transactions(self) -> int:
@@ -109,42 +107,53 @@ def up_to(text: str) -> Point:
     return point._replace(instant=point.instant + 0.0005)  # the times of transactions are in whole milliseconds
 
 
-def find(store: Store, settings: Settings, point: Point, cluster_id: str, differed: bool = False) -> Moment:
+def find(repository: Repository, point: Point, cluster_id: str, differed: bool = False) -> Moment:
     """The last state of the cluster before that moment, as the bucket has it. Raises TooEarly.
 
     A backup that differed in its drill is used only with `differed`. Nothing is verified, except the few segments that are read.
     Raises UsageError if the moment is in the future, UnknownFact.
     """
-    prefix = settings.backup.prefix
-    repository = Repository(store, prefix)
-    listed = repository.listed
+    listed = repository.catalogue()
     if point.instant is not None and point.instant > listed.date + AHEAD:
         raise UsageError(
             f"{point.text} is in the future: it is {instant_in_ms(listed.date)} now, and a time without a zone is UTC",
             "add your time zone, as in 2026-11-22T10:47+05:30, or write '10m ago'",
         )
 
-    def backups(adopted: Container[str] = ()) -> Iterator[tuple[Entry, Manifest]]:
-        usable = repository.usable(cluster_id, lambda e: point.may_follow(e) and (differed or e.differs is None), adopted)
+    def backups(adopted: Container[str] = ()) -> Iterator[Usable]:
+        usable = repository.usable(listed, cluster_id, lambda e: point.may_follow(e) and (differed or e.differs is None), adopted)
         return (one for one in usable if point.follows(*one))
 
     newest = list(islice(backups(), 1))
-    stream = replay.read(store, prefix, cluster_id, newest[0][1] if newest else None)
-    found = _find(newest, stream, point, listed.date)
-    if found is None or found.gap or not found.parts:  # mostly the newest backup and the stream after it are enough
-        stream = replay.read(store, prefix, cluster_id)
-        found = _find(backups(stream.adopted), stream, point, listed.date)
-    if found is None:
+    stream = replay.stream_of(repository, cluster_id, newest[0][1] if newest else None)
+    state = _find(newest, stream, point, listed.date)
+    if state is None or state.gap or not state.parts:  # mostly the newest backup and the stream after it are enough
+        stream = replay.stream_of(repository, cluster_id)
+        state = _find(backups(stream.adopted), stream, point, listed.date)
+    if state is None:
         raise _too_early(listed, point, cluster_id)
-    if stream.whose.refused and settings.backup.stream != "off":
-        return found._replace(gap=f"the stream after the backup cannot be read ({stream.whose.refused})")
+    return state._replace(gap=_why_earlier(repository, stream, state, point, listed.date))
+
+
+def _why_earlier(repository: Repository, stream: Stream, state: Moment, point: Point, now: float) -> str:
+    """Why a state is earlier than the moment that was asked for; "" if it is not."""
+    if stream.whose.refused and repository.streamed:
+        return f"the stream after the backup cannot be read ({stream.whose.refused})"
     end = stream.segments[-1].last if stream.segments else 0
-    if found.gap and all(listed.date - s.written < SETTLED for s in stream.segments if s.after > found.last):
-        return found._replace(gap=f"{found.gap}; another member may still send them, which takes some seconds")
-    if found.gap or found.last < end or (settings.backup.stream == "off" and not end):
-        return found
-    too_new = point.instant is not None and point.instant > listed.date - found.age
-    return found._replace(gap=behind(found.last) if too_new else not_yet(point.zxid, found.last))
+    if state.gap and all(now - segment.written < SETTLED for segment in stream.segments if segment.after > state.last):
+        return f"{state.gap}; another member may still send them, which takes some seconds"
+    if state.gap or state.last < end or not (repository.streamed or end):
+        return state.gap
+    too_new = point.instant is not None and point.instant > now - state.age
+    return behind(state.last) if too_new else not_yet(point.zxid, state.last)
+
+
+def of_backup_alone(repository: Repository, backup: Usable, now: float) -> Moment:
+    """The state of a backup that an operator has named. The stream is not read."""
+    entry, manifest = backup
+    return Moment(
+        entry, manifest, manifest.generation, manifest.last, None, now - entry.as_of, "", Stream(repository.store, ()), ()
+    )
 
 
 def not_yet(before: int | None, last: int) -> str:
@@ -156,7 +165,7 @@ def behind(last: int) -> str:
     return f"the bucket may not have the transactions after 0x{last:x} yet, which takes some seconds"
 
 
-def _find(backups: Iterable[tuple[Entry, Manifest]], stream: Stream, point: Point, now: float) -> Moment | None:
+def _find(backups: Iterable[Usable], stream: Stream, point: Point, now: float) -> Moment | None:
     """The moment, from the first of these backups that leads to it."""
     wanted = target(stream, point)
     for entry, manifest in backups:
@@ -198,45 +207,43 @@ def _too_early(listed: Catalogue, point: Point, cluster_id: str) -> TooEarly:
     return TooEarly(f"no backup of cluster {cluster_id} is from before {point.text}{but}", "zkboot backups lists them all")
 
 
-def earliest(store: Store, settings: Settings, cluster_id: str, since: Point = END) -> Moment:
+def earliest(repository: Repository, cluster_id: str, since: Point = END) -> Moment:
     """The end, from the oldest backup that the stream continues without a gap; but from none older than `since` needs.
 
     Raises TooEarly, UsageError, UnknownFact.
     """
-    end, prefix, first = find(store, settings, END, cluster_id), settings.backup.prefix, None
+    end, first = find(repository, END, cluster_id), None
     if since != END:
         with suppress(TooEarly):
-            first = find(store, settings, since, cluster_id)
+            first = find(repository, since, cluster_id)
     names = first.entry.name if first else "", end.entry.name
-    stream = first.stream if first else replay.read(store, prefix, cluster_id)
-    usable = Repository(store, prefix).usable(
-        cluster_id, lambda e: names[0] <= e.name < names[1] and not e.differs, stream.adopted
+    stream = first.stream if first else replay.stream_of(repository, cluster_id)
+    usable = repository.usable(
+        repository.catalogue(), cluster_id, lambda e: names[0] <= e.name < names[1] and not e.differs, stream.adopted
     )
     for entry, manifest in (older := list(usable)[::-1]):
         history = stream.histories(manifest).get(stream.history_of(end.generation))
         if history and (parts := history.whole_way(manifest.last, end.last)):
             return end._replace(entry=entry, manifest=manifest, stream=history, parts=tuple(parts))
-    return earliest(store, settings, cluster_id) if first and older else end  # a restore has given that moment up
+    return earliest(repository, cluster_id) if first and older else end  # a restore has given that moment up
 
 
-def reaching(store: Store, settings: Settings, cluster_id: str, last: int) -> Moment | None:
+def reaching(repository: Repository, cluster_id: str, last: int) -> Moment | None:
     """The state that ends exactly with a transaction that a stopped member has named. None if the bucket lacks a part of it."""
-    prefix = settings.backup.prefix
-    repository = Repository(store, prefix)
-    listed = repository.listed
+    listed = repository.catalogue()
 
-    def backups(adopted: Container[str] = ()) -> Iterator[tuple[Entry, Manifest]]:
-        return (one for one in repository.usable(cluster_id, lambda e: e.differs is None, adopted) if one[1].last <= last)
+    def backups(adopted: Container[str] = ()) -> Iterator[Usable]:
+        return (one for one in repository.usable(listed, cluster_id, lambda e: e.differs is None, adopted) if one[1].last <= last)
 
     if newest := list(islice(backups(), 1)):  # mostly the newest backup and the stream after it are enough
-        stream = replay.read(store, prefix, cluster_id, newest[0][1], rests=True)
-        if found := _reaching(newest, stream, last, listed.date):
-            return found
-    stream = replay.read(store, prefix, cluster_id, rests=True)
+        stream = replay.stream_of(repository, cluster_id, newest[0][1], rests=True)
+        if state := _reaching(newest, stream, last, listed.date):
+            return state
+    stream = replay.stream_of(repository, cluster_id, rests=True)
     return _reaching(backups(stream.adopted), stream, last, listed.date)
 
 
-def _reaching(backups: Iterable[tuple[Entry, Manifest]], stream: Stream, last: int, now: float) -> Moment | None:
+def _reaching(backups: Iterable[Usable], stream: Stream, last: int, now: float) -> Moment | None:
     for entry, manifest in backups:
         if (history := stream.leading(manifest, last)) is not None:
             parts = tuple(history.way(manifest.last, last) or ())
@@ -246,16 +253,16 @@ def _reaching(backups: Iterable[tuple[Entry, Manifest]], stream: Stream, last: i
     return None
 
 
-def _along(base: Moment, parts: list[Part], wanted: "Target", now: float) -> Moment:
+def _along(base: Moment, parts: list[Span], wanted: "Target", now: float) -> Moment:
     """The moment that the stream reaches from a backup on the way to the wanted transaction."""
-    found = base.stream.reachable(parts)
-    last = found[-1].last if found else base.last
+    whole = base.stream.reachable(parts)
+    last = whole[-1].last if whole else base.last
     gap = missing(last, wanted.upto if last == wanted.last else wanted.last)
     instant = base.stream.instant(last)
-    if found:
+    if whole:
         generation = wanted.generation if last == wanted.last else base.stream.generation_of(last)
         base = base._replace(generation=generation, age=now - (base.stream.still_at(last) or instant or now))
-    return base._replace(last=last, instant=instant, gap=gap, parts=tuple(found))
+    return base._replace(last=last, instant=instant, gap=gap, parts=tuple(whole))
 
 
 def missing(after: int, upto: int) -> str:
@@ -280,31 +287,49 @@ def target(stream: Stream, point: Point) -> Target | None:
     if at == len(written):
         end = stream.segments[-1]
         return Target(end.generation, end.last)
-    found, former = written[at], written[at - 1] if at else None
+    segment, former = written[at], written[at - 1] if at else None
     try:
-        read = list(stream.read(found))
+        held = list(stream.read(segment))
     except Damaged:
-        return target(stream.without(found), point)
-    before = next((record.zxid for record in reversed(read) if not point.is_past(record)), found.after)
-    if point.instant is not None and stream.is_inherited(found.generation, before):
-        return Target(former.generation, former.last) if former else None  # the new history had not begun
-    if former and point.instant is not None and former.generation < found.generation and before <= former.last:
-        return Target(former.generation, former.last)  # the new generation had not begun, whatever it goes on from
-    if former and point.zxid is not None and before < former.last and all(record.zxid != point.zxid for record in read):
+        return target(stream.without(segment), point)
+    before = next((record.zxid for record in reversed(held) if not point.is_past(record)), segment.after)
+    if point.zxid is None:
+        return _before_time(stream, segment, former, before)
+    return _before_zxid(point.zxid, any(record.zxid == point.zxid for record in held), segment, former, before)
+
+
+def _before_time(stream: Stream, segment: Segment, former: Segment | None, before: int) -> Target | None:
+    """The time falls into `segment`, right after the transaction `before`, or between it and the `former` one."""
+    end_of_former = Target(former.generation, former.last) if former else None
+    if stream.is_inherited(segment.generation, before):
+        return end_of_former  # the new history had not begun
+    if former and former.generation < segment.generation and before <= former.last:
+        return end_of_former  # the new generation had not begun, whatever it goes on from
+    return _within(segment, former, before)
+
+
+def _before_zxid(zxid: int, is_there: bool, segment: Segment, former: Segment | None, before: int) -> Target | None:
+    """The same for a zxid. `is_there` says that the segment has this very transaction."""
+    if former and before < former.last and not is_there:
         # That zxid is behind the end of a history that was given up, not at the beginning of the next one.
-        return Target(former.generation, former.last, point.zxid - 1 if point.zxid >> 32 == former.last >> 32 else 0)
-    if before > found.after or (former and before <= former.last) or (point.zxid is not None and before < point.zxid):
-        return Target(found.generation, before)
-    return Target(former.generation, former.last, found.after) if former else None
+        return Target(former.generation, former.last, zxid - 1 if zxid >> 32 == former.last >> 32 else 0)
+    return Target(segment.generation, before) if before < zxid else _within(segment, former, before)
+
+
+def _within(segment: Segment, former: Segment | None, before: int) -> Target | None:
+    """The transaction `before`, unless the moment may be in a gap between the two segments."""
+    if before > segment.after or (former and before <= former.last):
+        return Target(segment.generation, before)
+    return Target(former.generation, former.last, segment.after) if former else None
 
 
 def _in_order(segments: Iterable[Segment]) -> list[Segment]:
     """The segments that have later transactions than all before them, so that times and transactions only grow."""
-    found: list[Segment] = []
+    ordered: list[Segment] = []
     for segment in segments:
-        if segment.after < segment.last and (not found or segment.last > found[-1].last):
-            found.append(segment)
-    return found
+        if segment.after < segment.last and (not ordered or segment.last > ordered[-1].last):
+            ordered.append(segment)
+    return ordered
 
 
 def _ends_past(stream: Stream, segment: Segment, point: Point) -> bool:
@@ -323,9 +348,9 @@ def records(found: Moment) -> Iterator[formats.Record]:
     return found.stream.records(found.parts)
 
 
-def znodes_at(store: Store, settings: Settings, found: Moment, path: str, depth: Depth = Depth.ALL) -> dict[str, Znode]:
+def znodes_at(repository: Repository, found: Moment, path: str, depth: Depth = Depth.ALL) -> dict[str, Znode]:
     """The znode `path` and all below it, as they were at that moment: {} if there was none. Raises Damaged, UnknownFact."""
-    tree = subtree_of(store, settings, found.manifest, path, depth)
+    tree = subtree_of(repository, found.manifest, path, depth)
     for block in found.stream.blocks(found.parts):
         for record in block.having(tree.signs):
             tree.follow(record, "the stream")
@@ -346,20 +371,18 @@ def counted_on(found: Moment, tree: dict[str, Znode], path: str) -> dict[str, Zn
     return tree
 
 
-def subtree_of(store: Store, settings: Settings, manifest: Manifest, path: str, depth: Depth = Depth.ALL) -> Subtree:
+def subtree_of(repository: Repository, manifest: Manifest, path: str, depth: Depth = Depth.ALL) -> Subtree:
     """The znode `path` and those below it, in a backup alone."""
     tree = Subtree(path, depth)
-    for block in of_backup(store, settings, manifest, tree.load):
+    for block in of_backup(repository, manifest, tree.load):
         for record in block.having(tree.signs):
             tree.follow(record, manifest.name)
     return tree
 
 
-def of_backup(
-    store: Store, settings: Settings, manifest: Manifest, load: Callable[[BinaryIO, str], None]
-) -> Iterator[blocks.Block]:
+def of_backup(repository: Repository, manifest: Manifest, load: Callable[[BinaryIO, str], None]) -> Iterator[blocks.Block]:
     """The transactions after a backup's snapshot. First `load` gets the snapshot's content and name. Raises Damaged."""
-    archived = store.read(f"{settings.backup.prefix}{manifest.name}{ARCHIVE}")
+    archived = repository.archive(manifest.name)
     with progress.shown(f"reading backup {manifest.name}", manifest.bytes) as moved:
         for file, stream in archive.opened(manifest, archived, lambda path, piece: moved(len(piece)), FAST):
             with io.BufferedReader(stream, formats.PIECE) as buffered:

@@ -3,14 +3,12 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from zkboot.backup import catalogue
 from zkboot.backup.catalogue import Catalogue
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.store import Store
+from zkboot.backup.repository import Repository
 from zkboot.errors import Damaged
 from zkboot.model import Identity
 from zkboot.restore.moment import SETTLED, missing
-from zkboot.settings.loading import Settings
 from zkboot.stream import segments
 from zkboot.stream.segments import Segment
 from zkboot.text import span
@@ -41,36 +39,37 @@ class Reach(NamedTuple):
         return f"the stream goes on from the newest verified one to 0x{self.last:x}, {span(self.age or 0.0)} ago"
 
 
-def of_backups(store: Store, settings: Settings, listed: Catalogue) -> Reach | None:
+def of_backups(repository: Repository, listed: Catalogue) -> Reach | None:
     """The stream after the newest verified backup. Raises UnknownFact.
 
     None if there is no such backup, if it was made just now, or if the stream is off.
     """
     newest = listed.newest_verified
-    if settings.backup.stream == "off" or newest is None or listed.date - newest.as_of < SETTLED:
+    if not repository.streamed or newest is None or listed.date - newest.as_of < SETTLED:
         return None
     try:
-        manifest = catalogue.load(store, settings.backup.prefix, newest.name)
+        manifest = repository.manifest(newest.name)
     except Damaged:
         return None
     ensemble = Identity(manifest.cluster_id, manifest.generation)
-    return look(store, segments.prefix_of(settings.backup.prefix), ensemble, manifest.last)
+    return look(repository, ensemble, manifest.last)
 
 
-def look(store: Store, prefix: str, ensemble: Identity, begin: int) -> Reach:
+def look(repository: Repository, ensemble: Identity, begin: int) -> Reach:
     """How far the stream of this generation goes on from transaction `begin`. Raises UnknownFact."""
-    found, now = _after(store, prefix, ensemble, begin)
+    found, now = _after(repository, ensemble, begin)
     return reach(found, begin, now)
 
 
-def _after(store: Store, prefix: str, ensemble: Identity, begin: int) -> tuple[list[Segment], float]:
+def _after(repository: Repository, ensemble: Identity, begin: int) -> tuple[list[Segment], float]:
     """The segments of this generation from transaction `begin` on, and the time of the store's clock.
 
     There may be many segments before that, so only those shortly before it are listed. All are, if none of these leads on.
     """
+    prefix = repository.streams
     folder = segments.key_of(prefix, ensemble, 0, 0, 0).rpartition("/")[0] + "/"
     for start in (max(begin - segments.MOST, begin >> 32 << 32), 0):
-        listing = store.list(folder, segments.key_of(prefix, ensemble, start, 0, 0))
+        listing = repository.store.list(folder, segments.key_of(prefix, ensemble, start, 0, 0))
         found = list(segments.listed(listing.objects.items(), prefix, ensemble.cluster_id))
         if any(segment.after <= begin <= segment.last for segment in found):
             break
@@ -86,9 +85,9 @@ def reach(found: Sequence[Segment], begin: int, now: float) -> Reach:
     return Reach(last, None if still is None else max(now - still, 0.0), min(beyond, default=None))
 
 
-def volume(store: Store, settings: Settings, backup: Manifest) -> int:
+def volume(repository: Repository, backup: Manifest) -> int:
     """About how many bytes of log a restore makes of the stream after a backup. Raises Damaged, UnknownFact."""
-    prefix, ensemble = segments.prefix_of(settings.backup.prefix), Identity(backup.cluster_id, backup.generation)
-    chain = segments.chain(_after(store, prefix, ensemble, backup.last)[0], backup.last)
+    store, ensemble = repository.store, Identity(backup.cluster_id, backup.generation)
+    chain = segments.chain(_after(repository, ensemble, backup.last)[0], backup.last)
     some = chain[:: max(len(chain) // SAMPLES, 1)]
     return sum(len(segments.inflated(store.get(one.key) or b"", one.key)) for one in some) * len(chain) // max(len(some), 1)

@@ -11,7 +11,7 @@ from itertools import chain
 from typing import NamedTuple
 
 from zkboot.backup import progress
-from zkboot.backup.store import Store
+from zkboot.backup.repository import Repository
 from zkboot.errors import Ended, Stale, UnknownFact, UsageError, ZkbootError
 from zkboot.operator.commands import Refused
 from zkboot.record import store as records
@@ -76,17 +76,17 @@ class Past(NamedTuple):
     gap: str  # why this is not the moment that was asked for, or ""
 
 
-def past_of(world: World, store: Store, settings: Settings, before: str) -> Callable[[str], Past]:
+def past_of(world: World, repository: Repository, settings: Settings, before: str) -> Callable[[str], Past]:
     """How to read the former znodes: as they were before the typed time or zxid. Raises UsageError, ZkbootError."""
     point = moment.point_of(before)
     found = records.read(world.store, settings.cluster)
     if found is None:
         raise UnknownFact(f"cluster {settings.cluster} has no record: zkboot writes it again as soon as the ensemble serves")
-    asked = moment.find(store, settings, point, found[0].cluster_id)
+    asked = moment.find(repository, point, found[0].cluster_id)
     when, backup = (asked.entry.began, asked.manifest.name) if asked.instant is None else (asked.instant, "")
 
     def past(top: str) -> Past:
-        tree = moment.counted_on(asked, moment.znodes_at(store, settings, asked, top), top)
+        tree = moment.counted_on(asked, moment.znodes_at(repository, asked, top), top)
         return Past(tree, asked.last, when, backup, asked.gap)
 
     return past

@@ -19,7 +19,7 @@ from itertools import chain
 from typing import BinaryIO, NamedTuple
 from zlib import crc32
 
-from zkboot.backup.store import Store
+from zkboot.backup.repository import Repository
 from zkboot.errors import UnknownFact
 from zkboot.restore import moment
 from zkboot.restore.moment import END, Moment, Point
@@ -191,15 +191,15 @@ def _name(path: bytes) -> str:
     return path.decode(errors="replace") or "/"
 
 
-def read(store: Store, settings: Settings, cluster_id: str, since: Point = END, most: int = 10) -> Top:
+def read(repository: Repository, settings: Settings, cluster_id: str, since: Point = END, most: int = 10) -> Top:
     """Without `since`, the last hour is recent, as far as it follows the newest backup's snapshot. Raises ZkbootError."""
     if since == END:
-        end = moment.find(store, settings, END, cluster_id, differed=True)
+        end = moment.find(repository, END, cluster_id, differed=True)
         since = Point(instant=(end.instant or end.entry.began) - RECENT)
     else:
-        end = moment.earliest(store, settings, cluster_id, since)
+        end = moment.earliest(repository, cluster_id, since)
     counts, period = Counts(), None
-    for block in chain(moment.of_backup(store, settings, end.manifest, counts.load), end.stream.blocks(end.parts)):
+    for block in chain(moment.of_backup(repository, end.manifest, counts.load), end.stream.blocks(end.parts)):
         recent = block if period else _from(block, since)
         counts.follow(block.between(0, recent.after))
         if recent.transactions:

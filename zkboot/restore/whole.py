@@ -11,12 +11,10 @@ from typing import NamedTuple
 from zkboot.backup import catalogue
 from zkboot.backup.catalogue import Catalogue, Entry
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.place import Place
-from zkboot.backup.repository import Repository
+from zkboot.backup.repository import Repository, Usable
 from zkboot.backup.sequence import expect_fit
-from zkboot.backup.source import Source, source_of
-from zkboot.backup.store import Store
-from zkboot.backup.verify import Tell, load, verify
+from zkboot.backup.source import source_of
+from zkboot.backup.verify import Tell, read_back
 from zkboot.errors import DONE, FAILED, UsageError
 from zkboot.loop.repeat import bootstrap
 from zkboot.loop.turn import Say, Turn, plan
@@ -25,7 +23,7 @@ from zkboot.operator import commands
 from zkboot.operator.commands import Refused
 from zkboot.record import store as records
 from zkboot.restore import clone, first_record, moment
-from zkboot.restore.moment import Point
+from zkboot.restore.moment import Moment, Point
 from zkboot.restore.unpack import expect_room
 from zkboot.restore.verify import verify_stream
 from zkboot.settings.loading import Settings
@@ -42,7 +40,10 @@ class Asked(NamedTuple):
     adopt: bool  # the backup of another cluster is allowed
     end: Point = moment.END  # the end as it was when an operator on another machine confirmed it
     of: str | None = None  # the id of the cluster whose data is meant
-    place: Place | None = None  # the store and the settings are those of this place
+
+    @property
+    def to_the_end(self) -> bool:
+        return self.before in (None, moment.END)
 
 
 class Chosen(NamedTuple):
@@ -88,27 +89,29 @@ class Chosen(NamedTuple):
         return f"finds no record of the cluster and creates it here at transaction {self.moment}, from {self.told}{gap}"
 
 
-def whose(world: World, store: Store, settings: Settings) -> str:
-    """The id of this cluster, or of the only cluster with backups here. Raises Refused."""
+def own_id(world: World, settings: Settings) -> str | None:
+    """The id of this cluster; None if none has existed here."""
     recorded = records.read(world.store, settings.cluster)
-    own = recorded[0].cluster_id if recorded else world.store.secret(settings.aws.witness)
-    if own is not None:
-        return own
-    backups = Repository(store, settings.backup.prefix)
-    return pick(backups, settings, Asked(None, None, adopt=True), own, os.uname().nodename)[1].cluster_id
+    return recorded[0].cluster_id if recorded else world.store.secret(settings.aws.witness)
 
 
-def only_writer(store: Store, settings: Settings) -> str:
+def whose(world: World, repository: Repository, settings: Settings) -> str:
+    """The id of this cluster, or of the only cluster with backups here. Raises Refused."""
+    anyones = Asked(None, None, adopt=True)
+    return own_id(world, settings) or pick(repository, repository.catalogue(), anyones, None, "")[1].cluster_id
+
+
+def only_writer(repository: Repository) -> str:
     """The id of the only ensemble with backups in a place. Raises Refused."""
-    found = Repository(store, settings.backup.prefix).writers()
-    if len(found) != 1:
-        raise not_one(settings, found, "")
-    return next(iter(found))
+    writers = repository.writers()
+    if len(writers) != 1:
+        raise not_one(repository, writers, "")
+    return next(iter(writers))
 
 
-def not_one(settings: Settings, newest: Mapping[str, Manifest], when: str) -> Refused:
+def not_one(repository: Repository, newest: Mapping[str, Manifest], when: str) -> Refused:
     """The refusal if no cluster has backups, or several. `newest` has the newest backup of each."""
-    where = Place(settings.backup.bucket, settings.backup.prefix)
+    where = repository.place.url
     if not newest:
         return Refused(f"there is no backup under {where}{when}", "zkboot backups lists them, and with --as-of TIME deleted ones")
     ways = (f"`--of {of}` (its newest backup is {manifest.name})" for of, manifest in newest.items())
@@ -118,88 +121,108 @@ def not_one(settings: Settings, newest: Mapping[str, Manifest], when: str) -> Re
     )
 
 
-def choose(world: World, store: Store, settings: Settings, asked: Asked, tell: Tell) -> Chosen:
+def choose(world: World, repository: Repository, settings: Settings, asked: Asked, tell: Tell) -> Chosen:
     """The moment to restore. Its backup is verified now if it never was, and it fits this cluster and this node's disks.
 
     Raises Refused, UsageError, Unfit, NoRoom, Damaged, UnknownFact; nothing was changed.
     """
-    by = os.uname().nodename
-    backups = Repository(store, settings.backup.prefix)
-    listed = backups.listed
-    recorded = records.read(world.store, settings.cluster)
-    to_the_end = asked.before in (None, moment.END)
-    point = asked.before if asked.before and not to_the_end else asked.end
-    if recorded and point == moment.END:
-        point = interrupted(recorded[0], world.metadata.me().instance_id)
-    own = recorded[0].cluster_id if recorded else world.store.secret(settings.aws.witness)
-    entry, manifest = pick(backups, settings, asked, own, by)
-    whose = manifest.cluster_id
-    if whose != own and own and not asked.name and not asked.of and replay.read(store, settings.backup.prefix, own).adopted:
-        whose = own  # it has no backup of its own yet, and its stream continues one that it has adopted
-    if whose != own and not asked.adopt:
-        raise Refused(foreign(manifest, settings.cluster, own))
-    found = None if asked.name else moment_of(store, settings, point, whose)
-    if found is not None and recorded and to_the_end and asked.place is None:
-        found = with_rests(world, store, settings, found, point)
-    ends: list[int] = []
-    if found is not None and to_the_end and (asked.place or not recorded):
-        found, ends = handed_over(store, settings, found, asked)
-    if found is not None:
-        entry, manifest = found.entry, found.manifest
-        if newer := passed_over(listed, entry, point):
+    listed = repository.catalogue()
+    record, _ = records.read(world.store, settings.cluster) or (None, "")
+    own = record.cluster_id if record else world.store.secret(settings.aws.witness)
+    backup = pick(repository, listed, asked, own, os.uname().nodename)
+    cluster_id = cluster_of(repository, settings, asked, backup[1], own)
+    proved_ends: list[int] = []
+    if asked.name:
+        state = moment.of_backup_alone(repository, backup, listed.date)
+    else:
+        point = point_of(world, asked, record)
+        state = moment_of(repository, point, cluster_id)
+        if asked.to_the_end and record and not repository.read_only:
+            state = with_rests(world, repository, settings, state, point)
+        elif asked.to_the_end:
+            state, proved_ends = handed_over(repository, state, asked)
+        if newer := passed_over(listed, state.entry, point):
             tell(f"newer backups are damaged or failed their drill, and are not used: {', '.join(newer)}")
+    state = verified(repository, settings, state, tell)
+    entry, manifest = state.entry, state.manifest
+    return Chosen(
+        source=str(state.source(str(repository.place) if repository.read_only else repository.prefix)),
+        manifest=manifest,
+        last=state.last if state.parts else manifest.last,
+        instant=state.instant,
+        gap=state.gap,
+        age=state.age if state.parts else listed.date - entry.as_of,
+        had_all=bool(state.parts) or catalogue.has_all(entry, manifest),
+        differed=entry.differs is not None,
+        recorded=record is not None,
+        warning="" if manifest.cluster == settings.cluster else clone.warning(repository, settings, state),
+        whole=state.last in proved_ends and record is None and entry.differs is None,
+    )
+
+
+def cluster_of(repository: Repository, settings: Settings, asked: Asked, picked: Manifest, own: str | None) -> str:
+    """The id of the cluster whose data is restored. Raises Refused if it is another one, and that was not allowed."""
+    if picked.cluster_id == own:
+        return own
+    if own and not asked.name and not asked.of and replay.stream_of(repository, own).adopted:
+        return own  # it has no backup of its own yet, and its stream continues one that it has adopted
+    if not asked.adopt:
+        raise Refused(foreign(picked, settings.cluster, own))
+    return picked.cluster_id
+
+
+def point_of(world: World, asked: Asked, record: Record | None) -> Point:
+    """The moment that was typed; else the end, as an earlier run of this command has found it."""
+    if asked.before and not asked.to_the_end:
+        return asked.before
+    return interrupted(record, world.metadata.me().instance_id) if record and asked.end == moment.END else asked.end
+
+
+def verified(repository: Repository, settings: Settings, state: Moment, tell: Tell) -> Moment:
+    """The state, as far as the stream is whole. Raises Unfit, NoRoom, Damaged."""
+    entry, manifest = state.entry, state.manifest
     expect_fit(manifest, settings)
     expect_room(manifest, settings)
     if entry.verified is None:
         tell(f"backup {manifest.name} was {'found damaged' if entry.damaged else 'never verified'}: it is verified now")
-        verify(store, settings, manifest, by, tell)
-    if found is not None:
-        found, stream = verify_stream(found)
-        expect_fit(manifest._replace(largest=max(manifest.largest, stream.longest)), settings)
-        expect_room(manifest, settings, stream.size)
-    instant, gap = (found.instant, found.gap) if found else (None, "")
-    source, warning = Source(str(asked.place or settings.backup.prefix), manifest.name), ""
-    if manifest.cluster != settings.cluster:
-        warning = clone.warning(store, settings, manifest, found.stream.blocks(found.parts) if found else ())
-    proved = found is not None and found.last in ends and not recorded and entry.differs is None
-    known = entry.differs is not None, recorded is not None, warning, proved
-    if found is None or not found.parts:
-        age, had_all = listed.date - entry.as_of, catalogue.has_all(entry, manifest)
-        return Chosen(str(source), manifest, manifest.last, instant, gap, age, had_all, *known)
-    return Chosen(str(found.source(source.prefix)), manifest, found.last, instant, gap, found.age, True, *known)
+        read_back(repository, manifest, os.uname().nodename, tell)
+    state, stream = verify_stream(state)
+    expect_fit(manifest._replace(largest=max(manifest.largest, stream.longest)), settings)
+    expect_room(manifest, settings, stream.size)
+    return state
 
 
-def moment_of(store: Store, settings: Settings, point: Point, cluster_id: str) -> moment.Moment:
+def moment_of(repository: Repository, point: Point, cluster_id: str) -> Moment:
     """The moment to restore. A backup that differed in its drill is the last choice, and the question then says so."""
     try:
-        found = moment.find(store, settings, point, cluster_id)
+        state = moment.find(repository, point, cluster_id)
     except moment.TooEarly:
-        found = moment.find(store, settings, point, cluster_id, differed=True)
-    if point.text and point.zxid is not None and settings.backup.stream != "off" and found.stream.segments:
-        end = max(found.last, *(segment.last for segment in found.stream.segments))
+        state = moment.find(repository, point, cluster_id, differed=True)
+    if point.text and point.zxid is not None and repository.streamed and state.stream.segments:
+        end = max(state.last, *(segment.last for segment in state.stream.segments))
         if point.zxid >> 32 > end >> 32:  # as with one digit too many
             again = "check the zxid, and try again in some seconds; without --before, all is restored"
             raise UsageError(f"{point.text} is of a later epoch than the last transaction in the bucket, 0x{end:x}", again)
-    return found
+    return state
 
 
-def with_rests(world: World, store: Store, settings: Settings, end: moment.Moment, point: Point) -> moment.Moment:
+def with_rests(world: World, repository: Repository, settings: Settings, end: Moment, point: Point) -> Moment:
     """The end, with what members sent when they shut down, as far as the policy counts it or an earlier run did."""
     if point.zxid is not None:
         last = point.zxid - 1
     else:
         seen = plan(world, settings).observation
         last = seen.backup.zxid if seen and isinstance(seen.backup, Backup) else 0
-    return (moment.reaching(store, settings, end.cluster_id, last) if last > end.last else None) or end
+    return (moment.reaching(repository, end.cluster_id, last) if last > end.last else None) or end
 
 
-def handed_over(store: Store, settings: Settings, end: moment.Moment, asked: Asked) -> tuple[moment.Moment, list[int]]:
+def handed_over(repository: Repository, end: Moment, asked: Asked) -> tuple[Moment, list[int]]:
     """The end, with what a group has left when it was scaled to zero; and the transactions that are proved to end all writes."""
-    if end.stream.whose.refused or (asked.place and asked.place.as_of):  # the ensemble may have gone on after that time
+    if end.stream.whose.refused or repository.place.as_of:  # the ensemble may have gone on after that time
         return end, []
-    ends = last_reports.ends(store, settings.backup.prefix, Identity(end.cluster_id, end.generation))
+    ends = last_reports.ends(repository, Identity(end.cluster_id, end.generation))
     wanted = (last for last in ends if last >= end.last and asked.end.zxid in (None, last + 1))
-    return next(filter(None, (moment.reaching(store, settings, end.cluster_id, last) for last in wanted)), end), ends
+    return next(filter(None, (moment.reaching(repository, end.cluster_id, last) for last in wanted)), end), ends
 
 
 def interrupted(record: Record, me: str) -> Point:
@@ -225,24 +248,24 @@ def foreign(manifest: Manifest, cluster: str, own: str | None) -> str:
     )
 
 
-def pick(backups: Repository, settings: Settings, asked: Asked, own: str | None, by: str) -> tuple[Entry, Manifest]:
+def pick(repository: Repository, listed: Catalogue, asked: Asked, own: str | None, by: str) -> Usable:
     """The named backup, else the newest one of the cluster that is asked for, of `own`, or of the only other one with backups.
 
     If several other clusters have backups, only the operator knows which is meant. Raises Refused.
     """
     if asked.name is not None:
-        entry = backups.listed.named(asked.name)
-        return entry, load(backups.store, settings, entry.name, by)
+        entry = listed.named(asked.name)
+        return entry, repository.manifest_or_mark(entry.name, by)
     point = asked.before or moment.END
-    others: dict[str, tuple[Entry, Manifest]] = {}  # the newest of each cluster id
-    for entry, manifest in backups.usable(asked.of, point.may_follow):
+    others: dict[str, Usable] = {}  # the newest of each cluster id
+    for entry, manifest in repository.usable(listed, asked.of, point.may_follow):
         if point.follows(entry, manifest):
             if manifest.cluster_id in (own, asked.of):
                 return entry, manifest
             others.setdefault(manifest.cluster_id, (entry, manifest))
     if len(others) != 1:
         when = (f" of cluster {asked.of}" if asked.of else "") + ("" if point == moment.END else " from before then")
-        raise not_one(settings, {of: manifest for of, (_, manifest) in others.items()}, when)
+        raise not_one(repository, {of: manifest for of, (_, manifest) in others.items()}, when)
     return next(iter(others.values()))
 
 
@@ -270,8 +293,8 @@ def restore(world: World, settings: Settings, say: Say, chosen: Chosen, live: bo
         code = bootstrap(world, settings, tell)
     if code != DONE:
         return code
-    found = records.read(world.store, settings.cluster)
-    if found is None or found[0].source != chosen.source:
+    recorded = records.read(world.store, settings.cluster)
+    if recorded is None or recorded[0].source != chosen.source:
         instead = "the ensemble continues with the newest data of its members"
         say(latest[0]._replace(sentence=f"not restored: {chosen.told} could not be used, and {instead}"))
         return FAILED

@@ -9,13 +9,14 @@ from itertools import groupby
 
 from zkboot.backup.catalogue import Entry, has_all
 from zkboot.backup.manifest import Manifest
+from zkboot.backup.repository import Repository
 from zkboot.backup.retention import DAY
-from zkboot.backup.store import Listing, Store
+from zkboot.backup.store import Listing
 from zkboot.errors import Damaged
 from zkboot.model import Identity
 from zkboot.steps import step
 from zkboot.stream import replay, segments
-from zkboot.stream.replay import Part
+from zkboot.stream.replay import Span
 from zkboot.stream.segments import MERGED, Segment
 from zkboot.zookeeper import formats
 
@@ -50,12 +51,13 @@ def _objects(segment: Segment, listing: Listing) -> list[str]:
     return [key for key in (segment.key, segment.key + replay.DAMAGED) if key in listing.objects]
 
 
-def merge(store: Store, prefix: str, cluster_id: str, confirm: Callable[[], None], tell: Callable[[str], None]) -> None:
+def merge_small(repository: Repository, cluster_id: str, confirm: Callable[[], None], tell: Callable[[str], None]) -> None:
     """Merge the small segments of a cluster. `confirm` raises if this node no longer has the lease.
 
     A merged segment is written before its parts are deleted, and segments may overlap: so this can end at any moment. A reader
     that still has the former listing then lists the stream again (`replay.Stream`). Raises UnknownFact.
     """
+    store, prefix = repository.store, repository.streams
     listing = store.list(f"{prefix}{cluster_id}/")
     found = list(segments.listed(listing.objects.items(), prefix, cluster_id))
     small = sorted(s for s in found if s.server_id != MERGED and is_within_epoch(s) and listing.date - s.written > SETTLED)
@@ -89,21 +91,21 @@ def is_within_epoch(segment: Segment) -> bool:
     return segment.after >> 32 == segment.last >> 32
 
 
-def runs(found: Iterable[Segment]) -> Iterator[Part]:
+def runs(found: Iterable[Segment]) -> Iterator[Span]:
     """The parts of the history that these segments have without a gap. They are in order."""
-    run: Part | None = None
+    run: Span | None = None
     for segment in found:
         if run is not None and segment.after <= run.last and segment.after >> 32 == run.last >> 32:
-            run = Part(run.after, max(run.last, segment.last))
+            run = Span(run.after, max(run.last, segment.last))
             continue
         if run is not None:
             yield run
-        run = Part(segment.after, segment.last)
+        run = Span(segment.after, segment.last)
     if run is not None:
         yield run
 
 
-def _pieces(stream: replay.Stream, run: Part) -> Iterator[tuple[int, int, list[bytes]]]:
+def _pieces(stream: replay.Stream, run: Span) -> Iterator[tuple[int, int, list[bytes]]]:
     """The transactions of a run, about LONG bytes at a time: what they follow, the last one, and their payloads.
 
     Ends before a transaction that is damaged in every segment: these stay as they are.

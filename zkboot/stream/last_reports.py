@@ -6,7 +6,7 @@ a stopped one could take its promise back. `zkboot.policy.losses` has the argume
 
 import re
 
-from zkboot.backup.store import Store
+from zkboot.backup.repository import Repository
 from zkboot.model import Identity, Report
 from zkboot.policy.ranking import proved
 from zkboot.record import documents
@@ -19,19 +19,19 @@ def _folder(prefix: str, identity: Identity) -> str:
     return f"{prefix}{identity.cluster_id}/{identity.generation:08}/"
 
 
-def write(store: Store, backups: str, report: Report) -> None:
-    """`backups` is `backup.prefix`. Raises UnknownFact."""
+def write(repository: Repository, report: Report) -> None:
+    """Raises UnknownFact."""
     assert report.identity is not None
-    folder = _folder(segments.prefix_of(backups), report.identity)
-    store.put(f"{folder}last-{report.server_id}.json", documents.report_to_json(report))
+    folder = _folder(repository.streams, report.identity)
+    repository.store.put(f"{folder}last-{report.server_id}.json", documents.report_to_json(report))
 
 
-def ends(store: Store, backups: str, identity: Identity) -> list[int]:
+def ends(repository: Repository, identity: Identity) -> list[int]:
     """The transactions up to which a generation is proved to have every write that the cluster acknowledged, newest first.
 
     There are none if a later generation has begun. Raises UnknownFact.
     """
-    prefix, cluster_id = segments.prefix_of(backups), identity.cluster_id
+    store, prefix, cluster_id = repository.store, repository.streams, identity.cluster_id
     folder = _folder(prefix, identity)
     objects = store.list(f"{prefix}{cluster_id}/", f"{folder}last").objects
     later = [one.generation for one in segments.listed(objects.items(), prefix, cluster_id, rests=True)]

@@ -15,6 +15,7 @@ from typing import NamedTuple
 from zkboot import parallel
 from zkboot.backup import progress
 from zkboot.backup.manifest import Manifest
+from zkboot.backup.repository import Repository
 from zkboot.backup.store import Store
 from zkboot.errors import Damaged, Denied
 from zkboot.model import Identity
@@ -23,7 +24,6 @@ from zkboot.stream.beginnings import Beginning
 from zkboot.stream.segments import Segment
 from zkboot.zookeeper import formats
 from zkboot.zookeeper.blocks import Block
-from zkboot.zookeeper.formats import Record
 from zkboot.zookeeper.transactions import header_of
 
 AT_ONCE = 8  # segments that are fetched together
@@ -40,8 +40,13 @@ class DamagedStream(Damaged):
         super().__init__(text)
         self.keys = tuple(keys)
 
+    def mark(self, repository: Repository) -> None:
+        """Mark the damaged segments, so that nobody tries them again. Raises UnknownFact."""
+        for key in self.keys:
+            repository.store.put(key + DAMAGED, str(self).encode())
 
-class Part(NamedTuple):
+
+class Span(NamedTuple):
     """Consecutive transactions of one epoch: those after `after`, up to `last`."""
 
     after: int
@@ -119,21 +124,21 @@ class Stream:
         self.segments = _in_order(self._again())
         return all(segment.key != gone.key for segment in self.segments)
 
-    def way(self, begin: int, last: int) -> list[Part] | None:
+    def way(self, begin: int, last: int) -> list[Span] | None:
         """The parts of the history between two transactions, oldest first. None if `begin` is not in the history of `last`."""
-        parts: list[Part] = []
+        parts: list[Span] = []
         while begin >> 32 < last >> 32:
             first = last >> 32 << 32
-            parts.append(Part(first, last))
+            parts.append(Span(first, last))
             if (before := self.before(last >> 32)) is None:
-                parts.append(Part(first - 1, first))  # a gap
+                parts.append(Span(first - 1, first))  # a gap
                 before = max(begin, self._end_before(first))
             last = before
         if last < begin:
             return None
-        return [Part(begin, last), *reversed(parts)] if last > begin else parts[::-1]
+        return [Span(begin, last), *reversed(parts)] if last > begin else parts[::-1]
 
-    def whole_way(self, begin: int, last: int) -> list[Part] | None:
+    def whole_way(self, begin: int, last: int) -> list[Span] | None:
         """The same, but also None if the way has a gap."""
         parts = self.way(begin, last)
         return parts if parts is not None and self.reachable(parts) == parts else None
@@ -190,14 +195,14 @@ class Stream:
         """When the stream ended with this transaction for certain, in seconds since 1970. None if not, or if that is unknown."""
         return segments.still_at(self.segments, zxid) if self.segments[-1].last == zxid else None
 
-    def reachable(self, parts: Iterable[Part]) -> list[Part]:
+    def reachable(self, parts: Iterable[Span]) -> list[Span]:
         """The parts up to the first gap, as the listing shows it."""
-        found: list[Part] = []
+        found: list[Span] = []
         for part in parts:
             chosen = [] if part.is_gap else segments.chain(self.segments, part.after, part.last)
             reached = min(chosen[-1].last, part.last) if chosen else part.after
             if reached > part.after:
-                found.append(Part(part.after, reached))
+                found.append(Span(part.after, reached))
             if reached < part.last:
                 break
         return found
@@ -206,18 +211,18 @@ class Stream:
         """The generation that made a transaction."""
         return next((segment.generation for segment in self.segments if segment.last >= zxid), 0)
 
-    def records(self, parts: Iterable[Part]) -> Iterator[Record]:
+    def records(self, parts: Iterable[Span]) -> Iterator[formats.Record]:
         """All transactions of the parts. Raises DamagedStream, UnknownFact."""
         return (record for part in parts for block in self._part(part) for record in block.records())
 
-    def blocks(self, parts: Sequence[Part], doing: str = "reading") -> Iterator[Block]:
+    def blocks(self, parts: Sequence[Span], doing: str = "reading") -> Iterator[Block]:
         """The same in blocks, which is much quicker. A terminal shows the progress."""
         with progress.shown(f"{doing} the stream", sum(part.last - part.after for part in parts), "transactions") as moved:
             for block in (block for part in parts for block in self._part(part)):
                 yield block
                 moved(block.transactions)
 
-    def _part(self, part: Part) -> Iterator[Block]:
+    def _part(self, part: Span) -> Iterator[Block]:
         reached, damaged = part.after, list[str]()
         while reached < part.last:
             chosen = segments.chain((s for s in self.segments if s.key not in damaged), reached, part.last)
@@ -237,11 +242,11 @@ class Stream:
                     damaged.append(segment.key)
                     break
 
-    def read(self, segment: Segment) -> Iterator[Record]:
+    def read(self, segment: Segment) -> Iterator[formats.Record]:
         """The records of one segment. Raises Damaged, UnknownFact."""
         content = self._store.get(segment.key)
         if content is None and self._is_merged(segment):
-            return self.records([Part(segment.after, segment.last)])
+            return self.records([Span(segment.after, segment.last)])
         return records_of(segment, content)
 
     def _fetched(self, chosen: list[Segment]) -> Iterator[tuple[Segment, bytes | None]]:
@@ -255,18 +260,18 @@ def _in_order(found: Iterable[Segment]) -> list[Segment]:
     return sorted(found, key=lambda segment: (segment.generation, segment.last, segment.after))
 
 
-def records_of(segment: Segment, content: bytes | None) -> Iterator[Record]:
+def records_of(segment: Segment, content: bytes | None) -> Iterator[formats.Record]:
     if content is None:
         raise Damaged(f"{segment.key} was listed but no longer exists")
     return segments.unpack(content, segment.key, formats.LONGEST)
 
 
-def read(store: Store, backups: str, cluster_id: str, since: Manifest | None = None, rests: bool = False) -> Stream:
-    """The stream of a cluster, as the bucket has it now. `backups` is `backup.prefix`. Raises UnknownFact.
+def stream_of(repository: Repository, cluster_id: str, since: Manifest | None = None, rests: bool = False) -> Stream:
+    """The stream of a cluster, as the bucket has it now. Raises UnknownFact.
 
     A week may have 150,000 segments. With `since`, the listing begins shortly before the end of that backup.
     """
-    prefix, after = segments.prefix_of(backups), ""
+    store, prefix, after = repository.store, repository.streams, ""
     if since is not None and since.cluster_id == cluster_id:
         zxid = since.last - segments.MOST if since.last & 0xFFFFFFFF > segments.MOST else 0
         after = segments.key_of(prefix, Identity(cluster_id, since.generation), zxid, 0, 0)
@@ -286,21 +291,15 @@ def read(store: Store, backups: str, cluster_id: str, since: Manifest | None = N
     return Stream(store, found(objects), lambda: found(listing()), whose)
 
 
-def leading(store: Store, backups: str, begin: Manifest, last: int, cluster_id: str = "") -> Stream:
+def leading(repository: Repository, begin: Manifest, last: int, cluster_id: str = "") -> Stream:
     """As much of the stream as leads from a backup to a known transaction, with the rests of stopped members.
 
     `cluster_id` is that of the stream, if the backup is another cluster's. Raises DamagedStream if there is no way, UnknownFact.
     """
     for since in (begin, None):
-        stream = read(store, backups, cluster_id or begin.cluster_id, since, rests=True)
+        stream = stream_of(repository, cluster_id or begin.cluster_id, since, rests=True)
         if stream.whose.refused:
             raise Denied(stream.whose.refused)
         if found := stream.leading(begin, last):
             return found
     raise DamagedStream(f"the stream does not lead from the backup {begin.name} to 0x{last:x}")
-
-
-def mark_damaged(store: Store, damage: DamagedStream) -> None:
-    """Mark the damaged segments, so that nobody tries them again. Raises UnknownFact."""
-    for key in damage.keys:
-        store.put(key + DAMAGED, str(damage).encode())

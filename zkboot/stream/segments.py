@@ -52,14 +52,6 @@ def still_at(found: Iterable[Segment], last: int) -> float | None:
     return max((segment.written for segment in found if segment.last == last and segment.server_id != MERGED), default=None)
 
 
-def prefix_of(backups: str) -> str:
-    """What the keys of a cluster's segments begin with. `backups` is `backup.prefix`: `backups/orders/` gives `streams/orders/`.
-
-    Every look for backups lists all that is under their prefix, so the stream has its own.
-    """
-    return f"streams/{backups.removeprefix('backups/')}"
-
-
 def key_of(prefix: str, ensemble: Identity, after: int, last: int, server_id: int) -> str:
     """The key of a segment. `prefix` is the cluster's, such as `streams/orders/`."""
     return f"{prefix}{ensemble.cluster_id}/{ensemble.generation:08}/{after:016x}-{last:016x}-{server_id}.gz"

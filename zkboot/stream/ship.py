@@ -14,7 +14,8 @@ from threading import Event, Lock
 from typing import NamedTuple, Protocol
 
 from zkboot import files
-from zkboot.backup.store import Store
+from zkboot.backup.place import stream_prefix
+from zkboot.backup.repository import Repository
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import SERVING, Identity
 from zkboot.settings import sizing
@@ -105,7 +106,7 @@ class Shipper:
         self._named: Identity | None = None  # this bucket has the beginning of that generation, if there is one
         self._settings = settings
         self._tell = tell
-        self._prefix = segments.prefix_of(settings.backup.prefix)
+        self._prefix = stream_prefix(settings.backup.prefix)
         self._identity: Identity | None = None
         self._tail: Tail | None = None
         self._unsent: Batch | None = None
@@ -223,9 +224,9 @@ def _beginnings(listing: Callable[[str, str], Iterable[tuple[str, float]]], pref
     return {key for key, _ in listing(folder, "")} if identity.generation > 1 else set()
 
 
-def send_rest(store: Store, backups: str, tail: Tail, identity: Identity, server_id: int, last: int) -> None:
+def send_rest(repository: Repository, tail: Tail, identity: Identity, server_id: int, last: int) -> None:
     """Send what the bucket lacks of a stopped server's logs, which end with `last`. Raises UnknownFact."""
-    prefix = segments.prefix_of(backups)
+    store, prefix = repository.store, repository.streams
     with files.unknown_on_error():
         unsent(tail, lambda folder, after: sorted(store.list(folder, after).objects.items()), prefix, identity)
         while batch := tail.read(last):

@@ -8,16 +8,22 @@ import contextlib
 import time
 from collections.abc import Callable, Iterator
 
-from zkboot.backup import archive, catalogue, progress
+from zkboot.backup import archive, progress
 from zkboot.backup import manifest as manifests
 from zkboot.backup.catalogue import Catalogue, Entry
 from zkboot.backup.compressed import FAST
 from zkboot.backup.manifest import ARCHIVE, DIFFERS, DRILLED, MANIFEST, Manifest
-from zkboot.backup.store import Store
-from zkboot.backup.verify import Tell, figures, load, mark, mark_damaged, verify
-from zkboot.errors import Damaged, UnknownFact
+from zkboot.backup.repository import Repository
+from zkboot.backup.verify import Tell, figures, read_back
+from zkboot.errors import Damaged, UnknownFact, ZkbootError
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
+from zkboot.stream.buckets import Buckets
+from zkboot.upkeep import lease, prune, schedule, table
+from zkboot.upkeep.inventory import gap_after, own_backups
+from zkboot.upkeep.lease import attempt
+from zkboot.upkeep.node import Node
+from zkboot.world import World
 
 
 def missing(listed: Catalogue, copied: Catalogue) -> tuple[Entry, ...]:
@@ -47,52 +53,106 @@ def unmarked(listed: Catalogue, copied: Catalogue) -> dict[str, str]:
     }
 
 
-def copy_missing(first: Store, second: Store, settings: Settings, by: str, confirm: Callable[[], None], tell: Tell) -> None:
+def copy_is_late(listed: Catalogue, copied: Catalogue | None) -> bool:
+    """Whether a copy is overdue: the node that made the backup did not copy it, or the result of its drill."""
+    lacking = missing(listed, copied) if copied is not None else ()
+    if copied is not None and unmarked(listed, copied):
+        return True
+    return any(listed.date - (entry.verified or 0.0) > schedule.TIMER_PERIOD for entry in lacking)
+
+
+def any_copy(entry: Entry, manifest: Manifest) -> bool:
+    """Count every copy.
+
+    Only the first bucket has the marks that say whether a backup is current, so `has_all` cannot judge copies.
+    """
+    return True
+
+
+def copies_of(buckets: Buckets, settings: Settings, listed: Catalogue, tell: Tell) -> Catalogue | None:
+    """The copies of this cluster's backups. Without a second bucket, these are the backups themselves.
+
+    None if the copies cannot be read. Then `tell` gets the reason.
+    """
+    if (second := buckets.copy) is None:
+        return listed
+    copied = attempt("the copies cannot be checked", lambda: own_backups(second, settings, any_copy), tell)
+    return copied.as_current_as(listed.entries) if copied else None
+
+
+def gap_in_any(buckets: Buckets, listed: Catalogue, copied: Catalogue | None, tell: Tell) -> str | None:
+    """The same as `gap_after`, for the streams in both buckets."""
+    gap = gap_after(buckets.first, listed, tell)
+    if not gap and buckets.copy is not None and copied is not None and (there := gap_after(buckets.copy, copied, tell)):
+        return f"in {buckets.copy.place.bucket}, {there}"
+    return gap
+
+
+def copy_under_lease(world: World, buckets: Buckets, settings: Settings, node: Node, tell: Tell, prunes: bool = False) -> None:
+    """Make the missing copies, and if it `prunes`, delete old ones. This has a lease of its own, so no backup waits for it."""
+    first, second = buckets
+    if second is None:
+        return
+    try:
+        with lease.held(world.store, settings.cluster, node.me.instance_id, lease.COPIES) as (held, _):
+            copy_over(first, second, node, held, tell)
+            if prunes:
+                what = "old copies are not deleted"
+                attempt(what, lambda: prune.delete_old(world, second, settings, held, tell, table.read(first)), tell)
+    except ZkbootError as error:
+        tell(f"nothing more is copied to {second.place.bucket} now: {error}")
+
+
+def copy_over(first: Repository, second: Repository, node: Node, held: lease.Lease, tell: Tell) -> None:
+    what = f"copying to {second.place.bucket} failed and is tried again later"
+    attempt(what, lambda: copy_missing(first, second, node.me.instance_id, held.confirm, tell), tell)
+
+
+def copy_missing(first: Repository, second: Repository, by: str, confirm: Callable[[], None], tell: Tell) -> None:
     """Make the copies that are missing. `confirm` raises if this node no longer has the lease. Raises Damaged, UnknownFact."""
-    prefix = settings.backup.prefix
-    listed, copied = catalogue.read(first, prefix), catalogue.read(second, prefix)
+    listed, copied = first.catalogue(), second.catalogue()
     for name, kind in unmarked(listed, copied).items():
-        mark(second, settings, name, kind, by=by)
+        second.mark(name, kind, by=by)
 
     def tell_there(sentence: str) -> None:
-        tell(f"in {settings.backup.copy_bucket}: {sentence}")
+        tell(f"in {second.place.bucket}: {sentence}")
 
     for entry in missing(listed, copied):
-        manifest = load(first, settings, entry.name, by)
+        manifest = first.manifest_or_mark(entry.name, by)
         lacks = all(other.name != entry.name for other in copied.entries)
         if lacks:
             began = time.monotonic()
             try:
-                copy(first, second, settings, manifest, confirm)
+                copy(first, second, manifest, confirm)
             except Damaged as damage:  # without this mark, each run would read it again, and never copy the backups after it
-                mark_damaged(first, settings, entry.name, by, damage)
+                first.mark_damaged(entry.name, by, damage)
                 raise
             took = figures(manifest, time.monotonic() - began)
-            tell(f"copied {entry.name} to s3://{settings.backup.copy_bucket}/{prefix}: {took}")
-        elif is_another_backup(second, f"{prefix}{entry.name}{MANIFEST}", manifest):
-            tell(f"{entry.name} is not copied: {settings.backup.copy_bucket} has another region's backup with the same name")
+            tell(f"copied {entry.name} to {second.place}: {took}")
+        elif is_another_backup(second, manifest):
+            tell(f"{entry.name} is not copied: {second.place.bucket} has another region's backup with the same name")
             continue
-        verify(second, settings, manifest, by, tell_there, known=lacks)
+        read_back(second, manifest, by, tell_there, known=lacks)
 
 
-def is_another_backup(second: Store, key: str, manifest: Manifest) -> bool:
-    """Whether the manifest at `key` in the second bucket is not a copy of this backup's manifest."""
-    return manifest.sha256.encode() not in (second.get(key) or b"")
+def is_another_backup(second: Repository, manifest: Manifest) -> bool:
+    """Whether the manifest of that name in the second bucket is not a copy of this backup's manifest."""
+    return manifest.sha256.encode() not in (second.store.get(second.key(manifest.name, MANIFEST)) or b"")
 
 
-def copy(first: Store, second: Store, settings: Settings, manifest: Manifest, confirm: Callable[[], None]) -> None:
+def copy(first: Repository, second: Repository, manifest: Manifest, confirm: Callable[[], None]) -> None:
     """Copy one backup to the second bucket. Raises Damaged if the archive is no longer whole: then nothing is stored there."""
-    stem = f"{settings.backup.prefix}{manifest.name}"
-    second.abort_unfinished(f"{stem}{ARCHIVE}")
-    upload = second.upload(f"{stem}{ARCHIVE}", manifest.size)
+    key = second.key(manifest.name, ARCHIVE)
+    second.store.abort_unfinished(key)
+    upload = second.store.upload(key, manifest.size)
 
     def passed_on() -> Iterator[bytes]:
-        for data in first.read(f"{stem}{ARCHIVE}"):
+        for data in first.archive(manifest.name):
             upload.send(data)
             yield data
 
     try:
-        with progress.shown(f"copying {manifest.name} to {settings.backup.copy_bucket}", manifest.bytes) as moved:
+        with progress.shown(f"copying {manifest.name} to {second.place.bucket}", manifest.bytes) as moved:
             archive.check(manifest, passed_on(), lambda path, data: moved(len(data)), known=True, library=FAST)
         confirm()
         upload.complete()
@@ -101,4 +161,4 @@ def copy(first: Store, second: Store, settings: Settings, manifest: Manifest, co
             upload.abort()
         raise
     with step("write manifest of copy"):
-        second.put(f"{stem}{MANIFEST}", manifests.to_json(manifest))
+        second.store.put(second.key(manifest.name, MANIFEST), manifests.to_json(manifest))

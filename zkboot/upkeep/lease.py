@@ -8,15 +8,17 @@ clock. The work in the second bucket has a lease of its own, so that no backup w
 import json
 import secrets
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from typing import Any
+from typing import Any, TypeVar
 
 from zkboot.errors import Stale, UnknownFact, ZkbootError
 from zkboot.steps import step
 from zkboot.world import Store, Stored
 
 SCHEMA = 1
+T = TypeVar("T")
+
 LASTS = 300.0  # seconds without a renewal
 RENEWED = 60.0  # seconds from one renewal to the next
 BACKUPS, COPIES = "backup", "copy"  # the names of the leases
@@ -155,3 +157,14 @@ def _read(stored: Stored) -> tuple[str, str]:
         raise UnknownFact(
             f"the backup lease control/<cluster>/backup.json or copy.json holds {stored.body[:40]!r}:", "delete this object"
         ) from error
+
+
+def attempt(what: str, work: Callable[[], T], tell: Callable[[str], None]) -> T | None:
+    """Do work whose failure must not stop the backup itself. If it fails, `tell` gets the reason, and a later run tries again."""
+    try:
+        return work()
+    except Stale:
+        raise
+    except ZkbootError as error:
+        tell(f"{what}: {error}")
+        return None

@@ -11,24 +11,22 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from zkboot import __version__, files
-from zkboot.backup import archive, catalogue, progress
+from zkboot.backup import archive, progress
 from zkboot.backup import manifest as manifests
 from zkboot.backup.catalogue import Catalogue, Entry
 from zkboot.backup.manifest import ARCHIVE, CURRENT, MANIFEST, Manifest
 from zkboot.backup.repository import Repository
 from zkboot.backup.sequence import extended_types, largest
-from zkboot.backup.store import Store
 from zkboot.backup.survey import Source, Survey, survey
-from zkboot.backup.verify import Tell, figures, mark, mark_damaged, verify
+from zkboot.backup.verify import Tell, figures, read_back
 from zkboot.errors import Damaged, Stale, UnknownFact
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.text import mib
 from zkboot.upkeep import cold, lease, schedule
-from zkboot.upkeep.node import Node, expect_same_tree, read_node
+from zkboot.upkeep.node import Node, expect_same_tree, identity_on_disk, read_node
 from zkboot.world import World
 from zkboot.zookeeper import contents, zoo_cfg
-from zkboot.zookeeper.generation import Generation
 
 ATTEMPTS = 3  # to make a copy while the server changes no file of it
 COLD = "cold"  # a value of the setting backup.mode
@@ -47,33 +45,33 @@ class Begun(NamedTuple):
     epoch: int
 
 
-def make(world: World, store: Store, settings: Settings, node: Node, held: lease.Lease, tell: Tell) -> Manifest | None:
+def make(world: World, repository: Repository, settings: Settings, node: Node, held: lease.Lease, tell: Tell) -> Manifest | None:
     """Make one backup and read it back. This node must hold the lease. Returns None if no new backup was necessary.
 
     Raises Stale if the lease was lost, Damaged, UnknownFact. A failed copy leaves no objects.
     """
     expect_same_tree(world, settings, node)
-    if held.upload and store.abort_unfinished(held.upload):
+    if held.upload and repository.store.abort_unfinished(held.upload):
         tell("aborted the unfinished upload of an interrupted backup")
     if settings.backup.mode == COLD and world.server.process().running:
-        made = stopped(world, store, settings, node, held, tell)
+        made = stopped(world, repository, settings, node, held, tell)
     else:
-        made = hot(store, settings, node, held, tell)
+        made = hot(repository, settings, node, held, tell)
     if made is not None:
         tell(f"backup {made.name}, up to 0x{made.last:x}: {figures(made, made.seconds)}")
-        verify(store, settings, made, node.me.instance_id, tell, known=True)
+        read_back(repository, made, node.me.instance_id, tell, known=True)
     return made
 
 
-def hot(store: Store, settings: Settings, node: Node, held: lease.Lease, tell: Tell) -> Manifest | None:
+def hot(repository: Repository, settings: Settings, node: Node, held: lease.Lease, tell: Tell) -> Manifest | None:
     """Make a backup while the server may keep running and writing."""
-    begun = begin(store, settings)
+    begun = begin(repository, settings)
     for attempt in range(1, ATTEMPTS + 1):
         try:
             with survey(source(settings), node.wanted) as found:
-                if already_backed_up(store, settings, node, begun, found, tell):
+                if already_backed_up(repository, settings, node, begun, found, tell):
                     return None
-                return copy(store, settings, node, found, begun, held, tell)
+                return copy(repository, settings, node, found, begun, held, tell)
         except Damaged as damage:
             if attempt == ATTEMPTS:
                 raise
@@ -81,21 +79,23 @@ def hot(store: Store, settings: Settings, node: Node, held: lease.Lease, tell: T
     raise AssertionError("the last attempt returns or raises")
 
 
-def stopped(world: World, store: Store, settings: Settings, node: Node, held: lease.Lease, tell: Tell) -> Manifest | None:
-    begun = begin(store, settings)
+def stopped(
+    world: World, repository: Repository, settings: Settings, node: Node, held: lease.Lease, tell: Tell
+) -> Manifest | None:
+    begun = begin(repository, settings)
     with survey(source(settings), node.wanted) as found:
-        if already_backed_up(store, settings, node, begun, found, tell):
+        if already_backed_up(repository, settings, node, begun, found, tell):
             return None
     with (
         cold.stopped(world, settings, lambda: read_node(world, settings), tell) as then,
         survey(source(settings), found.last) as whole,
     ):
-        return copy(store, settings, then._replace(by_volume=node.by_volume), whole, begun, held, tell)
+        return copy(repository, settings, then._replace(by_volume=node.by_volume), whole, begun, held, tell)
 
 
-def begin(store: Store, settings: Settings) -> Begun:
+def begin(repository: Repository, settings: Settings) -> Begun:
     monotonic = time.monotonic()
-    return Begun(catalogue.read(store, settings.backup.prefix), monotonic, current_epoch(settings))
+    return Begun(repository.catalogue(), monotonic, current_epoch(settings))
 
 
 def source(settings: Settings) -> Source:
@@ -109,7 +109,7 @@ def new_name(listed: Catalogue) -> str:
     return manifests.name_of(max(listed.date, listed.latest.began + 1 if listed.latest else 0.0))
 
 
-def already_backed_up(store: Store, settings: Settings, node: Node, begun: Begun, found: Survey, tell: Tell) -> bool:
+def already_backed_up(repository: Repository, settings: Settings, node: Node, begun: Begun, found: Survey, tell: Tell) -> bool:
     """Whether no new backup is necessary, because a whole backup already holds all data of this node.
 
     If this node has all data of the ensemble, the backup is also marked as current. Without a quorum, an earlier backup may hold
@@ -126,11 +126,11 @@ def already_backed_up(store: Store, settings: Settings, node: Node, begun: Begun
         tell(f"backup {entry.name} is damaged and is ignored: {damage}")
 
     def mark_and_ignore(entry: Entry, damage: Damaged) -> None:
-        mark_damaged(store, settings, entry.name, by, damage)
+        repository.mark_damaged(entry.name, by, damage)
         ignore(entry, damage)
 
-    backups = Repository(store, settings.backup.prefix, begun.listed)
-    for entry, other in backups.usable(identity.cluster_id, lambda entry: entry.differs is None, on_damage=mark_and_ignore):
+    earlier = repository.usable(begun.listed, identity.cluster_id, lambda entry: not entry.differs, on_damage=mark_and_ignore)
+    for entry, other in earlier:
         same = other.generation == identity.generation and found.sequence.unchanged_since(other.last)
         if same and node.has_all and settings.backup.copy_bucket and schedule.needs_new_lock(begun.listed, entry):
             tell(f"nothing was written since backup {entry.name}, but a new backup is made: Object Lock protects only new copies")
@@ -138,14 +138,14 @@ def already_backed_up(store: Store, settings: Settings, node: Node, begun: Begun
         ahead = node.quorum is None and (other.generation, other.epoch, other.last) > here
         try:
             if (same or ahead) and entry.verified is None:
-                verify(store, settings, other, by, tell)
+                read_back(repository, other, by, tell)
         except Damaged as damage:
             ignore(entry, damage)
             continue
         if same and entry.verified is None:  # reading the backup back took time, and clients may have written meanwhile
             tell(f"no new backup is made: {entry.name} holds all data that this node had before that backup was verified")
         elif same:
-            still_current(store, settings, node, other, tell)
+            still_current(repository, node, other, tell)
         elif ahead:
             one, two = f"0x{other.last:x} of generation {other.generation}", f"0x{found.last:x} of generation {here[0]}"
             tell(f"no new backup is made: {other.name} ({one}) is newer than this node's data ({two})")
@@ -154,18 +154,20 @@ def already_backed_up(store: Store, settings: Settings, node: Node, begun: Begun
     return False
 
 
-def still_current(store: Store, settings: Settings, node: Node, newest: Manifest, tell: Tell) -> None:
+def still_current(repository: Repository, node: Node, newest: Manifest, tell: Tell) -> None:
     if not node.has_all:
         tell(f"no new backup is made: {newest.name} holds all of this node's data; other nodes may have newer data")
         return
     with step("mark current"):
-        mark(store, settings, newest.name, CURRENT, by=node.me.instance_id)
+        repository.mark(newest.name, CURRENT, by=node.me.instance_id)
     tell(f"nothing was written since backup {newest.name}: it is still current")
 
 
-def copy(store: Store, settings: Settings, node: Node, found: Survey, begun: Begun, held: lease.Lease, tell: Tell) -> Manifest:
+def copy(
+    repository: Repository, settings: Settings, node: Node, found: Survey, begun: Begun, held: lease.Lease, tell: Tell
+) -> Manifest:
     """Upload the archive, then the manifest. Raises Damaged if a file changed meanwhile. After an error the upload is aborted."""
-    name, written = upload(store, settings, found, begun.listed, held, tell)
+    name, written = upload(repository, settings, found, begun.listed, held, tell)
     made = Manifest(
         name=name,
         cluster=settings.cluster,
@@ -183,19 +185,19 @@ def copy(store: Store, settings: Settings, node: Node, found: Survey, begun: Beg
         zookeeper=zookeeper_version(settings),
         **written._asdict(),
     )
-    finish(store, settings, made, held, lambda: expect_same(settings, node))
+    finish(repository, made, held, lambda: expect_same(settings, node))
     return made
 
 
 def upload(
-    store: Store, settings: Settings, found: Survey, listed: Catalogue, held: lease.Lease, tell: Tell
+    repository: Repository, settings: Settings, found: Survey, listed: Catalogue, held: lease.Lease, tell: Tell
 ) -> tuple[str, archive.Written]:
     """Upload the archive of a new backup. Returns the backup's name. After an error the upload is aborted."""
     name = new_name(listed)
     size = sum(part.size for part in found.parts)
-    held.begin(f"{settings.backup.prefix}{name}{ARCHIVE}")
+    held.begin(repository.key(name, ARCHIVE))
     tell(f"copying {mib(size)} of {len(found.parts)} files to {held.upload}")
-    upload = store.upload(held.upload, size)
+    upload = repository.store.upload(held.upload, size)
     try:
         with progress.shown(f"copying {name}", size) as moved:
             written = archive.write(found, manifests.instant_of(name), largest(settings), upload.send, moved)
@@ -208,22 +210,20 @@ def upload(
     return name, written
 
 
-def finish(store: Store, settings: Settings, made: Manifest, held: lease.Lease, check: Callable[[], None]) -> None:
+def finish(repository: Repository, made: Manifest, held: lease.Lease, check: Callable[[], None]) -> None:
     """Write the manifest, which makes a backup of the archive. `check` is called right before that, and may raise an error."""
-    key = f"{settings.backup.prefix}{made.name}{MANIFEST}"
+    key = repository.key(made.name, MANIFEST)
     body = manifests.to_json(made)
     manifests.of_json(body, key)  # raises an error if the manifest could not be read again later
     held.confirm()
     check()
     with step("write manifest"):
-        store.put(key, body)
+        repository.store.put(key, body)
 
 
 def expect_same(settings: Settings, node: Node) -> None:
     """Raises Stale if the data of this node was replaced by another cluster's or generation's while it was copied."""
-    with files.unknown_on_error():
-        generation = Generation.read(settings.node.data_dir)
-    if generation is None or generation.identity != node.identity:
+    if identity_on_disk(settings) != node.identity:
         raise Stale("this node's data was replaced during the copy; the backup is discarded")
 
 

@@ -117,3 +117,10 @@ def reached(world: World, quorum: Quorum) -> int:
     peers = world.server.ask(frozenset(server.address for server in quorum.configuration.servers))
     highest = max((peer.zxid for peer in peers.values() if peer is not None), default=contents.NOTHING)
     return highest if highest & 0xFFFFFFFF else contents.NOTHING
+
+
+def identity_on_disk(settings: Settings) -> Identity | None:
+    """Whose data this node has; None if it has none. Raises UnknownFact."""
+    with files.unknown_on_error():
+        generation = Generation.read(settings.node.data_dir)
+    return generation.identity if generation else None

@@ -9,8 +9,8 @@ import os
 
 from zkboot import files
 from zkboot.backup.catalogue import Catalogue
-from zkboot.backup.store import Store
-from zkboot.backup.verify import Tell, load
+from zkboot.backup.repository import Repository
+from zkboot.backup.verify import Tell
 from zkboot.errors import UnknownFact
 from zkboot.loop.lock import node_lock
 from zkboot.model import Archive, Backup
@@ -24,7 +24,7 @@ from zkboot.zookeeper.archives import Archives
 KEPT_FOR = 7 * 86_400.0  # seconds
 
 
-def delete_outdated(world: World, store: Store, settings: Settings, listed: Catalogue, tell: Tell) -> None:
+def delete_outdated(world: World, repository: Repository, settings: Settings, listed: Catalogue, tell: Tell) -> None:
     """Delete the archives that are outdated by the newest verified backup of `listed`.
 
     This needs a quorum and the node's lock, so that recovery does not use an archive meanwhile. Raises Busy, UnknownFact.
@@ -35,7 +35,7 @@ def delete_outdated(world: World, store: Store, settings: Settings, listed: Cata
         archives.remove_given_up()  # finish a deletion that was interrupted
         if newest is None or not archives.whole():
             return
-        backup = of_manifest(load(store, settings, newest.name, os.uname().nodename), listed.date - newest.as_of)
+        backup = of_manifest(repository.manifest_or_mark(newest.name, os.uname().nodename), listed.date - newest.as_of)
 
         def old() -> list[Archive]:
             return [archive for archive in archives.whole() if outdated(archive, listed.date - archives.made(archive), backup)]

@@ -7,19 +7,20 @@ bucket's own lifecycle rules do.
 from collections.abc import Callable, Collection, Mapping
 
 from zkboot.backup import catalogue, retention
-from zkboot.backup.catalogue import Entry
 from zkboot.backup.manifest import ARCHIVE, CURRENT, DAMAGED, DIFFERS, DRILLED, MANIFEST, NAME_LENGTH, VERIFIED, Manifest, is_name
+from zkboot.backup.repository import Repository, Usable
 from zkboot.backup.retention import Plan
 from zkboot.backup.source import source_of
-from zkboot.backup.store import Store
 from zkboot.backup.verify import Tell
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Record, State
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
-from zkboot.stream import keep, segments
+from zkboot.stream import keep
 from zkboot.upkeep import table
+from zkboot.upkeep.lease import Lease, attempt
+from zkboot.upkeep.node import identity_on_disk
 from zkboot.upkeep.table import Listed
 from zkboot.world import World
 
@@ -28,7 +29,22 @@ OBJECTS = (MANIFEST, VERIFIED, DAMAGED, CURRENT, DRILLED, DIFFERS, ARCHIVE)
 LEFT = 86_400.0  # seconds after which objects without a manifest count as left over
 
 
-def plan(world: World, store: Store, settings: Settings, first: Listed | None = None) -> Plan:
+def delete_old(
+    world: World, repository: Repository, settings: Settings, held: Lease, tell: Tell, first: Listed | None = None
+) -> bool:
+    """Delete old backups, and merge the stream. Returns whether there was anything to delete. For `first` see `plan`."""
+    planned = plan(world, repository, settings, first)
+    prune(repository, settings, planned, held.confirm, tell)
+    attempt("the stream is not merged", lambda: merge_stream(repository, settings, held, tell), tell)
+    return bool(planned.delete or planned.left or planned.segments)
+
+
+def merge_stream(repository: Repository, settings: Settings, held: Lease, tell: Tell) -> None:
+    if own := identity_on_disk(settings):
+        keep.merge_small(repository, own.cluster_id, held.confirm, tell)
+
+
+def plan(world: World, repository: Repository, settings: Settings, first: Listed | None = None) -> Plan:
     """Decide which backups are deleted. A backup that a restore needs is always kept.
 
     For copies in a second bucket, `first` has the backups of the first bucket: a copy is as current as its backup there. Another
@@ -37,40 +53,52 @@ def plan(world: World, store: Store, settings: Settings, first: Listed | None = 
     Raises UnknownFact if the store does not answer. Raises ZkbootError with the name of a manifest that cannot be read: then
     nothing is deleted, because the manifest's content is unknown.
     """
-    prefix = settings.backup.prefix
-    listing = store.list(prefix)
-    known = catalogue.of_listing(listing, prefix)
+    listing = repository.store.list(repository.prefix)
+    listed = catalogue.of_listing(listing, repository.prefix)
     if first is not None:
-        known = known.as_current_as(entry for entry, _ in first.rows)
-    listed = table.of_catalogue(store, prefix, known)
-    whole = [(entry, manifest) for entry, manifest in listed.rows if isinstance(manifest, Manifest)]
+        listed = listed.as_current_as(entry for entry, _ in first.rows)
+    backups = _all_readable(table.of_catalogue(repository, listed))
+    record, _ = records.read(world.store, settings.cluster) or (None, "")
+    # If two clusters share a prefix, each deletes only its own backups.
+    here = {manifest.cluster_id for _, manifest in (first.readable if first else backups)}
+    kept = {entry.name: why for entry, manifest in backups if (why := foreign(manifest, settings.cluster, here))}
+    own = [(entry, manifest) for entry, manifest in backups if entry.name not in kept]
+    kept |= _kept_by_rules(own, settings, listed.date)
+    needed = restored(record) if record else ()
+    kept |= {entry.name: "a restore needs it" for entry, _ in backups if repository.prefix + entry.name in needed}
+    names = [entry.name for entry in listed.entries]
+    staying = [(entry, manifest) for entry, manifest in own if entry.name in kept]
+    others = _cluster_ids(backups) - _cluster_ids(own)
+    return Plan(
+        delete=tuple(name for name in names if name not in kept),
+        kept=kept,
+        left=_left(listing.objects, repository.prefix, set(names), listed.date),
+        segments=_segments(repository, settings, staying, others, record.cluster_id if record else None),
+    )
+
+
+def _all_readable(listed: Listed) -> list[Usable]:
     if listed.unreadable:
         why = "; ".join(manifest for _, manifest in listed.rows if isinstance(manifest, str))
         raise ZkbootError(
             f"no backup is deleted, because a manifest cannot be read: {why}", "if you do not need that backup, delete it by hand"
         )
-    # If two clusters share a prefix, each deletes only its own backups. If the cluster's name was used before, the backups of the
-    # earlier cluster do not count for the present one.
-    here = {manifest.cluster_id for _, manifest in (first or listed).rows if isinstance(manifest, Manifest)}
-    kept = {entry.name: why for entry, manifest in whole if (why := foreign(manifest, settings.cluster, here))}
-    own = [(entry, manifest) for entry, manifest in whole if entry.name not in kept]
-    own_ids = {manifest.cluster_id for _, manifest in own}
-    by_volume = {entry.name for entry, manifest in own if manifest.by_volume and any(rules(settings))}
+    return listed.readable
+
+
+def _cluster_ids(backups: list[Usable]) -> set[str]:
+    return {manifest.cluster_id for _, manifest in backups}
+
+
+def _kept_by_rules(backups: list[Usable], settings: Settings, date: float) -> dict[str, str]:
+    """The backups that the retention rules keep, and why. Those of an earlier cluster with the same name count apart."""
+    by_volume = {entry.name for entry, manifest in backups if manifest.by_volume and any(rules(settings))}
     streamed, interval = (settings.backup.stream_days + 1) * retention.DAY, settings.backup.interval or retention.DAY
-    for cluster_id in own_ids:
-        of_cluster = [entry for entry, manifest in own if manifest.cluster_id == cluster_id]
-        kept |= retention.kept(
-            retention.thinned(of_cluster, by_volume, listed.date, streamed, interval), rules(settings), listed.date
-        )
-    found = records.read(world.store, settings.cluster)
-    needed = restored(found[0]) if found else ()
-    kept |= {entry.name: "a restore needs it" for entry, _ in whole if prefix + entry.name in needed}
-    delete = tuple(entry.name for entry, _ in whole if entry.name not in kept)
-    left = _left(listing.objects, prefix, {entry.name for entry, _ in whole}, listing.date)
-    staying = [(entry, manifest) for entry, manifest in own if entry.name in kept]
-    others = {manifest.cluster_id for _, manifest in whole} - own_ids
-    old = _segments(store, settings, staying, others, found[0].cluster_id if found else None)
-    return Plan(delete, kept, left, old)
+    kept: dict[str, str] = {}
+    for cluster_id in _cluster_ids(backups):
+        entries = [entry for entry, manifest in backups if manifest.cluster_id == cluster_id]
+        kept |= retention.kept(retention.thinned(entries, by_volume, date, streamed, interval), rules(settings), date)
+    return kept
 
 
 def foreign(manifest: Manifest, cluster: str, here: Collection[str]) -> str:
@@ -84,15 +112,15 @@ def foreign(manifest: Manifest, cluster: str, here: Collection[str]) -> str:
 
 
 def _segments(
-    store: Store, settings: Settings, backups: list[tuple[Entry, Manifest]], others: Collection[str], own: str | None
+    repository: Repository, settings: Settings, backups: list[Usable], others: Collection[str], own: str | None
 ) -> tuple[str, ...]:
     """The stream's segments that no rule keeps. `backups` are those that stay. The clusters `others` delete their own segments.
 
     None if the stream cannot be listed: a role of an earlier version may not do it, and its old backups are deleted all the same.
     """
-    prefix = segments.prefix_of(settings.backup.prefix)
+    prefix = repository.streams
     try:
-        listing = store.list(prefix)
+        listing = repository.store.list(prefix)
     except UnknownFact:
         return ()
     objects = {key: time for key, time in listing.objects.items() if key.removeprefix(prefix).partition("/")[0] not in others}
@@ -106,23 +134,23 @@ def restored(record: Record) -> tuple[str, ...]:
     return tuple(source_of(source).backup for source in sources if source)
 
 
-def prune(store: Store, settings: Settings, planned: Plan, confirm: Callable[[], None], tell: Tell) -> None:
+def prune(repository: Repository, settings: Settings, planned: Plan, confirm: Callable[[], None], tell: Tell) -> None:
     """Delete the planned backups. `confirm` raises if this node no longer has the lease.
 
     Raises UnknownFact with the name of an object that could not be deleted.
     """
     for name in planned.delete:
         confirm()
-        delete(store, f"{settings.backup.prefix}{name}")
+        delete(repository, name)
         tell(f"deleted backup {name}, which no rule keeps")
     for name in planned.left:
         confirm()
-        delete(store, f"{settings.backup.prefix}{name}")
+        delete(repository, name)
         tell(f"deleted the incomplete backup {name}, which has no manifest")
     if planned.segments:
         confirm()
         with step("delete segments"):
-            store.delete_all(planned.segments)
+            repository.store.delete_all(planned.segments)
         tell(f"deleted {len(planned.segments)} segments of the stream, older than {settings.backup.stream_days:g} d")
 
 
@@ -131,11 +159,11 @@ def rules(settings: Settings) -> retention.Rules:
     return retention.Rules(backup.keep_count, backup.keep_days, backup.keep_daily, backup.keep_weekly, backup.keep_monthly)
 
 
-def delete(store: Store, stem: str) -> None:
-    """Delete all objects of a backup. `stem` is the prefix and the name."""
+def delete(repository: Repository, name: str) -> None:
+    """Delete all objects of a backup."""
     for ending in OBJECTS:
         with step("delete"):
-            store.delete(f"{stem}{ending}")
+            repository.store.delete(repository.key(name, ending))
 
 
 def _left(objects: Mapping[str, float], prefix: str, names: set[str], date: float) -> tuple[str, ...]:

@@ -7,8 +7,8 @@ from zkboot import parallel
 from zkboot.backup import catalogue
 from zkboot.backup.catalogue import Catalogue, Entry
 from zkboot.backup.manifest import Manifest
+from zkboot.backup.repository import Repository, Usable
 from zkboot.backup.retention import Plan
-from zkboot.backup.store import Store
 from zkboot.errors import Damaged, NewerSchema
 from zkboot.model import Unknown
 from zkboot.restore.reach import Reach
@@ -29,6 +29,10 @@ class Listed(NamedTuple):
     stream: Reach | Unknown | None = None  # after the newest verified backup that is complete
 
     @property
+    def readable(self) -> list[Usable]:
+        return [(entry, manifest) for entry, manifest in self.rows if isinstance(manifest, Manifest)]
+
+    @property
     def unreadable(self) -> bool:
         return any(isinstance(manifest, str) for _, manifest in self.rows)
 
@@ -38,21 +42,20 @@ class Listed(NamedTuple):
 
         The stream goes on from the newest of them.
         """
-        entries = (entry for entry, found in self.rows if isinstance(found, Manifest) and catalogue.has_all(entry, found))
-        return Catalogue(tuple(entries), self.date)
+        return Catalogue(tuple(entry for entry, manifest in self.readable if catalogue.has_all(entry, manifest)), self.date)
 
 
-def read(store: Store, prefix: str) -> Listed:
+def read(repository: Repository) -> Listed:
     """All backups under a prefix with their manifests. Raises UnknownFact if the store does not answer."""
-    return of_catalogue(store, prefix, catalogue.read(store, prefix))
+    return of_catalogue(repository, repository.catalogue())
 
 
-def of_catalogue(store: Store, prefix: str, listed: Catalogue) -> Listed:
+def of_catalogue(repository: Repository, listed: Catalogue) -> Listed:
     """These backups with their manifests. Raises UnknownFact if the store does not answer."""
 
     def load(entry: Entry) -> Manifest | str:
         try:
-            return catalogue.load(store, prefix, entry.name)
+            return repository.manifest(entry.name)
         except (Damaged, NewerSchema) as error:
             return str(error)
 
@@ -63,7 +66,7 @@ def as_text(listed: Listed) -> str:
     """The backups as a text table, the newest last."""
     if not listed.rows:
         return "there is no backup; zkboot backup makes one"
-    several = len({manifest.cluster_id for _, manifest in listed.rows if isinstance(manifest, Manifest)}) > 1
+    several = len({manifest.cluster_id for _, manifest in listed.readable}) > 1
     rows = [HEADER, *(_cells(entry, manifest, listed.date, several) for entry, manifest in listed.rows)]
     widths = [max(len(row[column]) for row in rows) for column in range(len(HEADER))]
     lines = ["  ".join(f"{cell:{width}}" for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows]

@@ -18,7 +18,8 @@ from zkboot.backup.source import source_of
 from zkboot.backup.store import Listing, Upload
 from zkboot.errors import Damaged, UnknownFact
 from zkboot.model import Archive, Backup, Identity, Origin
-from zkboot.restore import unpack
+from zkboot.restore import node_backups, unpack
+from zkboot.stream.buckets import Buckets
 
 if TYPE_CHECKING:
     from tests.lab.sim.node import Node
@@ -186,11 +187,11 @@ def keep(sim: Simulation, random: Random) -> None:
     sim.after(random.expovariate(1 / 20), due)
 
 
-class NodeBackups(unpack.NodeBackups):
+class NodeBackups(node_backups.NodeBackups):
     """One node's access to the backups (BackupsApi)."""
 
     def __init__(self, node: Node, asked: Callable[[str], None]) -> None:
-        super().__init__(node.sim.backups.objects, node.sim.settings, lambda tell: None)
+        super().__init__(Buckets.of(node.sim.settings, node.sim.backups.objects), node.sim.settings, lambda tell: None)
         self._node, self._asked = node, asked
         self.asked_at = 0.0  # when it last asked for the newest state
 
@@ -253,9 +254,8 @@ class NodeBackups(unpack.NodeBackups):
             self._all.found.add(wanted.name)
             self._all.objects.put(f"{wanted.backup}{DAMAGED}", b"{}")
             raise Damaged(f"{wanted.name}, offset 7: wrong")
-        manifest, log = self._load(wanted), list(copied.log)
-        if wanted.last is not None:
-            stream = self._stream(wanted, manifest)
+        log, (_, _, manifest, stream) = list(copied.log), unpack.find(self._repository(wanted), wanted)
+        if stream is not None and wanted.last is not None:
             log += filter(None, map(streams.transaction_of, stream.records(stream.way(manifest.last, wanted.last) or ())))
         found = super().backup(source)
         self._node.point("unpack")

@@ -20,9 +20,9 @@ from zkboot.loop.observe import Seen, observe
 from zkboot.model import Configuration, DiskState
 from zkboot.policy import configurations
 from zkboot.policy.terms import NO_QUORUM
-from zkboot.restore.unpack import NodeBackups
+from zkboot.restore import node_backups
 from zkboot.settings.loading import Settings
-from zkboot.stream.replay import Part, Stream
+from zkboot.stream.replay import Span, Stream
 from zkboot.world import World
 
 MOST = 3_000
@@ -75,7 +75,7 @@ def voters_that_answer(a: ActionContext, own: Configuration) -> Configuration | 
     return own._replace(servers=tuple(s for s in own.servers if there[s.address] or s.address == a.me.address))
 
 
-def to_the_end_of_an_epoch(self: Stream, parts: Iterable[Part]) -> list[Part]:
+def to_the_end_of_an_epoch(self: Stream, parts: Iterable[Span]) -> list[Span]:
     return REACHABLE(self, list(parts)[:1])
 
 
@@ -90,7 +90,7 @@ BAD: tuple[Bad, ...] = (
         TWO,
         seen=37,
     ),
-    Bad("restores a backup without the stream", [(NodeBackups, "newest", NodeBackups._newest_alone)], LOST, seen=345),
+    Bad("restores a backup without the stream", [(node_backups, "newest_in", node_backups.newest_alone)], LOST, seen=345),
     Bad("reads the stream no further than a new epoch", [(Stream, "reachable", to_the_end_of_an_epoch)], LOST, seen=1947),
 )
 

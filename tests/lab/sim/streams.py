@@ -15,6 +15,8 @@ from typing import TYPE_CHECKING
 
 from tests.lab.sim.ensemble import EPOCH_BITS
 from tests.lab.sim.files import Files, Transaction
+from zkboot.backup.place import stream_prefix
+from zkboot.backup.repository import Repository
 from zkboot.backup.source import Source
 from zkboot.errors import UnknownFact
 from zkboot.model import SERVING, Identity
@@ -115,7 +117,7 @@ class Bucket:
     def put(self, key: str, body: bytes) -> None:
         if not self._node.aws or self._random.random() < AWAY:
             raise UnknownFact("s3:PutObject: timeout")
-        (segment,) = segments.listed([(key, 0.0)], segments.prefix_of(self._sim.backups.prefix), key.split("/")[-3])
+        (segment,) = segments.listed([(key, 0.0)], stream_prefix(self._sim.backups.prefix), key.split("/")[-3])
         log = self._node.files.log or []
         history = log[: bisect_right(log, segment.last, key=zxid_of)]
 
@@ -164,7 +166,7 @@ def send(sim: Simulation, random: Random) -> None:
 
 def restore_before(sim: Simulation, zxid: int, cluster_id: str) -> str:
     """Return what `zkboot restore --before ZXID` restores."""
-    found = moment.find(sim.backups.objects, sim.settings, moment.Point(hex(zxid), zxid), cluster_id)
+    found = moment.find(Repository.of(sim.backups.objects, sim.settings), moment.Point(hex(zxid), zxid), cluster_id)
     return str(Source(sim.backups.prefix, found.entry.name, found.last if found.parts else None))
 
 

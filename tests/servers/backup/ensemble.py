@@ -10,13 +10,16 @@ from kazoo.client import KazooClient
 
 from tests.lab.aws import BUCKET, CLUSTER, Node
 from tests.lab.servers import DEADLINE, IDENTITY, PASSWORD, Machine
+from zkboot.aws import places
 from zkboot.aws.backups import S3Backups
 from zkboot.aws.s3 import S3Store
 from zkboot.backup import catalogue, verify
 from zkboot.backup.manifest import Manifest
+from zkboot.backup.repository import Repository
 from zkboot.host.clock import NodeClock
-from zkboot.restore.unpack import NodeBackups
+from zkboot.restore.node_backups import NodeBackups
 from zkboot.settings.keys import Backup, Settings
+from zkboot.stream.buckets import Buckets
 from zkboot.upkeep import tasks
 from zkboot.world import World
 from zkboot.zookeeper import contents
@@ -35,21 +38,25 @@ class Place:
         self.store = S3Backups(self.settings)
         self.second = S3Backups.of_copies(self.settings)
         self.said: list[str] = []
-        store, tasks = S3Store(self.settings), NodeBackups(self.store, self.settings, self.copy)
+        store, tasks = S3Store(self.settings), NodeBackups(places.buckets(self.settings, quick=True), self.settings, self.copy)
         self.world = World(store, aws.autoscaling, aws.metadata, machine.server, machine.disk, NodeClock(), tasks)
         self._admin = aws.region.client("s3")
 
+    @property
+    def buckets(self) -> Buckets:
+        return Buckets.of(self.settings, self.store, self.second)
+
     def copy(self, tell: Callable[[str], None]) -> None:
-        tasks.make_now(self.world, self.store, self.settings, tell)
+        tasks.make_now(self.world, Buckets(self.buckets.first), self.settings, tell)
 
     def typed(self) -> None:
-        tasks.make_now(self.world, self.store, self.settings, self.said.append, self.second)
+        tasks.make_now(self.world, self.buckets, self.settings, self.said.append)
 
     def scheduled(self) -> None:
-        tasks.scheduled(self.world, self.store, self.settings, self.said.append, self.second)
+        tasks.scheduled(self.world, self.buckets, self.settings, self.said.append)
 
     def verify(self, manifest: Manifest) -> None:
-        verify.verify(self.store, self.settings, manifest, "a test", self.said.append)
+        verify.read_back(Repository.of(self.store, self.settings), manifest, "a test", self.said.append)
 
     def listed(self) -> catalogue.Catalogue:
         return catalogue.read(self.store, PREFIX)

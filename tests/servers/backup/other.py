@@ -3,10 +3,10 @@
 from pathlib import Path
 
 from tests.lab.servers import Machine
+from tests.lab.stream import node_backups
 from tests.servers.backup.ensemble import Place
 from zkboot.backup.manifest import Manifest
 from zkboot.model import Configuration, Identity
-from zkboot.restore.unpack import NodeBackups
 from zkboot.zookeeper.disk import NodeDisk
 from zkboot.zookeeper.server import NodeServer
 
@@ -29,7 +29,7 @@ class Other:
         self.settings = self.machine.settings = whole
         self.disk, self.machine.server = NodeDisk(whole), NodeServer(whole)
         self.machine.disk = self.disk
-        self.backups = NodeBackups(place.store, whole, lambda tell: None)
+        self.backups = node_backups(place.store, whole)
         self.said: list[str] = []
 
     def unpack(self, manifest: Manifest) -> None:

@@ -21,6 +21,7 @@ from zkboot import steps
 from zkboot.backup import age_file, archive, survey
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import ARCHIVE, DRILLED, MANIFEST, Manifest
+from zkboot.backup.repository import Repository
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.restore import drill, scratch
 from zkboot.settings import sizing
@@ -57,7 +58,7 @@ def place(aws: Node, server: Machine) -> Iterator[Place]:
 
 def drilled(place: Place, manifest: Manifest | None = None) -> Manifest:
     found = manifest or place.newest()
-    drill.drill(place.store, place.settings, found, "a test", place.said.append)
+    drill.drill(Repository.of(place.store, place.settings), place.settings, found, "a test", place.said.append)
     return found
 
 

@@ -22,13 +22,14 @@ from zkboot import steps
 from zkboot.backup import age_file
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import name_of
+from zkboot.backup.repository import Repository
 from zkboot.backup.survey import Source, Survey
 from zkboot.cli import parser
-from zkboot.errors import Damaged, UnknownFact
+from zkboot.errors import Damaged, Stale, UnknownFact
 from zkboot.model import Archive, Configuration, Identity, Mode, Record, Scope, State
 from zkboot.record import store as records
 from zkboot.restore import whole
-from zkboot.upkeep import making, old_archives, schedule, tasks
+from zkboot.upkeep import making, old_archives, schedule
 from zkboot.upkeep.lease import LeaseTaken
 from zkboot.zookeeper.archives import Archives
 from zkboot.zookeeper.disk import NodeDisk
@@ -310,7 +311,7 @@ def test_a_holder_that_was_silent_too_long_commits_nothing(aws: Node, place: Pla
                 other.typed()
 
     steps.hook = take_over
-    with pytest.raises(tasks.Stale, match=r"was aborted by another node|has taken over the backups"):
+    with pytest.raises(Stale, match=r"was aborted by another node|has taken over the backups"):
         place.typed()
     assert len(place.listed().entries) == 1 and not place.unfinished()
     assert "aborted the unfinished upload of an interrupted backup" in other.said
@@ -533,7 +534,13 @@ def test_without_a_quorum_a_person_still_gets_one(aws: Node, tmp_path: Path) -> 
         name = place.newest().name
         assert not place.newest().had_quorum and place.said[-1].startswith("verified ")
 
-        chosen = whole.choose(place.world, place.store, place.settings, whole.Asked(None, None, adopt=True), place.said.append)
+        chosen = whole.choose(
+            place.world,
+            Repository.of(place.store, place.settings),
+            place.settings,
+            whole.Asked(None, None, adopt=True),
+            place.said.append,
+        )
         assert chosen.told.endswith(", made without a quorum: other nodes may have had newer data)")
 
         # No backup is newer, and it is unknown whether this one holds all data.

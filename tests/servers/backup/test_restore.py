@@ -13,6 +13,7 @@ import pytest
 
 from tests.lab.aws import BUCKET, Node, node
 from tests.lab.servers import PASSWORD, Machine, machines
+from tests.lab.stream import node_backups
 from tests.servers.backup.ensemble import PREFIX, Place, client, held, prove
 from tests.servers.backup.other import FLOOR, NAME, NEXT, Other
 from zkboot.backup import manifest as manifests
@@ -21,7 +22,7 @@ from zkboot.backup.manifest import ARCHIVE, DAMAGED, MANIFEST, VERIFIED
 from zkboot.errors import Damaged, NoRoom, Unfit, ZkbootError
 from zkboot.model import Configuration, DiskState, Identity, Mode
 from zkboot.restore import unpack
-from zkboot.restore.unpack import NodeBackups, expect_room
+from zkboot.restore.unpack import expect_room
 
 ZNODES = 40
 
@@ -143,7 +144,7 @@ def test_the_newest_is_the_last_verified_of_this_cluster(place: Place, other: Ot
 def test_what_lies_under_the_prefix_of_the_settings_is_a_trace(place: Place, tmp_path: Path) -> None:
     """The prefix in the settings may be anywhere. If there are backups but no record, the cluster's record was lost."""
     elsewhere = place.settings._replace(backup=place.settings.backup._replace(prefix=f"{PREFIX}elsewhere-"))
-    backups = NodeBackups(place.store, elsewhere, lambda tell: None)
+    backups = node_backups(place.store, elsewhere)
     assert backups.traces() == ""
     place.put("elsewhere-20300101T000000Z.manifest.json", b"{}")
     assert backups.traces() == f"backup data under s3://{BUCKET}/{PREFIX}elsewhere-"

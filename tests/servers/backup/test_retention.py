@@ -11,11 +11,13 @@ import pytest
 from tests.lab import faults
 from tests.lab.aws import BUCKET, CLUSTER, Node, node
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
+from tests.lab.stream import repository
 from zkboot.aws import backups as aws_backups
 from zkboot.aws.backups import S3Backups
 from zkboot.backup import catalogue
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import ARCHIVE, DRILLED, MANIFEST, VERIFIED, File, Manifest
+from zkboot.backup.repository import Repository
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.host.clock import NodeClock
 from zkboot.model import Identity, Intent, Record, Scope, State
@@ -88,14 +90,14 @@ class Shelf:
         return [entry.name for entry in catalogue.read(self.store, PREFIX).entries]
 
     def prune(self) -> None:
-        tasks.prune_now(self.world, self.store, self.settings, self.said.append)
+        tasks.prune_now(self.world, Repository.of(self.store, self.settings), self.settings, self.said.append)
 
 
 def test_what_no_rule_keeps_is_deleted_with_all_that_is_of_it(aws: Node) -> None:
     shelf = Shelf(aws, keep_count=2, keep_days=7)
     old = [shelf.add(days, VERIFIED, DRILLED) for days in (60, 50, 40)]
     young = [shelf.add(days, VERIFIED, DRILLED) for days in (6, 5, 4)]
-    planned = prune.plan(shelf.world, shelf.store, shelf.settings)
+    planned = prune.plan(shelf.world, Repository.of(shelf.store, shelf.settings), shelf.settings)
     assert planned.delete == tuple(old)
     assert table.plan_as_text(planned).splitlines() == [
         *(f"{name}  deleted: no rule keeps it" for name in old),
@@ -135,7 +137,9 @@ def test_what_a_restore_needs_is_kept_until_it_is_done(aws: Node, state: State, 
     restoring = Record(1, "0" * 16, "c", scope, 2, state, "i-1", True, (1,), 0, {}, source, intent)
     found, etag = records.create(aws.store, CLUSTER, restoring)
     try:
-        assert prune.plan(shelf.world, shelf.store, shelf.settings).kept[old] == "a restore needs it"
+        assert (
+            prune.plan(shelf.world, Repository.of(shelf.store, shelf.settings), shelf.settings).kept[old] == "a restore needs it"
+        )
         records.replace(aws.store, CLUSTER, found._replace(state=State.CREATED, intent=None), etag)
         shelf.prune()
         assert old not in shelf.names()
@@ -213,7 +217,7 @@ def test_of_clusters_that_share_a_prefix_each_deletes_its_own(aws: Node) -> None
     shelf = Shelf(aws, keep_count=1, keep_days=0)
     others = [shelf.add(days, VERIFIED, cluster="another", cluster_id="a") for days in (30, 20)]
     own = [shelf.add(days, VERIFIED) for days in (3, 2)]
-    assert prune.plan(shelf.world, shelf.store, shelf.settings).kept.keys() == {*others, own[1]}
+    assert prune.plan(shelf.world, Repository.of(shelf.store, shelf.settings), shelf.settings).kept.keys() == {*others, own[1]}
     shelf.prune()
     assert shelf.names() == [*others, own[1]]
 
@@ -256,8 +260,8 @@ def test_a_locked_bucket_takes_backups_and_hides_them_when_they_are_deleted(
         upload = store.upload(PREFIX + key, 1)
         upload.send(shelf.admin.get_object(Bucket=BUCKET, Key=PREFIX + key)["Body"].read())
         upload.complete()
-    planned = prune.plan(shelf.world, store, shelf.settings)
-    prune.prune(store, shelf.settings, planned, lambda: None, shelf.said.append)
+    planned = prune.plan(shelf.world, Repository.of(store, shelf.settings), shelf.settings)
+    prune.prune(Repository.of(store, shelf.settings), shelf.settings, planned, lambda: None, shelf.said.append)
     assert [entry.name for entry in catalogue.read(store, PREFIX).entries] == names[1:]
     kept = shelf.admin.list_object_versions(Bucket=bucket, Prefix=PREFIX + names[0])["Versions"]
     assert len(kept) == 3
@@ -268,10 +272,13 @@ def test_a_copy_is_as_current_as_what_it_was_made_of(aws: Node) -> None:
     shelf = Shelf(aws, keep_count=1, keep_days=30)
     quiet = shelf.add(40, VERIFIED)
     shelf.add(0, VERIFIED)
-    listed = table.read(shelf.store, PREFIX)
+    listed = table.read(repository(shelf.store, PREFIX))
     marked = tuple((e._replace(current=listed.date - DAY) if e.name == quiet else e, manifest) for e, manifest in listed.rows)
-    assert prune.plan(shelf.world, shelf.store, shelf.settings).delete == (quiet,)
-    assert prune.plan(shelf.world, shelf.store, shelf.settings, listed._replace(rows=marked)).delete == ()
+    assert prune.plan(shelf.world, Repository.of(shelf.store, shelf.settings), shelf.settings).delete == (quiet,)
+    assert (
+        prune.plan(shelf.world, Repository.of(shelf.store, shelf.settings), shelf.settings, listed._replace(rows=marked)).delete
+        == ()
+    )
 
 
 def test_old_segments_of_the_stream_are_deleted_in_batches(aws: Node, monkeypatch: pytest.MonkeyPatch) -> None:

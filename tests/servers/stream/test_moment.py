@@ -11,7 +11,7 @@ from kazoo.protocol.states import ZnodeStat
 from kazoo.security import make_digest_acl
 
 from tests.lab.servers import IDENTITY, Machine, machines
-from tests.lab.stream import BACKUPS, STREAMS, Bucket, back_up, records, ship
+from tests.lab.stream import BACKUPS, STREAMS, Bucket, back_up, node_backups, records, repository, ship
 from tests.servers.backup.ensemble import client
 from tests.servers.stream.life import ROOT, Life
 from zkboot import files
@@ -21,7 +21,6 @@ from zkboot.cli import past
 from zkboot.errors import Halted, UsageError
 from zkboot.migrate import gaps, inputs
 from zkboot.restore import export, history, moment, top, unpack, unpacked
-from zkboot.restore.unpack import NodeBackups
 from zkboot.settings.keys import Backup
 from zkboot.settings.loading import Settings
 from zkboot.stream import segments
@@ -83,10 +82,10 @@ def seen(znode: Znode, below: int) -> tuple[bytes, ZnodeStat]:
 
 
 def test_a_subtree_is_what_the_server_had(kept: Kept) -> None:
-    end = moment.find(kept.bucket, kept.settings, moment.END, IDENTITY.cluster_id)
+    end = moment.find(repository(kept.bucket), moment.END, IDENTITY.cluster_id)
     assert (end.last, end.gap, end.manifest) == (kept.last + 1, "", kept.second)
-    before = moment.find(kept.bucket, kept.settings, moment.point_of(hex(end.last)), IDENTITY.cluster_id)
-    tree = moment.znodes_at(kept.bucket, kept.settings, before, ROOT)
+    before = moment.find(repository(kept.bucket), moment.point_of(hex(end.last)), IDENTITY.cluster_id)
+    tree = moment.znodes_at(repository(kept.bucket), before, ROOT)
     assert tree[f"{ROOT}/session"].kind == "ephemeral"
     below = len(tree) - 1
     own = tree.pop(f"{ROOT}/own")
@@ -95,12 +94,12 @@ def test_a_subtree_is_what_the_server_had(kept: Kept) -> None:
 
 
 def test_null_data_of_a_snapshot_stays_null(kept: Kept) -> None:
-    assert moment.subtree_of(kept.bucket, kept.settings, kept.second, "/null").znodes["/null"].value is None
+    assert moment.subtree_of(repository(kept.bucket), kept.second, "/null").znodes["/null"].value is None
 
 
 def test_numbers_that_were_drawn_after_the_moment_count_too(kept: Kept) -> None:
-    found = moment.find(kept.bucket, kept.settings, moment.up_to(hex(kept.second.last)), IDENTITY.cluster_id)
-    then, (_, end) = moment.znodes_at(kept.bucket, kept.settings, found, ROOT), kept.end[ROOT]
+    found = moment.find(repository(kept.bucket), moment.up_to(hex(kept.second.last)), IDENTITY.cluster_id)
+    then, (_, end) = moment.znodes_at(repository(kept.bucket), found, ROOT), kept.end[ROOT]
     later = moment.counted_on(found, then, ROOT)
     assert then[ROOT].stat.created < later[ROOT].stat.created == (end.cversion + end.numChildren) // 2
 
@@ -108,16 +107,16 @@ def test_numbers_that_were_drawn_after_the_moment_count_too(kept: Kept) -> None:
 def test_any_transaction(kept: Kept) -> None:
     later = [write.zxid for write in kept.life.writes if write.zxid > kept.first.last + 1]
     for zxid in random.sample(later, 8):
-        found = moment.find(kept.bucket, kept.settings, moment.point_of(hex(zxid)), IDENTITY.cluster_id)
+        found = moment.find(repository(kept.bucket), moment.point_of(hex(zxid)), IDENTITY.cluster_id)
         assert (found.last, found.gap) == (zxid - 1, "")
-        tree = moment.znodes_at(kept.bucket, kept.settings, found, ROOT)
+        tree = moment.znodes_at(repository(kept.bucket), found, ROOT)
         assert {path: znode.data for path, znode in tree.items() if path != ROOT} == kept.life.at(zxid - 1)
 
 
 def test_the_life_of_a_znode(kept: Kept) -> None:
     """What the oldest backup and the stream tell is what the clients wrote, each change with its transaction."""
     path = kept.life.writes[-1].path
-    told = history.read(kept.bucket, kept.settings, IDENTITY.cluster_id, path, below=False)
+    told = history.read(repository(kept.bucket), IDENTITY.cluster_id, path, below=False)
     assert told.whole.manifest == kept.first
     later = [write for write in kept.life.writes if write.path == path and write.zxid > kept.first.last]
     found = [(event.zxid, event.what, event.size) for event in told.events if event.zxid > kept.first.last]
@@ -128,7 +127,7 @@ def test_the_life_of_a_znode(kept: Kept) -> None:
         there = write.data is not None
         wanted.append((write.zxid, what, 20 if there else None))
     assert found == wanted
-    below = history.read(kept.bucket, kept.settings, IDENTITY.cluster_id, ROOT, below=True)
+    below = history.read(repository(kept.bucket), IDENTITY.cluster_id, ROOT, below=True)
     assert {event.path for event in below.events} >= {ROOT, path, f"{ROOT}/own", f"{ROOT}/session"}
     assert "/apple" not in {event.path for event in below.events}
     (_, gone) = (event for event in below.events if event.path == f"{ROOT}/session")
@@ -136,15 +135,20 @@ def test_the_life_of_a_znode(kept: Kept) -> None:
 
 
 def test_the_changes_of_one_transaction_keep_their_order(kept: Kept) -> None:
-    told = history.read(kept.bucket, kept.settings, IDENTITY.cluster_id, "/apple", below=False)
+    told = history.read(repository(kept.bucket), IDENTITY.cluster_id, "/apple", below=False)
     assert [event.what for event in told.events] == ["created", "deleted", "created", "changed"]
 
 
 @pytest.mark.parametrize("below", [False, True])
 def test_the_hint_after_a_recursive_delete_leads_to_the_whole_subtree(kept: Kept, below: bool) -> None:
-    hint = past.history(history.read(kept.bucket, kept.settings, IDENTITY.cluster_id, "/tree", below), below).splitlines()[-1]
-    found = moment.find(kept.bucket, kept.settings, moment.point_of(hint.split()[-1]), IDENTITY.cluster_id)
-    assert set(moment.znodes_at(kept.bucket, kept.settings, found, "/tree")) == {"/tree", "/tree/a", "/tree/a/b", "/tree/c"}
+    hint = past.history(history.read(repository(kept.bucket), IDENTITY.cluster_id, "/tree", below), below).splitlines()[-1]
+    found = moment.find(repository(kept.bucket), moment.point_of(hint.split()[-1]), IDENTITY.cluster_id)
+    assert set(moment.znodes_at(repository(kept.bucket), found, "/tree")) == {
+        "/tree",
+        "/tree/a",
+        "/tree/a/b",
+        "/tree/c",
+    }
     assert "deleted it and 3 znodes below it" in hint
 
 
@@ -156,7 +160,7 @@ def test_a_damaged_stream_is_given_up_once_and_its_backup_stays_good(kept: Kept,
         if segment.after < lost <= segment.last:
             bucket.objects[segment.key] = segments.pack([])
     machine = Machine(tmp_path, 1)
-    backups = NodeBackups(bucket, machine.settings._replace(backup=kept.settings.backup), lambda tell: None)
+    backups = node_backups(bucket, machine.settings._replace(backup=kept.settings.backup))
     newest = backups.newest(IDENTITY.cluster_id)
     assert newest and newest.zxid == kept.last + 1
     with pytest.raises(DamagedStream, match="no whole copy of the transactions after 0x"):
@@ -169,20 +173,20 @@ def test_a_damaged_stream_is_given_up_once_and_its_backup_stays_good(kept: Kept,
 
 
 def test_show_and_history_keep_only_their_answer(kept: Kept) -> None:
-    end = moment.find(kept.bucket, kept.settings, moment.END, IDENTITY.cluster_id)
+    end = moment.find(repository(kept.bucket), moment.END, IDENTITY.cluster_id)
     for path in ("/", ROOT):
-        whole, names = (moment.znodes_at(kept.bucket, kept.settings, end, path, depth) for depth in (Depth.ALL, Depth.NAMES))
+        whole, names = (moment.znodes_at(repository(kept.bucket), end, path, depth) for depth in (Depth.ALL, Depth.NAMES))
         assert names.pop(path) == whole.pop(path) and not any(znode.data for znode in names.values())
         assert set(names) == {name for name in whole if name.rpartition("/")[0] == path.rstrip("/")}
-    ever = history.read(kept.bucket, kept.settings, IDENTITY.cluster_id, ROOT, True).events
+    ever = history.read(repository(kept.bucket), IDENTITY.cluster_id, ROOT, True).events
     for backup in (kept.first, kept.second):
-        told = history.read(kept.bucket, kept.settings, IDENTITY.cluster_id, ROOT, True, moment.point_of(hex(backup.last + 9)))
+        told = history.read(repository(kept.bucket), IDENTITY.cluster_id, ROOT, True, moment.point_of(hex(backup.last + 9)))
         assert told.whole.manifest == backup and told.events == tuple(event for event in ever if event.zxid >= backup.last + 9)
 
 
 def test_top_counts_what_the_client_wrote(kept: Kept) -> None:
     writes = kept.life.writes[1000:]
-    told = top.read(kept.bucket, kept.settings, IDENTITY.cluster_id, moment.point_of(hex(writes[0].zxid)))
+    told = top.read(repository(kept.bucket), kept.settings, IDENTITY.cluster_id, moment.point_of(hex(writes[0].zxid)))
     count = len(writes) + sum(write.data is None for write in writes) + 3  # with `own`, and `session` that came and went
     assert told.paths[0][:2] == (ROOT, count)
     assert [line[:2] for line in told.sessions] == [(hex(kept.end[f"{ROOT}/session"][1].ephemeralOwner), count + 4)]
@@ -190,7 +194,7 @@ def test_top_counts_what_the_client_wrote(kept: Kept) -> None:
 
 def test_a_moment_is_written_into_a_folder(kept: Kept, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(unpacked, "LOG", 10_000)
-    asked = kept.bucket, kept.settings, IDENTITY.cluster_id, None, moment.point_of(hex(kept.last - 9)), str(tmp_path), print
+    asked = repository(kept.bucket), IDENTITY.cluster_id, None, moment.point_of(hex(kept.last - 9)), str(tmp_path), print
     export.write(*asked)
     with pytest.raises(UsageError, match="is not empty"):
         export.write(*asked)
@@ -204,17 +208,17 @@ def test_a_moment_is_written_into_a_folder(kept: Kept, tmp_path: Path, monkeypat
 
 def test_a_folder_comes_with_what_its_server_needs(kept: Kept, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     said: list[str] = []
-    export.write(kept.bucket, kept.settings, IDENTITY.cluster_id, kept.first.name, None, f"{tmp_path}/plain", said.append)
+    export.write(repository(kept.bucket), IDENTITY.cluster_id, kept.first.name, None, f"{tmp_path}/plain", said.append)
     assert len(said) == 1
     monkeypatch.setattr(catalogue, "load", lambda *_: kept.first._replace(largest=3_000_000, extended_types=True))
-    export.write(kept.bucket, kept.settings, IDENTITY.cluster_id, kept.first.name, None, f"{tmp_path}/more", said.append)
+    export.write(repository(kept.bucket), IDENTITY.cluster_id, kept.first.name, None, f"{tmp_path}/more", said.append)
     assert "-Djute.maxbuffer=3145728" in said[2] and "-Dzookeeper.extendedTypesEnabled=true" in said[3]
 
 
 def test_a_restore_that_cannot_fit_halts_with_its_true_size(kept: Kept, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     bucket, machine, room = Bucket(), Machine(tmp_path, 1), kept.second.bytes + 30_000
     bucket.objects, bucket.written = kept.bucket.objects, kept.bucket.written
-    backups = NodeBackups(bucket, machine.settings._replace(backup=kept.settings.backup), print)
+    backups = node_backups(bucket, machine.settings._replace(backup=kept.settings.backup))
     asked = f"{BACKUPS}{kept.second.name}@{kept.last:#x}", "restore", IDENTITY, 1, print, lambda: None
     monkeypatch.setattr(unpack, "SPARE", 0)
     monkeypatch.setattr(files, "room", lambda folder: room)

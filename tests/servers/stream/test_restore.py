@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 
 from tests.lab.servers import IDENTITY, PASSWORD, Machine, machines
-from tests.lab.stream import BACKUPS, Bucket, back_up, records, ship
+from tests.lab.stream import BACKUPS, Bucket, back_up, node_backups, records, ship
 from tests.servers.backup.ensemble import client, prove
 from tests.servers.stream.life import ROOT, Life, held
+from zkboot.backup.repository import Repository
 from zkboot.backup.source import Source
 from zkboot.model import Configuration, Identity, Mode
 from zkboot.restore import drill, moment
-from zkboot.restore.unpack import NodeBackups
 from zkboot.settings.keys import Backup
 
 FLOOR = 65_536
@@ -26,7 +26,7 @@ def restored(root: Path, bucket: Bucket, source: str, identity: Identity) -> Ite
     """A machine that leads a new generation from this source."""
     with machines(root, 1) as (machine,):
         settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
-        backups = NodeBackups(bucket, settings, lambda tell: None)
+        backups = node_backups(bucket, settings)
         said: list[str] = []
         backups.unpack(source, "restore", identity, 1, said.append, lambda: None)
         machine.disk.bring_back("restore")
@@ -54,12 +54,12 @@ def test_lost_twice(tmp_path: Path) -> None:
         ship(bucket, records(machine.data, base.first), base.first)
         settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
     said: list[str] = []
-    drill.drill(bucket, settings, base, "a test", said.append)
+    drill.drill(Repository.of(bucket, settings), settings, base, "a test", said.append)
     assert re.search(
         r"from it and from \d{4} transactions of the stream holds \d+ znodes, digest \w+ as the ensemble's was", said[-1]
     )
     zxid = random.choice(life.writes[200:]).zxid
-    found = moment.find(bucket, settings, moment.point_of(hex(zxid)), IDENTITY.cluster_id)
+    found = moment.find(Repository.of(bucket, settings), moment.point_of(hex(zxid)), IDENTITY.cluster_id)
     source = str(Source(BACKUPS, base.name, found.last))
     with restored(tmp_path / "second", bucket, source, second) as machine:
         life = life.before(zxid)
@@ -67,7 +67,7 @@ def test_lost_twice(tmp_path: Path) -> None:
             assert held(zk) == life.at(zxid)
             life.live(zk, 1000)
         ship(bucket, records(machine.data, found.last), found.last, identity=second)
-    newest = NodeBackups(bucket, settings, lambda tell: None).newest(IDENTITY.cluster_id)
+    newest = node_backups(bucket, settings).newest(IDENTITY.cluster_id)
     assert newest and newest.identity == second and newest.age is not None and newest.age < 600
     with (
         restored(tmp_path / "third", bucket, BACKUPS + newest.source, Identity(IDENTITY.cluster_id, 3)) as machine,

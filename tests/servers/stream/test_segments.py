@@ -12,7 +12,7 @@ from kazoo.client import KazooClient
 
 from tests.lab.servers import DEADLINE, IDENTITY, machines, new_address, wait_for
 from tests.lab.settings import SMALL_JVM, zookeeper_home
-from tests.lab.stream import BACKUPS, STREAMS, Bucket, back_up
+from tests.lab.stream import BACKUPS, STREAMS, Bucket, back_up, repository
 from tests.servers.backup.ensemble import client
 from tests.servers.backup.older import ZOO_CFG
 from tests.servers.stream.life import ROOT, Life, held
@@ -43,7 +43,7 @@ def stored(bucket: Bucket) -> list[segments.Segment]:
 
 
 def merge(bucket: Bucket) -> None:
-    keep.merge(bucket, STREAMS, IDENTITY.cluster_id, lambda: None, lambda text: None)
+    keep.merge_small(repository(bucket), IDENTITY.cluster_id, lambda: None, lambda text: None)
 
 
 @pytest.fixture(scope="module")
@@ -86,17 +86,17 @@ class Merging(Bucket):
 
 @pytest.mark.parametrize("turn", [0, 1, 4, 9])
 def test_a_reader_beside_the_merge_has_every_transaction(sent: Sent, turn: int) -> None:
-    wanted = history.read(sent.bucket, sent.settings, IDENTITY.cluster_id, ROOT, below=True)
+    wanted = history.read(repository(sent.bucket), IDENTITY.cluster_id, ROOT, below=True)
     assert len(wanted.events) > ROUNDS * 50 and not wanted.whole.gap
     bucket = Merging(sent.bucket, turn)
-    found = history.read(bucket, sent.settings, IDENTITY.cluster_id, ROOT, below=True)
+    found = history.read(repository(bucket), IDENTITY.cluster_id, ROOT, below=True)
     assert (found.events, found.whole.gap) == (wanted.events, "")
     assert len(stored(bucket)) < len(stored(sent.bucket)) / 2, "they were merged meanwhile"
 
 
 def test_a_merge_that_is_killed_at_any_step_loses_nothing(sent: Sent, monkeypatch: pytest.MonkeyPatch) -> None:
     bucket, killed = Merging(sent.bucket, -1), 0
-    found = moment.find(bucket, sent.settings, moment.END, IDENTITY.cluster_id)
+    found = moment.find(repository(bucket), moment.END, IDENTITY.cluster_id)
     for survived in count():
         left = iter(range(survived))
 
@@ -110,8 +110,8 @@ def test_a_merge_that_is_killed_at_any_step_loses_nothing(sent: Sent, monkeypatc
             break
         except Killed:
             killed += 1
-        for then in (found, moment.find(bucket, sent.settings, moment.END, IDENTITY.cluster_id)):
-            tree = moment.znodes_at(bucket, sent.settings, then, ROOT)
+        for then in (found, moment.find(repository(bucket), moment.END, IDENTITY.cluster_id)):
+            tree = moment.znodes_at(repository(bucket), then, ROOT)
             assert {path: znode.data for path, znode in tree.items() if path != ROOT} == sent.life.at(found.last)
     assert killed >= 4 and len(stored(bucket)) < len(stored(sent.bucket)) / 2
 

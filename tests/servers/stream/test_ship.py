@@ -11,11 +11,12 @@ from tests.lab.servers import IDENTITY, machines
 from tests.servers.backup.ensemble import Place, client, prove
 from zkboot.aws.backups import of_second_bucket
 from zkboot.aws.segments import Segments
+from zkboot.backup.place import stream_prefix
 from zkboot.stream import segments, ship
 from zkboot.upkeep import schedule
 from zkboot.zookeeper import formats, txnlog
 
-PREFIX = segments.prefix_of(f"backups/{CLUSTER}/")
+PREFIX = stream_prefix(f"backups/{CLUSTER}/")
 
 
 @pytest.fixture(scope="module")

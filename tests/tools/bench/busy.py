@@ -17,15 +17,15 @@ from typing import NamedTuple
 from unittest.mock import patch
 
 from tests.lab.servers import IDENTITY, Machine
-from tests.lab.stream import BACKUPS, LARGEST, STREAMS, Bucket, back_up
+from tests.lab.stream import BACKUPS, LARGEST, STREAMS, Bucket, back_up, node_backups
 from tests.lab.zk_data import SEAL_END
 from tests.tools.bench import tables
 from tests.tools.bench.figures import Figure, Figures, Step
 from zkboot.backup import archive, survey, verify
+from zkboot.backup.repository import Repository
 from zkboot.backup.store import Listing
 from zkboot.model import Configuration, Mode
 from zkboot.restore import history, moment, top
-from zkboot.restore.unpack import NodeBackups
 from zkboot.settings.keys import Backup
 from zkboot.stream import purge, segments, sent
 from zkboot.upkeep.schedule import TIMER_PERIOD
@@ -93,15 +93,19 @@ def work(job: str, root: Path) -> None:
     if job == "backup":
         with survey.survey(survey.Source(*[f"{root}/data/version-2"] * 2, LARGEST), 0) as found:
             archive.write(found, time.time(), LARGEST, lambda piece: None)
-        verify.verify(bucket, settings, verify.chosen(bucket, settings, None, ""), "", print, known=True)
+        verify.read_back(
+            Repository.of(bucket, settings), Repository.of(bucket, settings).named_or_latest(None, ""), "", print, known=True
+        )
     elif job == "show":
-        assert moment.znodes_at(bucket, settings, moment.find(bucket, settings, moment.END, cluster), LEAF, Depth.NAMES)
+        assert moment.znodes_at(
+            Repository.of(bucket, settings), moment.find(Repository.of(bucket, settings), moment.END, cluster), LEAF, Depth.NAMES
+        )
     elif job == "history":
-        assert history.read(bucket, settings, cluster, LEAF, below=False).events
+        assert history.read(Repository.of(bucket, settings), cluster, LEAF, below=False).events
     elif job == "top":
-        assert top.read(bucket, settings, cluster).sessions
+        assert top.read(Repository.of(bucket, settings), settings, cluster).sessions
     else:
-        backups, identity, disk = NodeBackups(bucket, settings, print), IDENTITY._replace(generation=2), machine.disk
+        backups, identity, disk = node_backups(bucket, settings), IDENTITY._replace(generation=2), machine.disk
         newest = backups.newest(cluster)
         assert newest and newest.streamed
         backups.unpack(BACKUPS + newest.source, "restore", identity, 1, print, lambda: None)

@@ -21,7 +21,7 @@ from tests.tools.bench.felt import WRITERS, writing
 from tests.tools.bench.figures import Figure, Figures, Step
 from zkboot.model import Identity
 from zkboot.stream import replay, segments
-from zkboot.stream.replay import Part
+from zkboot.stream.replay import Span
 
 WRITING = 10.0  # seconds: more than one turn of each member
 HOUR = 360_000  # transactions, at 100 writes a second
@@ -95,7 +95,7 @@ def an_hour(samples: int, step: Step) -> Figure:
         step("reading an hour of 100 writes a second")
         with tempfile.TemporaryFile() as log:
             began = time.monotonic()
-            for piece in replay.as_log(replay.Stream(bucket, found).records([Part(0, HOUR)])):
+            for piece in replay.as_log(replay.Stream(bucket, found).records([Span(0, HOUR)])):
                 log.write(piece.data)
             ours.append(time.monotonic() - began)
             assert log.tell() > HOUR * len(CHANGE)

@@ -1,0 +1,139 @@
+"""The backups, as a turn needs them: `zkboot.world.BackupsApi` says what each method does."""
+
+import os
+from collections.abc import Callable
+from contextlib import suppress
+
+from zkboot.aws import places
+from zkboot.backup import catalogue, moved, progress
+from zkboot.backup.repository import IMPORT, Repository
+from zkboot.backup.source import Source, source_of
+from zkboot.backup.verify import Tell
+from zkboot.errors import Damaged, UnknownFact
+from zkboot.model import Backup, Identity, Origin, Report
+from zkboot.restore import moment, traces, unpack
+from zkboot.restore.moment import Moment, TooEarly
+from zkboot.restore.unpack import of_manifest, streamed
+from zkboot.settings.loading import Settings
+from zkboot.stream import ship
+from zkboot.stream.beginnings import Beginning
+from zkboot.stream.buckets import Buckets
+from zkboot.stream.replay import DamagedStream
+from zkboot.stream.tail import Tail
+
+
+class NodeBackups:
+    def __init__(self, buckets: Buckets, settings: Settings, back_up: Callable[[Tell], None]) -> None:
+        """`back_up` makes a backup of this node's data."""
+        self._buckets = buckets
+        self._first = buckets.first
+        self._settings = settings
+        self._back_up = back_up
+
+    # What the buckets have
+
+    def traces(self) -> str:
+        return traces.in_buckets(self._buckets, self._settings)
+
+    def newest(self, cluster_id: str) -> Backup | None:
+        return newest_in(self._first, cluster_id)
+
+    def reaching(self, cluster_id: str, zxid: int) -> Backup | None:
+        end = moment.reaching(self._first, cluster_id, zxid)
+        return of_moment(end) if end is not None and end.cluster_id == cluster_id else None
+
+    def moved(self, cluster_id: str) -> str:
+        if self._buckets.copy is None:
+            return ""
+        state_dir, warning = self._settings.node.state_dir, ""
+        with suppress(OSError):
+            warning = moved.remembered(state_dir)
+        with suppress(UnknownFact, OSError):  # the failure of another region must not stop this one from healing
+            warning = moved.read(self._buckets.copy, cluster_id)
+            moved.remember(state_dir, warning)
+        return warning
+
+    # A new generation
+
+    def begin(self, identity: Identity, origin: Origin, source: str) -> None:
+        if origin.parent is not None:
+            wanted = source_of(source)
+            adopted = wanted.name if not origin.parent and wanted.prefix == self._first.prefix else ""
+            self._buckets.begin(identity.cluster_id, Beginning(identity.generation, origin.zxid, origin.parent, adopted))
+
+    def backup(self, source: str) -> Backup:
+        wanted = source_of(source)
+        return unpack.find(self._repository(wanted), wanted).backup
+
+    def unpack(self, source: str, name: str, identity: Identity, server_id: int, tell: Tell, keep: Callable[[], None]) -> None:
+        wanted = source_of(source)
+        own = wanted.prefix == self._first.prefix  # this node must not write under another cluster's prefix
+        try:
+            download = unpack.find(self._repository(wanted), wanted)
+            with progress.kept(keep):
+                unpack.to_archive(download, self._settings, name, identity, server_id, tell)
+        except DamagedStream as damage:
+            if own:
+                damage.mark(self._first)
+            raise
+        except Damaged as damage:
+            if own:
+                self._first.mark_damaged(wanted.name, os.uname().nodename, damage)
+            raise
+        manifest, old = download.manifest, download.backup
+        is_successor = manifest.cluster == self._settings.cluster and old.identity.cluster_id != identity.cluster_id
+        if is_successor and (manifest.mode != IMPORT or wanted.cluster_id):
+            self._buckets.mark_move(old.identity.cluster_id, old.zxid, identity.cluster_id, tell)
+
+    def _repository(self, wanted: Source) -> Repository:
+        if wanted.place:
+            return places.read_only(self._settings, wanted.place)
+        return Repository(self._first.store, self._first.place._replace(prefix=wanted.prefix))
+
+    # A shutdown
+
+    def send_rest(self, identity: Identity, server_id: int, zxid: int) -> None:
+        self._buckets.send_rest(self._logs(), identity, server_id, zxid)
+
+    def hand_over(self, report: Report) -> None:
+        self._buckets.hand_over(self._logs, report)
+
+    def last(self, tell: Tell, keep: Callable[[], None]) -> None:
+        with progress.kept(keep):
+            self._back_up(tell)
+
+    def _logs(self) -> Tail:
+        """The server's transaction logs. The simulation has its own in this place."""
+        return ship.logs_of(self._settings)
+
+
+def newest_in(repository: Repository, cluster_id: str) -> Backup | None:
+    """The newest state of a cluster: a backup and the stream after it, or the newest usable backup alone."""
+    try:
+        end = moment.find(repository, moment.END, cluster_id)
+    except TooEarly:
+        return newest_alone(repository, cluster_id)
+    if end.parts:
+        return of_moment(end)
+    alone = newest_alone(repository, cluster_id)
+    return alone._replace(age=None, unread=end.gap) if alone and end.stream.whose.refused and end.gap else alone
+
+
+def newest_alone(repository: Repository, cluster_id: str) -> Backup | None:
+    """The newest usable backup, even if nobody has read it back: `unpack` verifies it.
+
+    A backup that was made without a quorum counts as old as the last one that is known to hold all data. One that differed in
+    its drill is the last choice, and has no age: only an operator restores it.
+    """
+    listed, newest = repository.catalogue(), None
+    for entry, manifest in repository.usable(listed, cluster_id, lambda entry: entry.differs is None):
+        newest = newest or of_manifest(manifest, None)
+        if catalogue.has_all(entry, manifest):
+            return newest._replace(age=listed.date - entry.as_of)
+    return newest or next((of_manifest(manifest, None) for _, manifest in repository.usable(listed, cluster_id)), None)
+
+
+def of_moment(state: Moment) -> Backup:
+    if not state.parts:
+        return of_manifest(state.manifest, state.age)
+    return streamed(state.manifest, state.generation, state.last, state.age, state.cluster_id)

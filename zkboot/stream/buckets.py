@@ -1,0 +1,70 @@
+"""A cluster's two buckets, and what each of them gets.
+
+| what | the first bucket | the copy |
+|---|---|---|
+| a backup, and the result of its drill | at once | once it is verified (`upkeep.copies`) |
+| the mark `current` | at once | never |
+| a segment | at once | at once, in a thread of its own (`ship.run`) |
+| a generation's beginning | before its seed starts | before its first segment there |
+| the rest of a log at a shutdown | at once | only with a last report |
+| the last report of a group that was scaled to zero | at once | at once |
+| the mark of a move | at once | at once; a failure is only a warning |
+
+Nothing in the first region waits for the copy. So the copy may lack anything, and what it lacks proves nothing.
+"""
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from zkboot.backup import moved
+from zkboot.backup.repository import Repository
+from zkboot.backup.store import Store
+from zkboot.errors import UnknownFact
+from zkboot.model import Identity, Report
+from zkboot.settings.keys import Settings
+from zkboot.stream import beginnings, last_reports, ship
+from zkboot.stream.beginnings import Beginning
+from zkboot.stream.tail import Tail
+
+
+class Buckets(NamedTuple):
+    """Every method may raise UnknownFact."""
+
+    first: Repository
+    copy: Repository | None = None
+
+    @classmethod
+    def of(cls, settings: Settings, first: Store, copy: Store | None = None) -> "Buckets":
+        own = Repository.of(first, settings)
+        there = own.place._replace(bucket=settings.backup.copy_bucket)
+        return cls(own, None if copy is None else Repository(copy, there, own.streamed))
+
+    @property
+    def both(self) -> tuple[Repository, ...]:
+        return (self.first, self.copy) if self.copy else (self.first,)
+
+    def begin(self, cluster_id: str, began: Beginning) -> None:
+        if self.first.streamed:
+            self.first.store.put(beginnings.key_of(self.first.streams, cluster_id, began), b"")
+
+    def send_rest(self, logs: Tail, identity: Identity, server_id: int, last: int) -> None:
+        if self.first.streamed:
+            ship.send_rest(self.first, logs, identity, server_id, last)
+
+    def hand_over(self, logs: Callable[[], Tail], report: Report) -> None:
+        """Leave a last report. The first bucket has the rest of the log already."""
+        if not self.first.streamed:
+            return
+        assert report.identity is not None and report.server_id is not None and report.data is not None
+        for repository in self.both:
+            last_reports.write(repository, report)
+        if self.copy:
+            ship.send_rest(self.copy, logs(), report.identity, report.server_id, report.data.zxid)
+
+    def mark_move(self, old: str, zxid: int, new: str, tell: Callable[[str], None]) -> None:
+        moved.write(self.first, old, zxid, new)
+        try:
+            if self.copy:
+                moved.write(self.copy, old, zxid, new)
+        except UnknownFact as error:
+            tell(f"WARNING: if the backup's ensemble returns, it cannot learn that its data goes on here: {error}")
