@@ -30,6 +30,14 @@ groups:
         expr: min by (cluster) (zkboot_stream_age_seconds) > 300
         for: 10m
         annotations: {summary: "no member of {{ $labels.cluster }} sends its transactions to the bucket"}
+      - alert: stream-stalled
+        expr: zkboot_stream_stalled > 0
+        for: 5m
+        annotations: {summary: "{{ $labels.instance }} of {{ $labels.cluster }} does not send its transactions to the bucket"}
+      - alert: slow-failover
+        expr: zkboot_slow_failover > 0
+        for: 15m
+        annotations: {summary: "{{ $labels.instance }} of {{ $labels.cluster }} notices a dead host late: type zkboot status"}
       - alert: certificates-expiring
         expr: min by (cluster) (zkboot_certificate_days) < 10
         for: 15m

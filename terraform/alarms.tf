@@ -92,6 +92,15 @@ locals {
         missing    = "notBreaching"
         meaning    = "A member runs an image that is older than ${module.objects.alarms.image_days} days, so it lacks security updates. Build a new image with `make ami`, and apply it."
       }
+      slow-failover = {
+        metric     = "SlowFailover"
+        statistic  = "Maximum"
+        comparison = "GreaterThanThreshold"
+        threshold  = 0
+        minutes    = 15
+        missing    = "notBreaching"
+        meaning    = "A member cannot set timing.silence_limit, so writes pause for 10 s or more if the leader's host dies. `zkboot status --cluster ${var.cluster}` names the member."
+      }
       zone-majority = {
         metric     = "ZoneMajority"
         statistic  = "Maximum"
@@ -138,6 +147,15 @@ locals {
     },
     # Members of an image without the stream do not tell its age.
     local.chosen["backup.stream"] == "off" ? {} : {
+      stream-stalled = {
+        metric     = "StreamStalled"
+        statistic  = "Maximum"
+        comparison = "GreaterThanThreshold"
+        threshold  = 0
+        minutes    = 5
+        missing    = "notBreaching"
+        meaning    = "A voter has not sent its transactions to the bucket for 10 minutes, so the bucket may lack more than the last 4 seconds. `zkboot logs --unit zkboot-stream --cluster ${var.cluster}` says why."
+      }
       stream-interrupted = {
         metric     = "StreamAge"
         statistic  = "Minimum"

@@ -240,6 +240,8 @@ def test_its_figures_are_one_line_to_the_journal_and_as_light(node: Node, tmp_pa
         "Row": 6,
         "Quorum": 1,
         "Halted": 0,
+        "StreamStalled": 0,
+        "SlowFailover": 0,
         "Znodes": second["Znodes"],
         "ZxidLag": 0,
         "ConnectionsRefused": 0,

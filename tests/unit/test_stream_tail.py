@@ -3,6 +3,8 @@
 from collections.abc import Iterable
 from pathlib import Path
 
+import pytest
+
 from tests.lab.zk_data import write_log, write_snapshot
 from zkboot.stream.tail import Tail
 
@@ -74,3 +76,11 @@ def test_a_server_that_rejoined_goes_on_after_the_snapshot(tmp_path: Path) -> No
     write_log(tmp_path, of(E1, range(8, 10)))
     assert read(live, E1 + 9) == [(E1 + 7, E1 + 9)]
     assert tail(tmp_path).beginning() == E1 + 7
+
+
+@pytest.mark.timeout(60)
+def test_a_zxid_that_is_logged_twice_is_read_once(tmp_path: Path) -> None:
+    """A leader logs the error of a malformed request under the zxid of the write before it."""
+    write_log(tmp_path, [*of(E1, (1, 2, 3, 3, 4)), E2 + 1])
+    batch = tail(tmp_path, E1 + 1).read(E2 + 1)
+    assert batch and (batch.after, batch.last, len(batch.payloads)) == (E1 + 1, E2 + 1, 4)

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
+from tests.lab.zk_data import write_log
 from zkboot.model import Identity
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.stream import sent, ship
-from zkboot.zookeeper.generation import Generation
 
 
 def test_after_a_long_turn_the_next_one_is_not_later(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -63,19 +63,30 @@ def test_a_second_bucket_that_hangs_does_not_delay_the_first(tmp_path: Path, mon
 
 
 @pytest.mark.parametrize("voters", [1, 2, 3, 5])
-def test_some_voter_has_its_turn_within_three_seconds(voters: int) -> None:
-    all_served = [ship.Served(Identity("c", 1), 1, 1, place, voters) for place in range(voters)]
-    assert max(min(ship.pause(now / 4, served) for served in all_served) for now in range(100)) <= 3
+def test_the_leader_alone_sends_every_three_seconds(voters: int) -> None:
+    """So it does not matter which other voters are dead."""
+    leader = ship.Served(Identity("c", 1), 1, 1, voters - 1, voters, leads=True)
+    assert max(ship.pause(now / 4, leader) for now in range(100)) <= 3
 
 
-@pytest.mark.parametrize(("generation", "seconds"), [(1, 9), (2, 1)])
-def test_a_new_generation_does_not_wait_for_its_turn(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, generation: int, seconds: int
+@pytest.mark.parametrize(("change", "seconds"), [({"zxid": 2}, 9), ({"identity": Identity("c", 2)}, 1), ({"leads": True}, 1)])
+def test_a_new_leader_or_generation_does_not_wait_for_its_turn(
+    monkeypatch: pytest.MonkeyPatch, change: dict[str, Any], seconds: int
 ) -> None:
-    monkeypatch.setattr(ship, "time", SimpleNamespace(time=lambda: 0))
-    Generation(Identity("c", generation), 1, seeded=True).write(str(tmp_path))
-    waited = list[float]()
+    follower, waited = ship.Served(Identity("c", 1), 1, 1, 0, 3), list[float]()
+    monkeypatch.setattr(ship, "time", SimpleNamespace(time=lambda: sum(waited)))
+    monkeypatch.setattr(ship, "look", lambda settings: follower._replace(**change))
     stop: Any = SimpleNamespace(wait=waited.append)
-    settings = Settings("demo", Aws("b"), node=Node(data_dir=str(tmp_path)))
-    ship.wait_for_turn(settings, ship.Served(Identity("c", 1), 1, 1, 0, 3), stop)
+    ship.wait_for_turn(Settings("demo", Aws("b")), follower, stop)
     assert sum(waited) == seconds
+
+
+def test_a_log_that_stands_still_beside_writes_does_not_count_as_sent(tmp_path: Path) -> None:
+    (tmp_path / "version-2").mkdir()
+    write_log(tmp_path / "version-2", [(1 << 32) + 1])
+    bucket: Any = SimpleNamespace(bucket="b", put=lambda key, body: None, list=lambda prefix, after: iter(()))
+    said = list[str]()
+    shipper = ship.Shipper(bucket, Settings("demo", Aws("b"), node=Node(data_dir=str(tmp_path))), said.append)
+    sends = [shipper.ship(ship.Served(Identity("c", 1), 1, (1 << 32) + served, 0, 3)) for served in (1, 5, 5, 6)]
+    assert sends == [True, True, True, False], "a server that got a snapshot logs nothing until the next write"
+    assert "its log does not lead on from 0x100000001" in said[-1]

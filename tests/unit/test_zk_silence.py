@@ -11,6 +11,7 @@ import pytest
 
 from zkboot.errors import UnknownFact
 from zkboot.model import Mode
+from zkboot.monitoring import figures
 from zkboot.settings import loading, properties
 from zkboot.settings.keys import Settings
 from zkboot.world import Peer
@@ -96,6 +97,11 @@ def test_a_kernel_without_the_system_call_is_named(ends: Ends, monkeypatch: pyte
     monkeypatch.setattr(silence, "PIDFD_GETFD", 100_000)
     with pytest.raises(UnknownFact, match=r"connections: Function not implemented; it needs Linux 5\.6.*silence_limit = 0"):
         silence.watch(ends.settings)
+    monkeypatch.setattr(figures, "_ask_own", lambda *_: {"zk_server_state": "leader"})
+    assert ("SlowFailover", 1) in figures.measure(ends.settings, figures.HEALTHY, "127.0.0.1")
+    monkeypatch.undo()
+    silence.watch(ends.settings)
+    assert silence.failure(ends.settings) == ""
 
 
 def test_the_unit_may_borrow_sockets() -> None:

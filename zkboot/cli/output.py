@@ -153,6 +153,8 @@ def _doubts(told: Status) -> Iterator[str]:
         yield f"WARNING: {told.drill_failure}; {see}"
     if told.dns_failure:
         yield f"WARNING: the DNS records cannot be updated, so clients may find no member: {told.dns_failure}"
+    if told.silence_failure:
+        yield f"WARNING: this member notices a dead host only after syncLimit, because {told.silence_failure}"
 
 
 def _refusals(view: ClusterView, figures: Mapping[int, Figures]) -> Iterator[str]:

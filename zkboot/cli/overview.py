@@ -17,6 +17,8 @@ WARNINGS = {  # by the metric that is above 0
     "DrillFailed": "the last test restore failed",
     "Moved": "this cluster's data goes on in another region; see docs/disaster-recovery.md#the-old-region-returns",
     "ZoneMajority": "the loss of one zone would end the quorum",
+    "StreamStalled": "a voter does not send its transactions to the bucket",
+    "SlowFailover": "a member cannot set timing.silence_limit, so it notices a dead host late",
     "DnsFailure": "the DNS records cannot be updated",
 }
 

@@ -14,7 +14,7 @@ from zkboot.tls.status import TlsStatus
 
 KEYS: Mapping[type, str] = {
     Status: "tolerance decision=turn.decision servers refused_connections pause tls next stream drill_failure"
-    " dns_failure observation=turn.observation",
+    " dns_failure silence_failure observation=turn.observation",
     model.Unknown: "unknown=why",
     model.Decision: "row row_name=name action reason choices change aside back_up conditions noted=conditions",
     model.Change: "joining leaving version",

@@ -27,7 +27,7 @@ from zkboot.tls import wish
 from zkboot.tls.status import TlsStatus
 from zkboot.upkeep import schedule
 from zkboot.world import World
-from zkboot.zookeeper import fourletter, tls_folder
+from zkboot.zookeeper import fourletter, silence, tls_folder
 
 Due = float | None | Unknown  # seconds until something is due: 0 if it is due now, None if it is switched off
 
@@ -78,6 +78,7 @@ class Status(NamedTuple):
     pause: Pause | None | Unknown = None
     drill_failure: str | None = None  # why the last drill failed or could not run; "" if it passed, None if that is unknown
     dns_failure: str | None = None  # why this leader cannot update the DNS records; "" if it can, None on other members
+    silence_failure: str = ""  # why this member cannot set timing.silence_limit
 
     @property
     def tolerance(self) -> int | None:
@@ -109,6 +110,7 @@ def gather(world: World, settings: Settings, store: Store) -> Status:
     with files.unknown_on_error():
         days = tls_folder.days(settings.node.conf_dir, NodeClock().now())
         stream, backup = streamed(settings), age_file.read(settings.node.state_dir)
+        unwatched = silence.failure(settings)
     levels = {server.id: claims[server.id].tls for server in servers if server.id in claims}
     figures = ask(servers, settings.timing.ask_timeout)
     pulses = parallel.read(lambda server: pulse_of(world, server.address), servers, len(servers))
@@ -127,6 +129,7 @@ def gather(world: World, settings: Settings, store: Store) -> Status:
         stream=stream,
         drill_failure=backup.drill if backup else None,
         dns_failure=Notes(world).state.get("dns_failure"),
+        silence_failure=unwatched,
     )
 
 

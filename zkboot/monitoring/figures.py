@@ -22,7 +22,7 @@ from zkboot.model import SERVING, Mode
 from zkboot.monitoring import metrics
 from zkboot.settings import sizing
 from zkboot.stream import sent
-from zkboot.zookeeper import configuration, fourletter, state_file
+from zkboot.zookeeper import configuration, fourletter, silence, state_file
 from zkboot.zookeeper import tls_folder as certificates
 from zkboot.zookeeper.fourletter import number
 from zkboot.zookeeper.pulse import LONGEST
@@ -34,6 +34,7 @@ JOURNAL = "/run/systemd/journal/socket"
 IDENTIFIER = "zkboot-metrics"
 NOTICED = 7  # the priority of a debugging message: `journalctl --priority=info` leaves it out
 NEW = 3600.0  # seconds for which a generation counts as new
+STALLED = 300.0  # seconds after which a voter's stream stands still
 ZNODE = 350  # bytes of the heap for a znode, without its path and data
 LATENCIES = ("readlatency", "updatelatency")
 # The sum of milliseconds, and the number of requests. Each has two names: from ZooKeeper's default metrics provider, and from
@@ -122,10 +123,13 @@ def measure(settings: "Settings", verdict: Verdict, address: str) -> Iterator[tu
         if pulse := notes.get("pulse"):
             limit = min(settings.timing.client_timeout / 3, LONGEST)
             yield "Pulse", round(1000 * (limit if pulse["seconds"] is None else pulse["seconds"]), 1)
-        yield "Connections", number(server, "zk_num_alive_connections")
+        alive = number(server, "zk_num_alive_connections")
+        yield "Connections", alive and alive - 1  # without the connection that asks
         yield "ZxidLag", 0 if mode == Mode.LEADER else _lag(settings, address)
         yield from _since_before(settings, server) if "zk_version" in server else ()
-        yield from _stream(settings)  # without a leader there is nothing to send, and `Quorum` tells of that
+        yield from _stream(settings, server)  # without a leader there is nothing to send, and `Quorum` tells of that
+        with contextlib.suppress(OSError):
+            yield "SlowFailover", int(bool(silence.failure(settings)))
     if mode == Mode.LEADER:
         yield from _of_the_leader(server, notes)
 
@@ -224,7 +228,7 @@ def _backups(settings: "Settings") -> Iterator[tuple[str, float | None]]:
         yield "DrillFailed", None if known.drill is None else int(bool(known.drill))
 
 
-def _stream(settings: "Settings") -> Iterator[tuple[str, float | None]]:
+def _stream(settings: "Settings", server: Mapping[str, str]) -> Iterator[tuple[str, float | None]]:
     """Nothing if the stream is off. A node that sends nothing has sent nothing since its boot."""
     if settings.backup.stream == "off":
         return
@@ -232,7 +236,10 @@ def _stream(settings: "Settings") -> Iterator[tuple[str, float | None]]:
         known, age = age_file.read(settings.node.state_dir), sent.age(settings.node.run_dir)
     except OSError:
         return
-    yield "StreamAge", round(clock.NodeClock().monotonic() if age is None else age)
+    silent = clock.NodeClock().monotonic() if age is None else age
+    yield "StreamAge", round(silent)
+    if server["zk_server_state"] != Mode.OBSERVER and (serving := number(server, "zk_uptime")) is not None:
+        yield "StreamStalled", int(min(silent, serving / 1000) > STALLED)
     yield "StreamGap", None if known is None or known.gap is None else int(bool(known.gap))
 
 

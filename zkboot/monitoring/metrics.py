@@ -33,6 +33,7 @@ METRICS: Mapping[str, Metric] = {
         "Seconds",
         "since this member last sent all its transactions to the bucket; only if the stream is on and the server serves",
     ),
+    "StreamStalled": Metric("None", "1 if this voter serves, and has not sent its transactions for 5 minutes, else 0"),
     "StreamGap": Metric(
         "None", "1 if the stream does not go on from the last verified backup, else 0; not sent if it is unknown"
     ),
@@ -45,6 +46,7 @@ METRICS: Mapping[str, Metric] = {
     "NewGeneration": Metric("None", "1 for an hour after a reseed or restore that may have lost writes, else 0"),
     "ZoneMajority": Metric("None", "1 if one zone's failure would end the quorum, although the subnets allow better, else 0"),
     "DnsFailure": Metric("Seconds", "how long the DNS records could not be checked or updated, else 0 (sent by the leader)"),
+    "SlowFailover": Metric("None", "1 if this member cannot set `timing.silence_limit` on its connections, else 0"),
     "HeapUsed": Metric("Percent", "the share of the heap that the tree needs, estimated from its znodes and their data"),
     "Pulse": Metric("Milliseconds", "time of a test write through this server; its time limit if it did not return", each=True),
     "Impaired": Metric("None", "1 if this server is stuck, was just restarted for that, or its tree differs, else 0", each=True),

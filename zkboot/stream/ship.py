@@ -1,8 +1,8 @@
 """Sends the committed transactions of this node's server to the bucket, every few seconds.
 
-Every voter does this: each alone would miss transactions when it rejoins from a snapshot, or when it dies. The voters take turns
-within the interval, so that less is lost if all of them die at once. They need no agreement for that: the configuration says
-which place each has. The server's log is the buffer while the bucket cannot be reached.
+Every voter does this: each alone would miss transactions when it rejoins from a snapshot, or when it dies. The leader sends most
+often. Nothing is written without a leader, so its turns limit what the bucket lacks, whichever other voters are dead. The
+followers spread their turns by their places in the configuration. The server's log is the buffer while the bucket is away.
 """
 
 import time
@@ -17,7 +17,7 @@ from zkboot import files
 from zkboot.backup.place import stream_prefix
 from zkboot.backup.repository import Repository
 from zkboot.errors import UnknownFact, ZkbootError
-from zkboot.model import SERVING, Identity
+from zkboot.model import SERVING, Identity, Mode
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
 from zkboot.stream import beginnings, segments, sent
@@ -25,10 +25,10 @@ from zkboot.stream.tail import Batch, Tail
 from zkboot.zookeeper import configuration, formats, fourletter
 from zkboot.zookeeper.generation import Generation
 
-STEP = 3.0  # seconds between two voters' turns: with the time for sending, the bucket lacks less than 4 s of writes
-INTERVAL = 3 * STEP  # seconds between two turns of one voter, if there are three or more
+STEP = 3.0  # seconds between the leader's turns: with the time for sending, the bucket lacks less than 4 s of writes
+INTERVAL = 3 * STEP  # seconds between two turns of a follower
 QUIET = 60.0  # seconds after which an empty segment says that nothing was written
-AWAIT = 1.0  # seconds between two looks while the server does not serve: what it then serves may be on no other disk
+AWAIT = 1.0  # seconds between two looks at the server: what it serves after an election may be on no other disk
 FORMER = 3  # generations whose streams are not sent again; older transactions are hardly ever in a log
 
 Tell = Callable[[str], None]
@@ -53,6 +53,7 @@ class Served(NamedTuple):
     zxid: int
     place: int
     voters: int
+    leads: bool = False
 
 
 def look(settings: Settings) -> Served | None:
@@ -73,28 +74,32 @@ def look(settings: Settings) -> Served | None:
         # If the data was replaced meanwhile, it is not known which of the two the server answered for.
         if peer.mode not in SERVING or Generation.read(node.data_dir) != generation:
             return None
-    return Served(generation.identity, own.id, peer.zxid, ids.index(own.id), len(ids))
+    return Served(generation.identity, own.id, peer.zxid, ids.index(own.id), len(ids), peer.mode is not Mode.FOLLOWER)
 
 
 def pause(now: float, served: Served | None) -> float:
-    """The seconds until this node's next turn. The turns of all voters divide the interval evenly, by the clock."""
+    """The seconds until this node's next turn, by the clock."""
     if served is None:
         return AWAIT
-    interval = min(STEP * served.voters, INTERVAL)
-    return (interval * served.place / served.voters - now) % interval or interval
+    interval, offset = (STEP, 0.0) if served.leads else (INTERVAL, INTERVAL * served.place / served.voters)
+    return (offset - now) % interval or interval
 
 
 def wait_for_turn(settings: Settings, served: Served | None, stop: Event) -> bool:
-    """Returns whether `stop` is set. A new generation ends the wait: only its seed's log leads there from the former stream."""
-    left = pause(time.time(), served)
-    while left > AWAIT:
+    """Returns whether `stop` is set.
+
+    An election ends the wait, because a new leader must send what the former one has left. So does a new generation: only its
+    seed's log leads there from the former stream.
+    """
+    due = time.time() + (left := pause(time.time(), served))
+    while served and left > AWAIT:
         if stop.wait(AWAIT):
             return True
-        left -= AWAIT
-        with suppress(OSError, ZkbootError):
-            if served and (generation := Generation.read(settings.node.data_dir)) and generation.identity != served.identity:
+        with suppress(UnknownFact):
+            if (now := look(settings)) is None or (now.identity, now.leads) != (served.identity, served.leads):
                 return False
-    return stop.wait(left)
+        left = min(left - AWAIT, due - time.time())  # the clock may be set back
+    return stop.wait(max(left, 0.0))
 
 
 class Shipper:
@@ -113,6 +118,7 @@ class Shipper:
         self._last_put = 0.0
         self._failed_since = 0.0
         self._idle: Batch | None = None
+        self._served_before = 0  # at the last turn
         self.patience = 0.0  # seconds for which transactions that change no znode wait for the next segment
 
     def ship(self, served: Served) -> bool:
@@ -137,7 +143,7 @@ class Shipper:
                 self._copy_beginnings(self._first, served.identity)
         if self._tail is None or served.identity != self._identity:
             self._tail = self._begin(served.identity)
-            self._identity, self._unsent, self._idle = served.identity, None, None
+            self._identity, self._unsent, self._idle, self._served_before = served.identity, None, None, 0
         tail = self._tail
         began = reached = tail.reached
         while batch := self._unsent or tail.read(served.zxid):
@@ -152,6 +158,9 @@ class Shipper:
             self._flush(served, self._idle)
         if tail.damage and tail.reached == began < served.zxid:
             raise UnknownFact(tail.damage)
+        before, self._served_before = self._served_before, served.zxid
+        if tail.reached == began < before < served.zxid and served.zxid & 0xFFFFFFFF:
+            raise UnknownFact(f"the server commits writes, but its log does not lead on from 0x{began:x}")
         if time.monotonic() - self._last_put >= QUIET and (served.zxid <= tail.reached or served.zxid & 0xFFFFFFFF == 0):
             self._put(served, tail.reached, tail.reached, ())
 

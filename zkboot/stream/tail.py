@@ -105,15 +105,20 @@ class Tail:
         return self._sure
 
     def _records(self, upto: int) -> Iterator[tuple[str, Record]]:
-        """The records after `reached`, up to `upto`, each with its log."""
+        """The records after `reached`, up to `upto`, each with its log.
+
+        After a malformed request, a leader logs an error under the zxid of the write before it. The first record counts.
+        """
         logs = formats.named(self._folder, formats.LOG)
         begin = max((log.zxid for log in logs if log.zxid <= self.reached + 1), default=0)
+        last = self.reached
         for zxid, path in logs:
             if begin <= zxid <= upto:
                 for record in self._of_log(path):
                     if record.zxid > upto:
                         return
-                    if record.zxid > self.reached:
+                    if record.zxid > last:
+                        last = record.zxid
                         yield path, record
 
     def _of_log(self, path: str) -> Iterator[Record]:

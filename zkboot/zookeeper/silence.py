@@ -25,28 +25,44 @@ from zkboot.zookeeper import fourletter
 
 PIDFD_GETFD = 438  # the number of the system call, on x86 and on Arm
 ESTABLISHED, KEEP_ALIVE = "01", "02"  # in /proc/net/tcp: a state, and the timer that runs
+FAILURE = "silence-failure"  # a file in node.run_dir
 PROBE_SECONDS = 1  # the shortest time between two keep-alive probes that Linux offers
 
 
 def watch(settings: Settings) -> None:
-    """Set the options on the server's new connections to or from the quorum port. Raises UnknownFact."""
-    limit, port = settings.timing.silence_limit, settings.zookeeper.quorum_port
+    """Set the options on the server's new connections to or from the quorum port, and note a failure. Raises UnknownFact."""
+    note = f"{settings.node.run_dir}/{FAILURE}"
     try:
-        if not limit or not (new := _without_keep_alive(port)):
-            return
-        from zkboot.zookeeper import service
-
-        if (pid := service.of(settings).pid()) is None:
-            return
-        with suppress(ProcessLookupError, FileNotFoundError):  # the server has just ended
-            for connection in _borrowed(pid, new):
-                if _is_ready(connection, settings):
-                    _limit(connection, limit)
+        _set_options(settings)
     except OSError as error:
-        raise UnknownFact(
+        problem = UnknownFact(
             f"zkboot cannot set the options of the server's connections: {error.strerror}",
             "it needs Linux 5.6, CAP_SYS_PTRACE and pidfd_getfd; or set timing.silence_limit = 0",
-        ) from error
+        )
+        with suppress(OSError):
+            files.write(note, str(problem))
+        raise problem from error
+    with suppress(OSError):
+        os.unlink(note)
+
+
+def failure(settings: Settings) -> str:
+    """Why the last `watch` failed; "" if it did not. Raises OSError."""
+    return files.read_text(f"{settings.node.run_dir}/{FAILURE}") or ""
+
+
+def _set_options(settings: Settings) -> None:
+    limit, port = settings.timing.silence_limit, settings.zookeeper.quorum_port
+    if not limit or not (new := _without_keep_alive(port)):
+        return
+    from zkboot.zookeeper import service
+
+    if (pid := service.of(settings).pid()) is None:
+        return
+    with suppress(ProcessLookupError, FileNotFoundError):  # the server has just ended
+        for connection in _borrowed(pid, new):
+            if _is_ready(connection, settings):
+                _limit(connection, limit)
 
 
 def _without_keep_alive(port: int) -> set[str]:

@@ -1,4 +1,4 @@
-"""What many clients of each library notice when a host dies silently. With `-s` it prints the figures of docs/clients.md.
+"""What many clients of each library notice when a host dies silently. With `-s` it prints the figures of the manual.
 
 DNS does not change meanwhile. In place of the load balancer, one name leads to a random member at each attempt: a Network Load
 Balancer does that until its health check fails, and passes a host's silence on. HAProxy would hide that silence.

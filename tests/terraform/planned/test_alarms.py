@@ -5,11 +5,13 @@ import pytest
 from tests.lab.alarms import Document, alarms
 from zkboot.monitoring import metrics
 
-WELL = {"Halted": 0, "Impaired": 0, "DiskUsed": 10, "CertificateDays": 30}
+WELL = {"Halted": 0, "Impaired": 0, "StreamStalled": 0, "DiskUsed": 10, "CertificateDays": 30}
 
 
 @pytest.mark.parametrize("turn", [61, 75])
-@pytest.mark.parametrize(("name", "bad"), [("halted", 1), ("impaired", 1), ("disk-filling", 99), ("certificates-expiring", 1)])
+@pytest.mark.parametrize(
+    ("name", "bad"), [("halted", 1), ("impaired", 1), ("stream-stalled", 1), ("disk-filling", 99), ("certificates-expiring", 1)]
+)
 def test_an_alarm_about_one_member_does_not_flap(name: str, bad: float, turn: int) -> None:
     alarm = alarms()[name]
     minutes: list[list[Document]] = [[metrics.document("zk", "i-well", 0, WELL, {})] for _ in range(120)]

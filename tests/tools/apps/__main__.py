@@ -1,4 +1,4 @@
-"""`make apps`: real applications through each fault, in the lab, with the shipped timers. It prints the table of docs/clients.md.
+"""`make apps`: real applications through each fault, in the lab, with the shipped timers. It prints the table of the manual.
 
 Exit codes: 0 the work of every program that was tried is right, 1 otherwise, 2 usage, 130 interrupted.
 """

@@ -8,19 +8,21 @@ from typing import Any
 import pytest
 
 from zkboot.backup import age_file
+from zkboot.host.clock import NodeClock
 from zkboot.monitoring import figures
-from zkboot.settings.keys import Aws, Node, Settings, Timing, Zookeeper
+from zkboot.settings.keys import Aws, Backup, Node, Settings, Timing, Zookeeper
+from zkboot.stream import sent
 
 LEADER = {"zk_server_state": "leader", "zk_quorum_size": "3", "zk_synced_followers": "2"}
 
 
 @pytest.fixture
 def measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
-    def measure(notes: dict[str, Any], quorum: bool | None = True, **answer: str) -> dict[str, Any]:
+    def measure(notes: dict[str, Any], quorum: bool | None = True, backup: Backup | None = None, **answer: str) -> dict[str, Any]:
         (tmp_path / "state.json").write_text(json.dumps(notes))
         monkeypatch.setattr(figures, "_ask_own", lambda *_: LEADER | answer)
         node = Node(**dict.fromkeys(("conf_dir", "data_dir", "state_dir", "run_dir"), str(tmp_path)))
-        settings = Settings("orders", Aws("orders"), node=node, zookeeper=Zookeeper(heap="1g"))
+        settings = Settings("orders", Aws("orders"), node=node, zookeeper=Zookeeper(heap="1g"), backup=backup or Backup())
         return dict(figures.measure(settings, figures.HEALTHY._replace(quorum=quorum), "127.0.0.1"))
 
     return measure
@@ -47,3 +49,15 @@ def test_a_failed_drill(drill: str | None, value: int | None, measured: Any, tmp
 
 def test_a_million_small_znodes_fill_much_of_a_small_heap(measured: Any) -> None:
     assert 40 < measured({}, zk_znode_count="1000000", zk_approximate_data_size="100000000")["HeapUsed"] < 45
+
+
+def test_a_voter_whose_stream_stands_still(measured: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(NodeClock, "monotonic", lambda clock: 1000.0)
+    assert measured({}, zk_uptime="301000").items() >= {"StreamAge": 1000, "StreamStalled": 1}.items(), "nothing since the boot"
+    assert measured({}, zk_uptime="299000")["StreamStalled"] == 0, "it had nothing to send before it served"
+    assert "StreamStalled" not in measured({}, zk_uptime="301000", zk_server_state="observer")
+    sent.write(str(tmp_path))
+    assert measured({}, zk_uptime="301000").items() >= {"StreamAge": 0, "StreamStalled": 0, "StreamGap": None}.items()
+    Path(f"{sent.folder(str(tmp_path))}/sent.json").write_text("{")
+    assert measured({})["StreamAge"] == 1000
+    assert "StreamAge" not in measured({}, backup=Backup(stream="off"))
