@@ -1,7 +1,8 @@
-"""The way of a static ensemble in docs/coming-from.md: its machines are attached to the group, adopted, and replaced."""
+"""The ways in docs/coming-from.md: a static ensemble is adopted and replaced, and the commands of zookeeper-utils stay."""
 
 import os
 import subprocess
+import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -83,3 +84,33 @@ def test_a_hardened_server_keeps_its_tls_sasl_and_acls_and_has_a_way_back(region
         region.wait_until(lambda: not server.machine.server_pid, "zkboot's server has ended")
         server.start()
         await_all(region, servers)
+
+
+FORMER_COMMANDS = """
+conf=$ZKBOOT_LAB_MACHINE/etc/zookeeper data=$ZKBOOT_LAB_MACHINE/vol/data
+case $1 in
+bootstrap) exec {bin}/zk-bootstrap --region eu-west-1 --id-file $data/myid --dynamic-file $conf/zoo.cfg.dynamic \\
+    --conf-dir $conf --data-dir $data --log-group /zookeeper/instances ;;
+recover) REGION=eu-west-1 exec {bin}/zk-recovery ;;
+esac
+"""
+
+
+@pytest.mark.slow
+def test_zk_bootstrap_builds_an_ensemble_and_zk_recovery_heals_it(region: Region) -> None:
+    """The machines run no other command of zkboot. One member loses its host, and another its server."""
+    command = ("/bin/sh", "-c", FORMER_COMMANDS.format(bin=Path(sys.executable).parent), "sh")
+    settings = {"ensemble": {"id_offset": 100}, "backup": {"stream": "off"}}
+    zk = region.group(3, command=command, settings=settings)
+    zk.wait_serving(3, LONG)
+    assert {member.id for member in zk.voters()} == {101, 102, 103}
+    with every_write_kept(zk):
+        lost, killed = zk.followers()
+        region.lose(lost)
+        zk.wait_serving(3, LONG)
+        dead = killed.server_pid
+        killed.kill_server()
+        zk.wait_until(lambda: killed.server_pid not in (0, dead), "zk-recovery starts the server")
+        zk.wait_serving(3, LONG)
+    assert all(member.id > 100 and member.address != lost.address for member in zk.voters())
+    created_once(zk)

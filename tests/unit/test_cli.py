@@ -444,13 +444,14 @@ def called(monkeypatch: pytest.MonkeyPatch) -> list[argparse.Namespace]:
     return calls
 
 
-def test_zk_bootstrap_maps_the_former_flags(called: list[argparse.Namespace]) -> None:
+def test_zk_bootstrap_maps_the_former_flags(called: list[argparse.Namespace], capsys: pytest.CaptureFixture[str]) -> None:
     flags = ["--region", "eu-west-1", "--conf-dir", "/conf", "--data-dir", "/data", "--log-group", "logs"]
     files = ["--id-file", "/data/myid", "--dynamic-file", "/conf/zoo.cfg.dynamic"]
     assert compat.zk_bootstrap([*flags, *files, "--json"]) == 0
     (options,) = called
     assert (options.command, options.json) == ("bootstrap", True)
     assert options.set == {"aws.region": "eu-west-1", "aws.log_group": "logs", "node.conf_dir": "/conf", "node.data_dir": "/data"}
+    assert "zk-recovery will use /var/lib/zookeeper/data, not /data; set node.data_dir" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

@@ -27,6 +27,7 @@ def zk_bootstrap(argv: list[str] | None = None) -> int:
         overrides |= _overrides(options, ("conf_dir", "node.conf_dir"), ("data_dir", "node.data_dir"))
         overrides = _with_tags(options.config, overrides)
         _check_files(options, overrides)
+        _warn_of_folders(options.config, overrides)
         return main(["bootstrap", *_as_flags(options.config, overrides), *rest])
 
     return cli.guarded(bootstrap, given)
@@ -122,6 +123,15 @@ def _check_files(options: argparse.Namespace, overrides: dict[str, str]) -> None
             raise UsageError(
                 f"{flag} {given}: only {expected} is supported", f"give the folder with {setting}, or leave {flag} out"
             )
+
+
+def _warn_of_folders(config: str | None, overrides: dict[str, str]) -> None:
+    """`zk-recovery` has no flags for the folders, so it finds the server's files only by the settings."""
+    later = load(config, {key: value for key, value in overrides.items() if not key.startswith("node.")}).node
+    now = load(config, overrides).node
+    for name in ("conf_dir", "data_dir"):
+        if (own := getattr(now, name)) != (other := getattr(later, name)):
+            print(f"zkboot: WARNING: zk-recovery will use {other}, not {own}; set node.{name} in the settings", file=sys.stderr)
 
 
 def _as_flags(config: str | None, overrides: dict[str, str]) -> list[str]:
