@@ -19,6 +19,7 @@ from moto.ssm.models import SimpleSystemManagerBackend
 from tests.lab.errors import LabError
 from tests.lab.group import Group
 from tests.lab.iam import ACCOUNT, ADMIN_KEY, ADMIN_SECRET, PARTITION
+from tests.lab.network import Network
 from tests.lab.region import BUCKET, POLICY, REGION, Region
 from tests.lab.user_data import user_data
 from zkboot.aws.session import clients
@@ -82,9 +83,9 @@ class Account(Region):
 
 
 @contextmanager
-def account() -> Iterator[Account]:
+def account(network: Network | None = None) -> Iterator[Account]:
     """Open a region, and give this process an administrator's environment for it."""
-    with Account() as region, pytest.MonkeyPatch.context() as patch:
+    with Account(network) as region, pytest.MonkeyPatch.context() as patch:
         keys = {"ACCESS_KEY_ID": ADMIN_KEY, "SECRET_ACCESS_KEY": ADMIN_SECRET, "EC2_METADATA_DISABLED": "true"}
         for name, value in {**keys, "REGION": REGION, "ENDPOINT_URL": region.endpoint}.items():
             patch.setenv(f"AWS_{name}", value)

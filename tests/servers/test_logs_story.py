@@ -14,6 +14,8 @@ import pytest
 from tests.lab.aws import CLUSTER, REGION, Node, in_pages_of, node
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from zkboot.aws.logs import LogGroup
+from zkboot.remote import progress
+from zkboot.remote.request import Request
 
 GROUP = f"/zkboot/{CLUSTER}"
 INSTANCES = ("i-0a1", "i-0b2", "i-0c3")
@@ -109,16 +111,26 @@ def test_following_goes_on_until_it_is_interrupted(found: Node) -> None:
     assert (rest, err, process.returncode) == ("", "", -signal.SIGINT)
 
 
-@pytest.mark.parametrize(
-    ("arguments", "says"),
-    [
-        (["--log-group", "/zkboot/none"], "FilterLogEvents on the log group /zkboot/none: ResourceNotFoundException"),
-        (["--log-group", "/zkboot/none"], "; check --cluster, --region, --log-group"),
-    ],
-)
-def test_what_is_not_there_is_said(found: Node, arguments: list[str], says: str) -> None:
-    done = run(of_an_operator(found), "--cluster", CLUSTER, *arguments)
-    assert done.returncode == 2 and says in done.stderr and "Traceback" not in done.stderr
+def test_a_command_shows_its_own_progress_once_and_does_not_depend_on_it(found: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(progress, "AGAIN", 0)
+    now, shown, heading = int(time.time() * 1000), list[str](), "confirmed: zkboot restore (by somebody)"
+    settings = found.settings._replace(aws=found.settings.aws._replace(log_group=GROUP))
+    logged = progress.Progress(settings, "i-0e1", Request("", 0, 1, ["restore"], "plan"), now / 1000, shown.append)
+    put(found, "i-0e1/zkboot-request-earlier", {now - 9000: heading, now: "of an earlier restore"})
+    put(found, "i-0e1/zkboot-request-other", {now: "requested: zkboot backup", now + 1: "of a backup"})
+    put(found, "i-0e1/zkboot-request-own", {now: heading, now + 1: "stopping"})
+    logged.look()
+    put(found, "i-0e1/zkboot-request-own", {now + 1: "starting"})
+    logged.look()
+    with found.region.deny("logs:FilterLogEvents", found.machine):
+        logged.look()
+    assert shown == ["stopping", "starting"]
+
+
+def test_what_is_not_there_is_said(found: Node) -> None:
+    done = run(of_an_operator(found), "--cluster", CLUSTER, "--log-group", "/zkboot/none")
+    assert done.returncode == 2 and "FilterLogEvents on the log group /zkboot/none: ResourceNotFoundException" in done.stderr
+    assert "; check --cluster, --region, --log-group" in done.stderr and "Traceback" not in done.stderr
 
 
 def test_who_may_not_read_hears_which_permission_it_is(found: Node) -> None:

@@ -319,7 +319,8 @@ REST = (
         ({}, TROUBLE),
         ({"all": True}, TROUBLE + REST),
         ({"unit": "zookeeper"}, [line for line in TROUBLE + REST if line[0] == SERVER]),
-        ({"unit": "cloud-init-main"}, [line for line in TROUBLE + REST if line[0] in (BOOT, "i-1/cloud-final")]),
+        ({"unit": "cloud-init-main"}, [line for line in TROUBLE if line[0] == BOOT]),
+        ({"unit": "cloud-init-main", "all": True}, [line for line in TROUBLE + REST if line[0] in (BOOT, "i-1/cloud-final")]),
     ],
     ids=str,
 )
@@ -404,7 +405,8 @@ def test_each_line_says_whose_it_is_and_has_its_time_once() -> None:
 def test_the_warnings_of_each_election_need_all(everything: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     warns = "2026-11-22 13:31:22,127 [myid:] WARN  [RecvWorker:1:QuorumCnxManager$RecvWorker@1402] "
     routine = [f"{warns}Connection broken for id 1, my id = 2", "java.io.EOFException: null"]
-    trouble = [f"{warns}Cannot open channel to 1", "java.net.ConnectException: Connection refused"]
+    routine += [f"{warns}Cannot open channel to 1", "java.net.ConnectException: Connection refused (connect failed)"]
+    trouble = [f"{warns}Cannot open channel to 1", "java.net.SocketTimeoutException: Connect timed out"]
     events = [StoredEvent(text, "i-1/zookeeper", 0, text) for text in routine + trouble]
     monkeypatch.setattr(log_search.LogGroup, "read", lambda *_: events)
     asked = log_search.Asked(Aws("", region="eu-west-1"), "group", 0, None, "", "", False, everything)

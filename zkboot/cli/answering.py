@@ -3,7 +3,7 @@
 import hashlib
 import io
 import json
-import shlex
+import os
 import sys
 import time
 from argparse import Namespace
@@ -49,7 +49,17 @@ class Operator(io.StringIO):
 
     def log(self, text: str) -> None:
         """Run Command shows the output only at the end. The log group gets it at once, and keeps it."""
-        if self._settings.aws.log_group and self._document is not Document.LOOK:
+        if self._document is not Document.LOOK:
+            self._to_log_group(text)
+
+    def log_request(self) -> None:
+        """The SSM agent names the command's id, not the sender. CloudTrail has the true caller of that id."""
+        command = f"SSM command {os.environ.get('SSM_COMMAND_ID') or 'unknown'}"
+        caller = f"the sender says it is {self._request.caller}" if self._request.caller else "the sender gives no name"
+        self._to_log_group(f"{self._request.heading} ({readable(f'{caller}; {command}')})")
+
+    def _to_log_group(self, text: str) -> None:
+        if self._settings.aws.log_group:
             for line in filter(None, text.splitlines()):
                 figures.to_journal(readable(line), "zkboot", INFO)
 
@@ -83,7 +93,7 @@ def answer(given: Namespace, parse: Callable[[list[str]], Namespace]) -> int:
         options.before = request.before
     elif request.before:  # unlike --before, the end includes what members sent when they shut down
         options.end = request.before
-    carry_out = partial(_carry_out, options, request)
+    carry_out = partial(_carry_out, options)
     try:
         told = carry_out() if document is Document.LOOK else once(request, settings.node.run_dir, time.time(), carry_out)
     except ZkbootError as error:
@@ -93,9 +103,9 @@ def answer(given: Namespace, parse: Callable[[list[str]], Namespace]) -> int:
     return told.code
 
 
-def _carry_out(options: Namespace, request: Request) -> Answer:
+def _carry_out(options: Namespace) -> Answer:
     operator: Operator = options.operator
-    operator.log(f"{'confirmed' if request.plan else 'requested'}: zkboot {readable(shlex.join(request.argv))}")
+    operator.log_request()
     try:
         with redirect_stdout(operator):
             code = int(options.definition(options))

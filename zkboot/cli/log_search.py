@@ -5,7 +5,7 @@ import json
 import re
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from zkboot.aws.logs import LogGroup, StoredEvent
@@ -13,6 +13,7 @@ from zkboot.cli.shared import expect_node
 from zkboot.errors import UnknownFact, UsageError
 from zkboot.monitoring.logs.journal import METRICS
 from zkboot.remote import discovery
+from zkboot.remote.progress import UNIT as REQUEST
 from zkboot.restore import when
 from zkboot.settings.keys import Aws
 from zkboot.settings.loading import load
@@ -20,19 +21,22 @@ from zkboot.text import instant_in_ms, readable
 
 # Lines that show neither a decision nor a problem: ZooKeeper's lines below WARN, and the frames of a stack trace.
 ASIDE = re.compile(r"\S+ \S+ \[myid:\S*\] (TRACE|DEBUG|INFO) |\s+(at |\.\.\. \d+ more)")
-# ZooKeeper warns of each connection between servers that ends. That happens at every election and change of members.
+# ZooKeeper warns of much that happens at every election, first start and change of members.
 OF_ELECTIONS = re.compile(
     r"\S+ \S+ \[myid:\S*\] (WARN|ERROR) +\[.*?\] (Connection broken for id|Interrupting SendWorker|Send worker leaving thread"
     r"|Interrupted while waiting for message on queue|Exception when using channel|Restarting Leader Election"
     r"|Exception while submitting quorum connection request|PeerState set to LOOKING|Got zxid 0x\w+ expected 0x1$"
-    r"|Clobbering already-set|\*+ GOODBYE|Peer type from servers list|Unable to find proposals from txnlog|maxCnxns is not)"
+    r"|Clobbering already-set|\*+ GOODBYE|Peer type from servers list|Unable to find proposals from txnlog|maxCnxns is not"
+    r"|No server failure will be tolerated|Non-optimal configuration|Unexpected empty data tree)"
 )
+# A server that starts or changes its role refuses connections for a moment. Another cause, such as a timeout, is a problem.
+NO_CHANNEL = re.compile(r"\S+ \S+ \[myid:\S*\] WARN +\[.*?\] Cannot open (secure )?channel to ")
+NOT_LISTENING = "java.net.ConnectException: Connection refused"
 CAUSE = re.compile(r"(Caused by: )?([a-z]\w*\.)+[\w$]*(Exception|Error)\b")  # the line after a warning
 OWN_TIME = re.compile(r"^[-\d]{10}(T[:\d]{8}Z| [:\d]{8},\d{3}( \[myid:\S*\])?) ")
 # Of cloud-init's units only these lines matter: zkboot's own, its problems with the settings, and what sounds like trouble.
 OF_THE_BOOT = re.compile(r"^[-\d]+T[:\d]+Z |zkboot[:.]|warn|error|critical|fail|traceback|cannot|not found|denied|killed", re.I)
 BOOT, FORMER_BOOT = "cloud-init-main", "cloud-final"  # the unit that runs the user data: on Debian 13, and on older bases
-REQUEST = "zkboot-request"  # each command that comes through Run Command has its own unit, with a random end
 AGAIN = 2.0  # with --follow: seconds between two requests for new events
 LATE = 300_000  # with --follow: milliseconds by which an event may arrive late and still be shown
 
@@ -48,6 +52,11 @@ class Asked(NamedTuple):
     instance: str
     follow: bool
     all: bool = False
+
+    @property
+    def boots(self) -> bool:
+        """Whether the operator wants the story of each boot, without cloud-init's own lines."""
+        return self.unit in (BOOT, FORMER_BOOT) and not self.all
 
 
 def of_options(options: argparse.Namespace) -> Asked:
@@ -77,7 +86,12 @@ def instant_of(text: str, now: float) -> int:
 
 
 def tell(asked: Asked) -> Iterator[StoredEvent]:
-    """The events, in the order of time. With --follow, an event that arrives late is shown when it arrives.
+    """The events, in the order of time. With --follow, an event that arrives late is shown when it arrives."""
+    return _read(asked) if asked.all or asked.unit else _without_elections(_read(asked))
+
+
+def _read(asked: Asked) -> Iterator[StoredEvent]:
+    """Each wanted event once.
 
     A request that fails does not end --follow, unless it is the first one: then nothing may be right. Credentials that
     have expired end it too.
@@ -85,12 +99,10 @@ def tell(asked: Asked) -> Iterator[StoredEvent]:
     group = LogGroup(asked.aws, asked.group)
     since, seen = asked.since, dict[str, int]()
     begun, failure = False, ""
-    after_routine = set[str]()  # streams whose last warning was routine
     while True:
         try:
             for told in group.read(since, asked.until, asked.instance):
-                new = told.id not in seen and _wanted(asked, told)
-                if new and (asked.all or asked.unit or not _is_of_election(told, after_routine)):
+                if told.id not in seen and _wanted(asked, told):
                     yield told
                 if asked.follow:
                     seen[told.id] = told.time
@@ -108,6 +120,22 @@ def tell(asked: Asked) -> Iterator[StoredEvent]:
         newest = min(max(seen.values(), default=0), int(time.time() * 1000))
         since = max(asked.since, newest - LATE)
         seen = {key: at for key, at in seen.items() if at >= since}
+
+
+def lines(asked: Asked, in_json: bool) -> Iterator[str]:
+    """What is printed."""
+    if asked.boots and not (asked.follow or in_json):
+        return _by_instance(tell(asked))
+    return map(as_json if in_json else as_text, tell(asked))
+
+
+def _by_instance(events: Iterable[StoredEvent]) -> Iterator[str]:
+    """Each instance's lines below its id. They are indented, so none can pass for an id."""
+    boots: dict[str, list[str]] = {}
+    for told in events:
+        boots.setdefault(_parts(told)[0], []).extend(told.message.rstrip("\n").split("\n"))
+    for instance, boot in boots.items():
+        yield from (readable(line, "\t") for line in (f"{instance}:", *(f"  {line}" for line in boot)))
 
 
 def as_text(told: StoredEvent) -> str:
@@ -137,25 +165,36 @@ def _where(options: argparse.Namespace) -> tuple[Aws, str]:
 def _wanted(asked: Asked, told: StoredEvent) -> bool:
     """Whether to show an event.
 
-    If the operator named a unit, all its events are shown. Otherwise, decisions and problems are shown; with --all, everything
-    except the metrics.
+    Decisions and problems are shown; with --all, everything except the metrics. If the operator named a unit, all its events are
+    shown, except the routine of a boot.
     """
     instance, unit = _parts(told)
     if not instance.startswith(asked.instance):
         return False
-    if asked.unit:
-        return unit == asked.unit or (asked.unit, unit) == (BOOT, FORMER_BOOT)
     routine = not OF_THE_BOOT.search(told.message) if unit.startswith("cloud-") else ASIDE.match(told.message)
+    if asked.unit:
+        return (unit == asked.unit or (asked.unit, unit) == (BOOT, FORMER_BOOT)) and not (asked.boots and routine)
     return unit != METRICS and (asked.all or not routine)
 
 
-def _is_of_election(told: StoredEvent, after_routine: set[str]) -> bool:
-    """Whether it is a routine warning, or the exception that belongs to one. It keeps `after_routine` up to date."""
-    if OF_ELECTIONS.match(told.message):
-        after_routine.add(told.stream)
-    elif not CAUSE.match(told.message):
-        after_routine.discard(told.stream)
-    return told.stream in after_routine
+def _without_elections(events: Iterable[StoredEvent]) -> Iterator[StoredEvent]:
+    """Leave out each routine warning, and the exception that belongs to it."""
+    after_routine = set[str]()  # streams whose last warning was routine
+    held: dict[str, StoredEvent] = {}  # by stream: a warning whose cause decides, in the next line
+    for told in events:
+        warning = held.pop(told.stream, None)
+        refused = warning is not None and told.message.startswith(NOT_LISTENING)
+        if warning and not refused:
+            yield warning
+        if refused or OF_ELECTIONS.match(told.message):
+            after_routine.add(told.stream)
+        elif not CAUSE.match(told.message):
+            after_routine.discard(told.stream)
+        if NO_CHANNEL.match(told.message):
+            held[told.stream] = told
+        elif told.stream not in after_routine:
+            yield told
+    yield from held.values()
 
 
 def _parts(told: StoredEvent) -> tuple[str, str]:

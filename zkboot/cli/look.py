@@ -124,7 +124,7 @@ def plan(options: Namespace) -> int:
     option("--since WHEN", "a time, such as 2026-11-22T07:16:02Z or '2h ago'; default: 1h ago", default="1h"),
     option("--until WHEN", "written like --since; default: now"),
     option("--all", "also show the routine messages of the servers and of cloud-init"),
-    option("--unit UNIT", "show all messages of one unit: zkboot-recover, zookeeper, cloud-init-main, kernel, metrics, ..."),
+    option("--unit UNIT", "show one unit: zkboot-recover, zookeeper, kernel, metrics, ...; cloud-init-main shows each boot"),
     option("--instance ID", "show only this instance; the beginning of its id is enough"),
     option("--follow", "go on with new messages, which may come up to 5 minutes late, until Ctrl-C"),
     *FROM_ANYWHERE,
@@ -141,9 +141,9 @@ def logs(options: Namespace) -> int:
     runs_longer()
     signal.signal(signal.SIGINT, signal.SIG_DFL)  # Ctrl-C is the usual way to end --follow: no message
     asked, found = log_search.of_options(options), False
-    for told in log_search.tell(asked):
+    for line in log_search.lines(asked, options.json):
         found = True
-        print(log_search.as_json(told) if options.json else log_search.as_text(told), flush=options.follow)
+        print(line, flush=options.follow)
     if not found:
         advice = "check --since, --unit and --instance, or add --all for ordinary lines"
         print(f"zkboot: {asked.group} has no such line: {advice}", file=sys.stderr)

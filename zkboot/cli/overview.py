@@ -6,6 +6,7 @@ from typing import Any
 from zkboot.cli.hints import AS_SAID, Place
 from zkboot.cli.schema import plain
 from zkboot.errors import UnknownFact, ZkbootError
+from zkboot.model import Action
 from zkboot.policy import losses
 from zkboot.remote import verdict
 from zkboot.remote.clusters import Cluster
@@ -21,6 +22,13 @@ WARNINGS = {  # by the metric that is above 0
     "SlowFailover": "a member cannot set timing.silence_limit, so it notices a dead host late",
     "DnsFailure": "the DNS records cannot be updated",
 }
+IN_WORDS: dict[str, str] = {  # the actions of a normal life whose names do not explain themselves
+    Action.LET_IN: "go into service",
+    Action.LET_GO: "accept its termination",
+    Action.PROVE: "test the quorum",
+    Action.SET_CREATED: "complete the generation",
+    Action.OBEY: "stop for a command",
+}
 
 
 def status(facts: Facts, place: Place = AS_SAID) -> str:
@@ -32,9 +40,9 @@ def status(facts: Facts, place: Place = AS_SAID) -> str:
     if facts.record and facts.record.origin:
         lines.append(losses.told(facts.record))
     if facts.members:
-        keys = ("instance", "zone", "lifecycle", "server", "zkboot", "behind", "connections", "action")
-        rows = [(*(_cell(one[key]) for key in keys), _ago(one["age"])) for one in told["members"]]
-        lines += table([(*keys[:-2], "clients", "zkboot does", "reported"), *rows], "  ")
+        keys = ("instance", "zone", "lifecycle", "server", "zkboot", "behind", "connections")
+        rows = [(*(_cell(one[key]) for key in keys), _doing(one["action"]), _ago(one["age"])) for one in told["members"]]
+        lines += table([(*keys[:-1], "clients", "zkboot does", "reported"), *rows], "  ")
     lines += [f"image: {version}" for version in told["versions"]]
     lines.append(f"age of the newest backup: {_age(told['backup_age'])}")
     if facts.pause:
@@ -133,6 +141,10 @@ def _whole(number: float | None) -> int | None:
 
 def _cell(value: object) -> str:
     return "?" if value is None else str(value)
+
+
+def _doing(action: object) -> str:
+    return IN_WORDS.get(_cell(action), _cell(action))
 
 
 def _ago(seconds: float | None) -> str:

@@ -17,10 +17,11 @@ from zkboot.loop import say
 from zkboot.record import store as records
 from zkboot.remote import choice, run_command
 from zkboot.remote.facts import Facts, Member, for_command
+from zkboot.remote.progress import Progress
 from zkboot.remote.request import LIFE, QUESTION, Answer, Question, Request
 from zkboot.remote.run_command import TOO_OLD, NoWay
 from zkboot.settings.keys import Settings
-from zkboot.text import for_shell
+from zkboot.text import for_shell, readable
 
 MOST_TRIED = 3  # members, one after the other
 
@@ -33,17 +34,27 @@ def send(options: Namespace, argv: list[str], way: OnMember) -> int:
     with nothing_done():
         settings = settings_of(options)
         facts = for_command(settings, choosing=options.instance is None, acting=way.document is not Document.LOOK)
+        skew = facts.now - time.time()
         for why in facts.unknown:
             progress(f"going on, although this is unknown: {why}")
         members = _members(options, settings, facts)[:MOST_TRIED]
-    skew, generation = facts.now - time.time(), facts.record.generation if facts.record else 0
+        caller = run_command.caller(settings)
+    generation = facts.record.generation if facts.record else 0
 
     def run(member: Member, plan: str = "", before: str = "") -> tuple[int, str]:
         if member.metrics and "Version" not in member.metrics:
             raise NoWay(TOO_OLD.format(member.id))
-        request = Request(uuid4().hex, int(time.time() + skew) + LIFE, generation, argv, plan, before)
-        answer = run_command.run(settings, way.document, member.id, request, progress)
-        return answer.code, _show(answer, partial(place.output, speaker=member.id))
+        now, adapted = time.time() + skew, partial(place.output, speaker=member.id)
+        request = Request(uuid4().hex, int(now) + LIFE, generation, argv, plan, before, caller)
+        logged = Progress(settings, member.id, request, now, lambda line: print(adapted(line), file=sys.stderr, flush=True))
+
+        def waiting(sentence: str) -> None:
+            if not options.json:
+                logged.look()
+            progress(sentence)
+
+        answer = run_command.run(settings, way.document, member.id, request, waiting)
+        return answer.code, _show(_without(answer, logged.shown), adapted)
 
     member = members[0]
     try:
@@ -76,6 +87,14 @@ def _first_that_answers(
                 raise
             failures.append(error)
     raise failures[0]
+
+
+def _without(answer: Answer, shown: list[str]) -> Answer:
+    """A terminal does not get the lines again that it has shown as progress. A file or a pipe gets the whole output."""
+    if not (sys.stdout.isatty() and sys.stderr.isatty()):
+        return answer
+    lines = answer.output.splitlines(keepends=True)
+    return answer._replace(output="".join(line for line in lines if readable(line.rstrip("\n")) not in shown))
 
 
 def _show(answer: Answer, adapted: Callable[[str], str]) -> str:

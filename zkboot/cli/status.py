@@ -164,7 +164,7 @@ def ask(servers: Iterable[Server], timeout: float) -> dict[int, Figures]:
         found[server_id] = Figures(
             version=values["zk_version"].partition("-")[0] if "zk_version" in values else None,
             behind=peers[server_id].behind(leader) if leader else None,
-            connections=None if connections is None else int(connections),
+            connections=None if connections is None else max(int(connections) - 1, 0),  # without the one that asks
             uptime=None if uptime is None else uptime / 1000,
             refused=int(fourletter.number(values, fourletter.REJECTED) or 0),
             mismatches=int(fourletter.number(values, fourletter.MISMATCHES) or 0),

@@ -9,16 +9,19 @@ import fcntl
 import json
 import os
 import re
+import shlex
 from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple
 
 from zkboot import files
 from zkboot.errors import UnknownFact, UsageError, ZkbootError
+from zkboot.text import readable
 
 LIFE = 120  # seconds for which a request is valid
 QUESTION = "zkboot asks: "  # begins the last line on standard error, if the member has a question
 AGAIN = "run the command again"
+UNREADABLE = "the request cannot be read"
 BEGUN = b"begun\n"  # in the file of a request; the answer follows
 
 
@@ -41,21 +44,28 @@ class Request(NamedTuple):
     argv: list[str]
     plan: str = ""  # these two are from the question that the operator has agreed to
     before: str = ""
+    caller: str = ""  # the sender's ARN in its own words, which prove nothing
+
+    @property
+    def heading(self) -> str:
+        """The beginning of the member's first log message."""
+        return f"{'confirmed' if self.plan else 'requested'}: zkboot {readable(shlex.join(self.argv))}"
 
     def encoded(self) -> str:
-        """Text without any character that means something to a shell."""
-        return base64.urlsafe_b64encode(json.dumps(self._asdict()).encode()).decode()
+        """Text without any character that means something to a shell. Images up to 0.9.0 refuse the key `caller`."""
+        fields = {key: value for key, value in self._asdict().items() if value or key != "caller"}
+        return base64.urlsafe_b64encode(json.dumps(fields).encode()).decode()
 
 
 def decoded(text: str) -> Request:
     """Raises UsageError."""
     try:
         request = Request(**json.loads(base64.urlsafe_b64decode(text)))
-        typed = [*map(type, request)] == [str, int, int, list, str, str] and {*map(type, request.argv)} == {str}
+        typed = [*map(type, request)] == [str, int, int, list, str, str, str] and {*map(type, request.argv)} == {str}
     except (ValueError, TypeError):
         typed = False
     if not typed or not re.fullmatch("[0-9a-f]{32}", request.id):
-        raise UsageError("the request cannot be read", "send it with `zkboot COMMAND --cluster NAME`, of the image's version")
+        raise UsageError(UNREADABLE, "send it with `zkboot COMMAND --cluster NAME`, of the image's version")
     return request
 
 

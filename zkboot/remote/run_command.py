@@ -5,15 +5,16 @@ Once SSM may have taken a request, the outcome is the member's own answer, or un
 
 import time
 from collections.abc import Callable
+from contextlib import suppress
 
 from botocore.config import Config
 from botocore.exceptions import ClientError, ConnectionError, SSLError
 
 from zkboot.aws.credentials import Unusable
 from zkboot.aws.session import ATTEMPTS, Clients, asking, clients, code_of, is_passing, status_of
-from zkboot.errors import DONE, HALTED, UnknownFact, ZkbootError, if_ended
+from zkboot.errors import DONE, HALTED, USAGE, UnknownFact, ZkbootError, if_ended
 from zkboot.remote import reasons
-from zkboot.remote.request import LIFE, Answer, Request
+from zkboot.remote.request import LIFE, UNREADABLE, Answer, Request
 from zkboot.settings.keys import Settings
 
 DELIVERY = 60  # seconds in which the agent must begin
@@ -24,6 +25,7 @@ LOOKING = 90.0  # seconds for the answer to a command that only looks
 LONGEST = 16000  # characters of a request that the documents accept
 # SendCommand has no token against repetition. So botocore must not repeat it unnoticed.
 ONCE = Config(read_timeout=20.0, retries={"mode": "standard", "total_max_attempts": 1})
+BRIEFLY = Config(retries={"mode": "standard", "total_max_attempts": 1})
 OF_THE_AGENT = "failed to run commands: exit status"  # the agent adds this to the errors
 WAITS = ("InProgress", "Pending", "Delayed", "Cancelling")  # states of a command that has not ended
 TOO_OLD = "the image of {} is too old to take commands from here"
@@ -31,6 +33,13 @@ TOO_OLD = "the image of {} is too old to take commands from here"
 
 class NoWay(ZkbootError):
     """The request cannot reach the instance. Nothing was done."""
+
+
+def caller(settings: Settings) -> str:
+    """The ARN of this machine's role or user, for the member's log; "" if STS does not tell it. No command depends on it."""
+    with suppress(UnknownFact), asking("sts:GetCallerIdentity", "your credentials"):
+        return str(Clients(settings.aws, more=BRIEFLY).client("sts").get_caller_identity()["Arn"])
+    return ""
 
 
 def run(settings: Settings, level: str, instance: str, request: Request, tell: Callable[[str], None]) -> Answer:
@@ -53,6 +62,8 @@ def run(settings: Settings, level: str, instance: str, request: Request, tell: C
             raise UnknownFact(f"the outcome on {instance} is unknown: {error.problem}", first + follow) from error
     if reasons.takes_no_requests(answer.errors):
         raise NoWay(TOO_OLD.format(instance))
+    if request.caller and answer.code == USAGE and answer.errors.startswith(f"zkboot: {UNREADABLE}"):  # nothing was done
+        return run(settings, level, instance, request._replace(caller=""), tell)
     return answer
 
 

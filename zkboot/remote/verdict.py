@@ -1,5 +1,6 @@
 """What the facts say: how healthy a cluster is, what change is under way, and whether it can still end well. No I/O."""
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from enum import StrEnum
 from itertools import takewhile
@@ -16,6 +17,21 @@ NO_BUCKET = 300.0  # seconds after its launch by which an instance reads the buc
 NO_DNS = 180.0  # seconds for which the leader may fail to update the DNS records: Route 53 throttles, and a new role needs time
 CROWDED = "most voters are in one zone, until Auto Scaling has moved one"
 IN_A_ROW = 3  # metrics in which a canary must be worse; an election or a burst of writes can spoil one comparison
+CURES = {  # for a launch that has failed, by the words of AWS's message
+    "vCPU limit|VcpuLimitExceeded": (
+        "raise the region's quota of vCPUs, and AWS tries again by itself; or run fewer instances. "
+        "See docs/sizing-and-cost.md"
+    ),
+    "Free Tier": (
+        "the account is on AWS's Free plan: upgrade the plan, or apply an instance_type that it allows, "
+        "such as t3.small or m7i-flex.large"
+    ),
+    r"KMS|Client\.InternalError": (
+        "Auto Scaling probably may not use the KMS key of the image or of a volume. If you have set none, "
+        "`aws ec2 get-ebs-default-kms-key-id` names it. Enable the key, and grant it as in "
+        "docs/company.md#one-image-for-several-accounts"
+    ),
+}
 
 
 class MemberHalted(Halted):
@@ -103,7 +119,10 @@ def awaited(facts: Facts) -> list[str]:
     """What `status --wait` still waits for; nothing if all is done."""
     if (under_way := [*changes(facts), *facts.unknown]) or not facts.desired:
         return under_way
-    if (found := health(facts)) is not Health.HEALTHY:
+    if (found := health(facts)) is Health.DEGRADED:  # after each change, until the next metrics have come
+        silent = [f"{member.id} has not reported yet that it serves" for member in facts.members if not member.serves]
+        return silent or ["the leader has not reported yet that all voters serve"]
+    if found is not Health.HEALTHY:
         return [f"the health is {found}"]
     leader = of_ensemble(facts)
     if leader["Decision"] != "healthy" or max([facts.recorded, *(one.time for one in facts.activities)]) > leader["Time"]:
@@ -172,7 +191,11 @@ def _failed_launches(facts: Facts, since: float, patience: float, logs: str) -> 
     ended = [one for one in launches if one.status in ("Successful", "Failed", "Cancelled")]
     if refused := list(takewhile(lambda one: one.status == "Failed", launches)):
         if facts.now - refused[-1].time >= patience or not patience:
-            cure = "AWS tries again; if this stays, correct the cause, then apply again"
+            cure = _cure(refused[0].message) or "AWS tries again; if this stays, correct the cause, then apply again"
             yield ZkbootError(f"AWS refuses to launch an instance: {refused[0].message}", cure)
     elif ended and ended[0].status == "Cancelled":  # its successor is launched at once, so it is seldom the newest
-        yield ZkbootError(f"a new instance did not come into service: {ended[0].message}", go_back)
+        yield ZkbootError(f"a new instance did not come into service: {ended[0].message}", _cure(ended[0].message) or go_back)
+
+
+def _cure(message: str) -> str:
+    return next((cure for words, cure in CURES.items() if re.search(words, message)), "")

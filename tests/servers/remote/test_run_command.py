@@ -1,5 +1,6 @@
 """Whatever SSM and its agent do, the outcome of a request is the member's answer, or unknown. SSM answers as its guide says."""
 
+import base64
 import json
 import threading
 from collections.abc import Callable, Iterator
@@ -30,11 +31,12 @@ class Ssm(HTTPServer):
     sends: list[str]  # what happens to each SendCommand: LOST, TAKEN or an error code; later ones are taken
     state: Callable[[str], dict[str, Any]]  # by the level of the document
     sent: list[str]
+    request: bytes  # the last one
 
     def run(self, level: str = "rescue") -> Answer:
         settings = Settings("orders", Aws("", region="eu-west-1", endpoint_url=f"http://127.0.0.1:{self.server_port}"))
         with own_machine.operating():
-            return run_command.run(settings, level, "i-1", Request("a" * 32, 0, 1, ["restore"]), lambda text: None)
+            return run_command.run(settings, level, "i-1", Request("a" * 32, 0, 1, ["restore"], caller="arn"), lambda text: None)
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -46,6 +48,7 @@ class Handler(BaseHTTPRequestHandler):
             told = self.server.state(asked["CommandId"].strip("-"))
         else:
             self.server.sent.append(level := asked["DocumentName"].rpartition("-")[2])
+            self.server.request = base64.urlsafe_b64decode(asked["Parameters"]["request"][0])
             happens = self.server.sends.pop(0) if self.server.sends else TAKEN
             if happens == LOST:
                 return
@@ -99,6 +102,13 @@ def test_the_outcome_is_unknown(ssm: Ssm, sends: list[str], state: dict[str, Any
 def test_a_long_command_is_waited_for_while_its_agent_answers(ssm: Ssm) -> None:
     ssm.sends = ["ThrottlingException", LOST]
     ssm.state = lambda level: ended(0) if level == "look" else RUNS if ssm.sent.count("look") < 5 else ended(0, output="done")
+    assert ssm.run() == (0, "done", "")
+
+
+def test_a_released_image_gets_the_request_without_the_caller(ssm: Ssm) -> None:
+    refusal = ended(2, "zkboot: the request cannot be read; send it with `zkboot COMMAND --cluster NAME`\n")
+    known = {"id", "expires", "generation", "argv", "plan", "before"}
+    ssm.state = lambda level: ended(0, output="done") if json.loads(ssm.request).keys() == known else refusal
     assert ssm.run() == (0, "done", "")
 
 

@@ -56,10 +56,10 @@ CASES = {
     "Route 53 stays away": (cluster(NAMELESS, FOLLOWS, FOLLOWS), "healthy", "DNS records", "DNS records: denied"),
     "no fresh metrics": (cluster({}, {}, {}), "unknown", "unknown", ""),
     "none of the leader": (cluster({}, FOLLOWS, FOLLOWS), "unknown", "unknown", ""),
-    "none of a follower": (cluster(LEADS, FOLLOWS, {}), "degraded", "degraded", ""),
-    "the leader misses one": (cluster(LEADS | {"Tolerance": 0}, FOLLOWS, FOLLOWS), "degraded", "degraded", ""),
-    "one is cut off": (cluster(LEADS, FOLLOWS, ALONE), "degraded", "degraded", ""),
-    "one is cut off, as the leader knows": (cluster(LEADS | {"Tolerance": 0}, FOLLOWS, ALONE), "degraded", "degraded", ""),
+    "none of a follower": (cluster(LEADS, FOLLOWS, {}), "degraded", "i-3 has not reported", ""),
+    "the leader misses one": (cluster(LEADS | {"Tolerance": 0}, FOLLOWS, FOLLOWS), "degraded", "the leader has not", ""),
+    "one is cut off": (cluster(LEADS, FOLLOWS, ALONE), "degraded", "i-3", ""),
+    "one is cut off, as the leader knows": (cluster(LEADS | {"Tolerance": 0}, FOLLOWS, ALONE), "degraded", "i-3", ""),
     "the leader's last word is outdated": (cluster(LEADS, ALONE, ALONE), "down", "down", ""),
     "writes stall": (cluster(LEADS | {"Quorum": 0, "Impaired": 1}, FOLLOWS, FOLLOWS), "down", "down", ""),
     "halted": (cluster({}, ALONE, HALTS), "halted", "halted", "i-3: halted: choose"),
@@ -99,6 +99,20 @@ def test_health_and_end_of_a_wait(case: str) -> None:
     assert overview.status(facts).splitlines()[-1].startswith(f"{health}: ")
     for wanted, found in ((awaited, verdict.awaited(facts)), (obstacle, list(verdict.obstacles(facts, 800, 920)))):
         assert wanted in "; ".join(map(str, found)) and bool(wanted) == bool(found)
+
+
+@pytest.mark.parametrize(
+    ("status", "message", "cure"),
+    [
+        ("Failed", "You have requested more vCPU capacity than your current vCPU limit of 5 allows", "raise the region's quota"),
+        ("Failed", "The specified instance type is not eligible for Free Tier", "t3.small"),
+        ("Cancelled", "Termination Reason: Client.InternalError: Client error on launch", "get-ebs-default-kms-key-id"),
+        ("Cancelled", "Client.InvalidKMSKey.InvalidState: The KMS key provided is in an incorrect state", "grant it"),
+    ],
+)
+def test_a_failed_launch_has_its_own_cure(status: str, message: str, cure: str) -> None:
+    (obstacle,) = verdict.obstacles(WELL._replace(desired=5, activities=(Activity("Launching", status, message, 990),)))
+    assert cure in obstacle.next_step
 
 
 def test_the_tolerance_counts_a_failure_that_the_leader_has_not_reported_yet() -> None:
