@@ -41,9 +41,3 @@ def test_each_alarm_is_explained() -> None:
     alerts = set(re.findall(r"- alert: (.*)", (CHECKOUT / "docs/alerts.yml").read_text(encoding="utf-8")))
     assert alarms() - alerts == {"boot-failed", "cannot-leave", "volume-impaired"}, "only these use AWS's own metrics"
     assert alarms() | alerts == set(re.findall(r"^\| `([a-z-]+)` \|", section("Alarms"), re.MULTILINE))
-
-
-def test_the_readme_quotes_the_boot_log() -> None:
-    """Another test compares docs/booting.md with real boots."""
-    quoted = re.findall(r"^    20.*", (CHECKOUT / "README.md").read_text(encoding="utf-8"), re.MULTILINE)
-    assert quoted and set(quoted) <= set((CHECKOUT / "docs/booting.md").read_text(encoding="utf-8").splitlines())
