@@ -63,7 +63,7 @@ def test_an_older_backup_is_named_by_its_time(region: Region) -> None:
 
 
 @pytest.mark.slow
-def test_a_backup_that_is_damaged_is_refused_and_nothing_is_touched(zk: Group) -> None:
+def test_a_backup_that_is_damaged_or_archived_is_refused_and_nothing_is_touched(zk: Group) -> None:
     """This is also true for a backup that was verified before.
 
     The seed verifies it again before it changes its disk, and then all members go on as before.
@@ -78,6 +78,13 @@ def test_a_backup_that_is_damaged_is_refused_and_nothing_is_touched(zk: Group) -
     assert "fail their SHA-256; nothing was done; zkboot backups lists the other backups" in refused.stdout, refused.stdout
     put(zk, f"{prefix(zk)}{name}{VERIFIED}", b"{}")
     remove(zk, f"{name}.damaged.json")
+    ((key, body),) = zk.region.objects(f"{prefix(zk)}{name}{ARCHIVE}", zk.plan.bucket).items()
+    zk.region.client("s3").put_object(Bucket=zk.plan.bucket, Key=key, Body=body, StorageClass="GLACIER")
+    for flags in (("--dry-run",), CONFIRM):
+        refused = zk.living[0].zkboot("restore", name, "--replace-live", *flags)
+        assert refused.returncode and "aws s3api restore-object" in refused.stdout, refused.stdout
+        assert (record(zk)["intent"], record(zk)["generation"]) == (None, generation)
+    put(zk, key, body)
     typed = zk.living[0].start_zkboot("restore", name, "--replace-live", *CONFIRM)
     hear_any = rf"the restore was given up and no data was changed, because the backup is damaged: {name}{ARCHIVE}, offset 0"
     said = typed.communicate(timeout=LONG)[0]

@@ -11,10 +11,11 @@ from itertools import combinations
 import pytest
 
 from tests.lab.sim import adopting
-from tests.lab.sim.backups import allow
+from tests.lab.sim.backups import NodeBackups, allow
 from tests.lab.sim.simulation import Simulation
 from tests.lab.sim.stories import create, members, wipe
 from tests.lab.sim.sweep import FAULTS, ends_well
+from zkboot.errors import Denied
 from zkboot.model import State
 from zkboot.policy.terms import target
 
@@ -112,6 +113,42 @@ def test_a_damaged_backup_is_given_up(survivors: int) -> None:
             sim.boot(node)
         sim.settle()
         assert sim.backups.found and bool(sim.leader()) is bool(survivors), "\n".join(sim.story)
+
+
+def refused(*arguments: object) -> None:
+    raise Denied("kms:Decrypt: AccessDenied")
+
+
+def test_the_former_data_serves_again_if_a_restore_cannot_go_on(monkeypatch: pytest.MonkeyPatch) -> None:
+    with ensemble(3) as sim:
+        sim.backups.make(node := members(sim, 1)[0])
+        sim.run(20.0)
+        monkeypatch.setattr(NodeBackups, "unpack", refused)
+        sim.type_in(node, "restore", live=True, source=f"{sim.settings.backup.prefix}{sim.backups.made[0].about.name}")
+        sim.run(30.0, lambda: not sim.leader())
+        sim.settle()
+        assert sim.leader() and generation(sim) == 3, "\n".join(sim.story)
+        origin = sim.ledger.record and sim.ledger.record.origin
+        assert origin and origin.zxid > sim.backups.made[0].about.zxid
+
+
+def test_a_restore_of_newer_data_waits_for_its_backup(monkeypatch: pytest.MonkeyPatch) -> None:
+    with ensemble(3) as sim:
+        allow(sim)
+        behind, *lost = members(sim, 3)
+        sim.power_off(behind)
+        sim.run(10.0)
+        sim.backups.make(lost[-1])
+        for node in lost:
+            sim.power_cut(node, 5.0)
+            node.wipe()
+        monkeypatch.setattr(NodeBackups, "unpack", refused)
+        sim.boot(behind)
+        sim.run(5 * sim.settings.timing.start_limit)
+        assert sim.ledger.record and (sim.ledger.record.generation, sim.ledger.record.state) == (2, State.RESTORING)
+        monkeypatch.undo()
+        sim.settle()
+        assert generation(sim) == 2, "\n".join(sim.story)
 
 
 @pytest.mark.parametrize("last", range(3))

@@ -8,7 +8,7 @@ from zkboot.actions.context import ActionContext, password
 from zkboot.actions.server import archive, fence_on_disk, prepare_tls, release, start, stop
 from zkboot.actions.writing import amend_record, claim, look_again, own_claim, replace_record, report_joining, write_report
 from zkboot.backup.source import source_of
-from zkboot.errors import Damaged, Denied, Halted, ZkbootError
+from zkboot.errors import Damaged, Denied, Halted, NoRoom, Unfit, UnknownFact, ZkbootError
 from zkboot.model import (
     Backup,
     Configuration,
@@ -22,7 +22,7 @@ from zkboot.model import (
 )
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.configurations import first_version
-from zkboot.policy.creating import build_seed
+from zkboot.policy.creating import build_seed, goes_back_to_former_data
 from zkboot.policy.losses import earlier_losses, may_go_back
 from zkboot.policy.reports import with_report
 from zkboot.record import store as records
@@ -155,11 +155,12 @@ def seed(a: ActionContext) -> str | None:
     if record.state is State.RESTORING and not built:
         try:
             unpack(a, identity, server_id)
-        except Damaged as damage:
+        except (Damaged, NoRoom, Unfit, UnknownFact) as error:
+            if not isinstance(error, Damaged) and not goes_back_to_former_data(a.view):
+                raise
             amend_record(a, lambda record: record._replace(source=""), "give up")
-            return (
-                f"{a.decision.reason}; the restore was given up and no data was changed, because the backup is damaged: {damage}"
-            )
+            why = f"the backup is damaged: {error}" if isinstance(error, Damaged) else f"it fails again and again: {error}"
+            return f"{a.decision.reason}; the restore was given up and no data was changed, because {why}"
     if record.state is not State.CREATING and (name := source_archive(record)):
         disk = a.world.disk.read()
         if disk.state is not DiskState.EMPTY and any(kept.name == name for kept in disk.archives):

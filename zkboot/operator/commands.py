@@ -13,7 +13,7 @@ from zkboot.actions.context import ActionContext, password
 from zkboot.actions.members import takes_password
 from zkboot.actions.seeding import next_generation, restoring
 from zkboot.actions.writing import put_report, replace_record
-from zkboot.errors import FAILED, Damaged, Halted, Stale, UnknownFact, ZkbootError, if_ended
+from zkboot.errors import FAILED, Damaged, Denied, Halted, Stale, UnknownFact, ZkbootError, if_ended
 from zkboot.loop import pause
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import Seen, learn, observe
@@ -68,7 +68,7 @@ def expect_no_pause(world: World, settings: Settings) -> None:
 def carry_out(world: World, settings: Settings, say: Say, record: Record, seen: Observation) -> None:
     """Wait until all members have stopped, then name this node as the seed. Reads and writes that fail are tried again.
 
-    If the backup is damaged or gone by then, the command is canceled, so that the members start again. Raises Refused.
+    If the backup is damaged, gone or refused by then, the command is canceled, so that the members start again. Raises Refused.
     """
     assert record.intent is not None
     end = world.clock.monotonic() + settings.timing.bootstrap_timeout
@@ -78,9 +78,9 @@ def carry_out(world: World, settings: Settings, say: Say, record: Record, seen: 
             say(latest._replace(sentence=what_is_lost(world, latest, record.intent)))
             name_seed(world, settings, record)
             return
-        except Damaged as damage:
-            raise Refused(f"nothing was restored, because {damage}: {abort(world, settings)}") from damage
-        except (Stale, UnknownFact) as error:
+        except (Damaged, Stale, UnknownFact) as error:
+            if isinstance(error, (Damaged, Denied)) and record.intent.source:
+                raise Refused(f"nothing was restored, because {error}: {abort(world, settings)}") from error
             if world.clock.monotonic() >= end:
                 raise
             say(latest._replace(sentence=f"waiting: {error}"))

@@ -112,6 +112,19 @@ def buildable(w: ClusterView) -> bool:
     return disk.state is DiskState.DATA and (w.counts(disk.identity) or brought_back)
 
 
+def goes_back_to_former_data(w: ClusterView) -> bool:
+    """Whether the seed gives its restore up if the download fails once more, so that the members' data serves again.
+
+    A restore of newer data than theirs is never given up for that: its writes would be lost.
+    """
+    assert w.record is not None
+    origin, own = w.record.origin, w.seen.disk
+    former = [zxid for (_, zxid), _, _ in w.holdings] + ([own.data.zxid] if own.data and w.counts(own.identity) else [])
+    if origin is None or not former or w.seen.date - origin.at <= w.seen.limits.start:
+        return False
+    return not origin.parent or origin.zxid < max(former)
+
+
 def reported_true(w: ClusterView) -> bool:
     """This node's report is true."""
     report = w.own_report
@@ -126,7 +139,7 @@ def build_seed(w: ClusterView) -> Decision:
         in_the_way = w.record.source and w.seen.disk.state is not DiskState.EMPTY
         old = "; other data on its disk is archived first" if in_the_way else ""
         return say(Action.SEED, f"{seed}: building its disk{of}, then starting its server{old}")
-    but = "the backup it was to restore is damaged" if w.given_up else f"its disk is {w.seen.disk.state} now"
+    but = "its restore was given up" if w.given_up else f"its disk is {w.seen.disk.state} now"
     return say(Action.REPORT, f"{seed}, but {but}: what the disk holds is reported, so that others may go on")
 
 

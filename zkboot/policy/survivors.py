@@ -152,7 +152,7 @@ class Survivors(NodeView):
 
     @cached_property
     def given_up(self) -> bool:
-        """The restore was given up because its backup is damaged."""
+        """The restore was given up because its backup is damaged, or cannot be downloaded."""
         return self.record is not None and self.record.state is State.RESTORING and not self.record.source
 
     @cached_property

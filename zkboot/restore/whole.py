@@ -179,13 +179,15 @@ def point_of(world: World, asked: Asked, record: Record | None) -> Point:
 
 
 def verified(repository: Repository, settings: Settings, state: Moment, tell: Tell) -> Moment:
-    """The state, as far as the stream is whole. Raises Unfit, NoRoom, Damaged."""
+    """The state, as far as the stream is whole. Raises Unfit, NoRoom, Damaged, UnknownFact."""
     entry, manifest = state.entry, state.manifest
     expect_fit(manifest, settings)
     expect_room(manifest, settings)
     if entry.verified is None:
         tell(f"backup {manifest.name} was {'found damaged' if entry.damaged else 'never verified'}: it is verified now")
         read_back(repository, manifest, os.uname().nodename, tell)
+    else:  # the mark does not say that this node can read it now: S3 may have archived it, or refuse its key
+        next(repository.archive(manifest.name), None)
     state, stream = verify_stream(state)
     expect_fit(manifest._replace(largest=max(manifest.largest, stream.longest)), settings)
     expect_room(manifest, settings, stream.size)
