@@ -101,7 +101,7 @@ variable "keep_time_service" {
 }
 
 variable "check_firewall" {
-  description = "End the build if rules of nftables or iptables drop incoming connections and do not name ZooKeeper's default ports."
+  description = "End the build if rules of nftables or iptables keep members from reaching each other at ZooKeeper's default ports."
   type        = bool
   default     = true
 }

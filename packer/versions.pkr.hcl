@@ -9,7 +9,8 @@ packer {
     amazon = {
       source = "github.com/hashicorp/amazon"
       # `packer init` downloads the newest of these, unless one of them is installed.
-      version = ">= 1.3.2, <= 1.8.2"
+      # 1.8 ends the build, and leaves the image behind, if EC2 does not know a new image at the first look.
+      version = ">= 1.3.2, < 1.8.0"
     }
   }
 }

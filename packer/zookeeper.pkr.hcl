@@ -18,7 +18,10 @@ locals {
   # Sorted by name, the images are sorted by age: the parts that vary are behind the time.
   name = "${var.name_prefix}-${var.architecture}-${local.built}-zookeeper-${var.zookeeper_version}"
 
-  apache = "https://archive.apache.org/dist/zookeeper/zookeeper-${var.zookeeper_version}/apache-zookeeper-${var.zookeeper_version}-bin.tar.gz"
+  # Apache's mirror has only the current releases. Its archive has all, but is slow, and blocks busy addresses.
+  release = "zookeeper/zookeeper-${var.zookeeper_version}/apache-zookeeper-${var.zookeeper_version}-bin.tar.gz"
+  mirror  = "https://dlcdn.apache.org/${local.release}"
+  apache  = "https://archive.apache.org/dist/${local.release}"
 
   # AWS has the agent of Session Manager in a bucket in each region. If Packer connects through the agent, the builder's user data
   # installs it. Everyone on the builder can read the user data, so it gets no proxy with a password.
@@ -53,6 +56,12 @@ source "amazon-ebs" "zookeeper" {
   region                 = var.region
   custom_endpoint_ec2    = var.endpoint
   skip_region_validation = var.skip_region_validation
+
+  # EC2 gets an hour for each step. Without this block, Packer would take its limit from the AWS CLI's AWS_MAX_ATTEMPTS.
+  aws_polling {
+    delay_seconds = 5
+    max_attempts  = 720
+  }
 
   # Packer also applies the filter to source_ami.
   source_ami = var.source_ami
@@ -127,6 +136,7 @@ build {
     command = "'${path.root}/fetch-tarball' '${local.payload}'"
     environment_vars = [
       "TARBALL=${var.zookeeper_tarball != "" ? var.zookeeper_tarball : local.apache}",
+      "MIRROR=${var.zookeeper_tarball != "" ? "" : local.mirror}",
       "SHA512=${var.zookeeper_sha512}",
       "SIGNATURE=${var.zookeeper_signature}",
       "KEYS=${var.zookeeper_keys}",

@@ -19,6 +19,9 @@ from urllib.parse import quote
 Component = dict[str, Any]
 
 GROUPS = {"snappy-java": "org.xerial.snappy"}  # of jars that do not name their group themselves
+VENDORS = {"amzn": "amazon"}  # Trivy needs this name, for the system and in the URL of each package
+# A signed kernel names the package that only signs it as its source. The advisories are filed under the kernel's own.
+SIGNED_KERNEL = re.compile(r"linux-signed(?:-amd64|-arm64|(?P<flavor>-[^@]+))?@")
 
 
 def component(kind: str, group: str, name: str, version: str, **qualifiers: str) -> Component:
@@ -30,12 +33,34 @@ def component(kind: str, group: str, name: str, version: str, **qualifiers: str)
 
 
 def packages(kind: str, lines: Iterable[str], system: Mapping[str, str]) -> Iterator[Component]:
-    distro = f"{system['ID']}-{system.get('VERSION_ID', 'unstable')}"
+    distro, vendor = f"{system['ID']}-{system.get('VERSION_ID', 'unstable')}", VENDORS.get(system["ID"], system["ID"])
     for line in lines:
         name, version, architecture, source = line.rstrip("\n").split("\t")
         epoch, _, rest = version.rpartition(":") if kind == "rpm" else ("", "", version)
-        found = component(kind, system["ID"], name, rest, arch=architecture, distro=distro, epoch=epoch, upstream=source)
-        yield found | {"version": version}
+        if signed := SIGNED_KERNEL.match(source):
+            source = f"linux{signed['flavor'] or ''}@{version}"
+        found = component(kind, vendor, name, rest, arch=architecture, distro=distro, epoch=epoch, upstream=source)
+        yield found | {"version": version} | (for_trivy(source) if kind == "deb" else {})
+
+
+def for_trivy(source: str) -> Component:
+    """Debian and Ubuntu file their advisories by source package. Grype reads that from the package URL, and Trivy from here."""
+    name, _, version = source.partition("@")
+    epoch, _, rest = version.rpartition(":")
+    upstream, _, release = rest.rpartition("-") if "-" in rest else (rest, "", "")
+    parts = {"SrcName": name, "SrcEpoch": epoch, "SrcVersion": upstream, "SrcRelease": release}
+    return properties({f"aquasecurity:trivy:{key}": value for key, value in parts.items()})
+
+
+def properties(values: Mapping[str, str]) -> Component:
+    return {"properties": [{"name": name, "value": value} for name, value in values.items() if value]}
+
+
+def operating_system(system: Mapping[str, str]) -> Component:
+    """Trivy knows the system by its name, and Grype by these properties. Neither checks a package of an unknown system."""
+    name, version = system["ID"], system.get("VERSION_ID", "unstable")
+    for_grype = properties({"syft:distro:id": name, "syft:distro:versionID": version})
+    return {"type": "operating-system", "name": VENDORS.get(name, name), "version": version} | for_grype
 
 
 def jars(folder: Path) -> Iterator[Component]:
@@ -65,17 +90,15 @@ def wheels() -> Iterator[Component]:
         yield component("pypi", "", re.sub(r"[-_.]+", "-", wheel.name).lower(), wheel.version)
 
 
-def main(kind: str, folder: str) -> None:
-    system = platform.freedesktop_os_release()
+def bill(kind: str, lines: Iterable[str], system: Mapping[str, str], folder: Path) -> str:
     found: dict[str, Component] = {}
-    for one in (*packages(kind, sys.stdin, system), *jars(Path(folder)), *wheels()):
+    for one in (*packages(kind, lines, system), *jars(folder), *wheels()):
         found[one["bom-ref"]] = one | found.get(one["bom-ref"], {})
-    operating_system = {"type": "operating-system", "name": system["ID"], "version": system.get("VERSION_ID", "unstable")}
     image = {"type": "platform", "name": "zkboot image", "version": metadata.version("zkboot")}
-    components = [operating_system, *(found[reference] for reference in sorted(found))]
-    bill = {"bomFormat": "CycloneDX", "specVersion": "1.6", "version": 1, "metadata": {"component": image}}
-    print(json.dumps(bill | {"components": components}, indent=1))
+    components = [operating_system(system), *(found[reference] for reference in sorted(found))]
+    head = {"bomFormat": "CycloneDX", "specVersion": "1.6", "version": 1, "metadata": {"component": image}}
+    return json.dumps(head | {"components": components}, indent=1)
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    print(bill(sys.argv[1], sys.stdin, platform.freedesktop_os_release(), Path(sys.argv[2])))

@@ -23,38 +23,15 @@ expect_system() {
     expect_open_ports
 }
 
-# The rules of a firewall that run now, and those that the next boot loads.
-firewall_rules() {
-    local unit file
-    ! has nft || nft list ruleset 2>/dev/null || true
-    ! has iptables-save || iptables-save 2>/dev/null || true
-    while read -r unit file; do
-        if [ -e "$file" ] && systemctl --quiet is-enabled "$unit" 2>/dev/null; then
-            grep --invert-match '^\s*#' "$file" || true
-        fi
-    done <<END
-nftables.service /etc/nftables.conf
-nftables.service /etc/sysconfig/nftables.conf
-netfilter-persistent.service /etc/iptables/rules.v4
-iptables.service /etc/sysconfig/iptables
-END
-}
-
 # zkboot opens its ports in ufw and firewalld at boot. It does not change rules of nftables or iptables that somebody wrote.
 expect_open_ports() {
-    local rules port missing=()
+    local code=0
     [ "$CHECK_FIREWALL" = true ] || return 0
     if grep --quiet --no-messages '^ENABLED=yes' /etc/ufw/ufw.conf || systemctl --quiet is-enabled firewalld.service 2>/dev/null; then
         return 0
     fi
-    rules=$(firewall_rules)
-    grep --quiet --extended-regexp 'hook input .*policy drop|^:INPUT DROP|^-A INPUT -j (DROP|REJECT)' <<<"$rules" || return 0
-    # A rule may let a whole network in.
-    ! grep --quiet --extended-regexp '^\s*ip saddr [0-9./]+ (counter[a-z0-9 ]* )?accept|^-A INPUT -s [0-9./]+ -j ACCEPT' <<<"$rules" || return 0
-    for port in 2181 2888 3888; do
-        grep --quiet --word-regexp "$port" <<<"$rules" || missing+=("$port")
-    done
-    [ ${#missing[@]} = 0 ] || refuse "the host firewall (nftables or iptables) drops incoming connections, and no rule names the TCP ports" \
-        "${missing[*]}, so no member would reach another: allow them in the base or in scripts_before." \
-        "If other rules let ZooKeeper's ports in, set check_firewall = false"
+    python3 "$IMAGE/provision/try_ports.py" || code=$? # cloud-init needs python3 too
+    [ $code != 3 ] || refuse "no member would reach another through the host firewall (see above): allow these ports in the base or" \
+        "in scripts_before. If your members use other ports, set check_firewall = false"
+    [ $code = 0 ] || echo "WARNING: it is unknown whether the host firewall lets members reach each other (see above)"
 }

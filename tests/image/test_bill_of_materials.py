@@ -60,7 +60,7 @@ def test_each_statement_is_about_a_jar_of_the_image(image: Path) -> None:
 def test_the_epoch_of_an_rpm_is_a_qualifier() -> None:
     line = "kernel\t1:6.1.161-183.298.amzn2023\tx86_64\tkernel-6.1.161-183.298.amzn2023.src.rpm\n"
     (found,) = packages("rpm", [line], {"ID": "amzn", "VERSION_ID": "2023"})
-    assert found["purl"].startswith("pkg:rpm/amzn/kernel@6.1.161-183.298.amzn2023?arch=x86_64&distro=amzn-2023&epoch=1&")
+    assert found["purl"].startswith("pkg:rpm/amazon/kernel@6.1.161-183.298.amzn2023?arch=x86_64&distro=amzn-2023&epoch=1&")
 
 
 @pytest.mark.long

@@ -188,10 +188,10 @@ class Site:
         for name, content in (("z.tar.gz", tarball), ("z.tar.gz.asc", signature), ("KEYS", keys)):
             (self.folder / name).write_text(content)
 
-    def fetched(self, folder: Path) -> list[str]:
+    def fetched(self, folder: Path, **more: str) -> list[str]:
         """Fetch the three files as a build does that wants the tarball `right`. Return their contents."""
         chosen = {"TARBALL": f"{self.url}/z.tar.gz", "SIGNATURE": "", "KEYS": f"{self.url}/KEYS"}
-        done = fetch(folder, **chosen, SHA512=hashlib.sha512(b"right").hexdigest())
+        done = fetch(folder, **chosen, **more, SHA512=hashlib.sha512(b"right").hexdigest())
         assert done.returncode == 0, done.stdout
         return [(folder / name).read_text() for name in ("zookeeper.tar.gz", "zookeeper.tar.gz.asc", "KEYS")]
 
@@ -227,6 +227,31 @@ def test_the_next_build_needs_no_download(site: Site, tmp_path: Path) -> None:
     for path in site.folder.iterdir():
         path.unlink()
     assert site.fetched(tmp_path / "to") == ["right", "signature", "keys"]
+
+
+@pytest.mark.parametrize("mirrored", [["right", "-----BEGIN PGP SIGNATURE-----"], ["a proxy's page"] * 2, []])
+def test_the_mirror_is_asked_first_and_else_the_archive(site: Site, tmp_path: Path, mirrored: list[str]) -> None:
+    good = "right" in mirrored
+    site.has("blocked" if good else "right", "signature", "keys")
+    for name, content in zip(("m.tar.gz", "m.tar.gz.asc"), mirrored, strict=False):
+        (site.folder / name).write_text(content)
+    expected = mirrored if good else ["right", "signature"]
+    assert site.fetched(tmp_path / "to", MIRROR=f"{site.url}/m.tar.gz") == [*expected, "keys"]
+
+
+@pytest.mark.long
+def test_a_download_that_hangs_ends(tmp_path: Path) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        done = fetch(tmp_path / "to", TARBALL=f"http://127.0.0.1:{silent.getsockname()[1]}/z.tar.gz")
+    assert done.returncode == 1 and "could not be downloaded" in done.stdout
+
+
+@pytest.mark.parametrize(("failures", "code"), [(2, 0), (9, 1)])
+def test_dnf_is_tried_again_a_few_times(tmp_path: Path, failures: int, code: int) -> None:
+    (tmp_path / "dnf").write_text(f'#!/bin/sh\necho >>"$0.calls"; [ "$(wc -l <"$0.calls")" -gt {failures} ]\n')
+    (tmp_path / "dnf").chmod(0o755)
+    script = f"set -eu; . {PROVISION}/families/amazon.sh; sleep() {{ :; }}; install_packages tar"
+    assert run("bash", "-c", script, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"}).returncode == code
 
 
 @pytest.mark.parametrize("proxy_has_it", [True, False])
@@ -279,9 +304,9 @@ def build(folder: Path, *arguments: str, **environment: str) -> "subprocess.Comp
 
 def test_the_build_takes_each_option_of_packer(tmp_path: Path) -> None:
     """The options are for `packer build`: its other commands would refuse some of them."""
-    assert build(tmp_path, "-on-error=ask", AWS_REGION="eu-west-1").returncode == 0
+    assert build(tmp_path, "-var", "a=b", "-on-error=ask", "-var-file=c", AWS_REGION="eu-west-1").returncode == 0
     *others, last = (tmp_path / "told").read_text().splitlines()
-    assert "-on-error=ask" in last.split() and others == ["version", "init packer"]
+    assert "-on-error=ask" in last.split() and others == ["version", "init packer", "validate -var=a=b -var-file=c packer"]
 
 
 def test_a_wrong_profile_is_named_in_one_line(tmp_path: Path) -> None:

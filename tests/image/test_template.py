@@ -5,6 +5,7 @@ import json
 import os
 import re
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -153,6 +154,15 @@ def test_each_wrong_value_is_refused_by_name(packer: str, tmp_path: Path) -> Non
     assert done.returncode == 1
     said = re.sub(r"\s+", " ", done.stdout)
     assert [name for name, (_, words) in REFUSED.items() if words not in said] == []
+
+
+def test_the_build_refuses_a_misspelt_key(packer: str, tmp_path: Path) -> None:
+    """Without it, the image would be of another base, or have another key. The endpoint is a closed port."""
+    (tmp_path / "ours.pkrvars.hcl").write_text(f'source_ami_id = "{IMAGE}"\nroot_gib = 9\nkms_key_arn = "{KEY}"\n')
+    given = ("-var-file", tmp_path / "ours.pkrvars.hcl", "-on-error=abort", "-var", "endpoint=http://127.0.0.1:1")
+    done = run(PACKER / "build", *given, env={**os.environ, "AWS_REGION": "eu-west-1", "VENV": sys.prefix})
+    assert done.returncode == 1
+    assert "unknown keys: kms_key_arn, source_ami_id. Correct" in done.stdout and "Nothing was built" in done.stdout
 
 
 def test_what_others_cannot_decrypt_is_not_shared(packer: str, tmp_path: Path) -> None:

@@ -1,30 +1,66 @@
-"""Which rules zkboot adds to a host firewall. tests/image/test_bases.py has the real ufw and firewalld."""
+"""Which rules zkboot adds to a host firewall. The rows are those of the real programs, which tests/image/test_bases.py runs."""
+
+import pytest
 
 from zkboot.host.firewall import for_firewalld, for_ufw
 from zkboot.settings.keys import Zookeeper
 
-ACTIVE = "Status: active\nDefault: deny (incoming), {} (outgoing), disabled (routed)\n"
-
-
-def added(status: str, rules: str = "", metrics_port: int = 0) -> list[str]:
-    return [" ".join(command[2:4]) for command in for_ufw(Zookeeper(metrics_port=metrics_port), status, rules)]
+ACTIVE = "Status: active\nDefault: deny (incoming), {} (outgoing), disabled (routed)\n\n"
+ZONES = """\
+dmz
+  interfaces: \n  sources: \n  ports: 2888/tcp
+docker (active)
+  interfaces: docker0\n  sources: \n  ports: 2888/tcp
+public (default, active)
+  interfaces: \n  sources: \n  ports: 3888/tcp
+work (active)
+  interfaces: ens5\n  sources: \n  ports: 3888/udp\n  source-ports: 2888/tcp
+  rich rules: \n\trule family="ipv6" port port="2888" protocol="tcp" accept
+\trule family="ipv4" source address="10.0.0.0/8" port port="2181" protocol="tcp" accept
+"""
 
 
 def test_an_inactive_ufw_is_left_alone() -> None:
-    assert added("Status: inactive\n") == []
+    assert for_ufw(Zookeeper(), "Status: inactive\n", "ens5").commands == []
 
 
-def test_a_port_that_the_operator_has_limited_is_not_opened_to_all() -> None:
-    limited = "ufw allow from 10.0.0.0/8 to any port 2181 proto tcp\nufw allow out 2888/tcp\nufw allow 13888/tcp\n"
-    assert added(ACTIVE.format("allow"), limited) == ["in 2888/tcp", "in 3888/tcp"]
-    assert added(ACTIVE.format("deny"), limited) == ["in 2888/tcp", "in 3888/tcp", "out 2181/tcp", "out 3888/tcp"]
+@pytest.mark.parametrize(
+    ("row", "opened"),
+    [
+        ("2888/tcp                   ALLOW IN    10.0.0.0/8                ", False),
+        ("2888/tcp (ZK)              LIMIT IN    Anywhere                   (log)", False),
+        ("10.0.0.9 2888:3888/tcp on ens5 ALLOW IN    10.0.0.0/8", False),
+        ("2888                       DENY IN     Anywhere", False),
+        ("2888                       DENY IN     10.9.9.9", True),
+        ("2888/udp                   ALLOW IN    Anywhere", True),
+        ("12888/tcp                  ALLOW IN    Anywhere                   # ticket 2888", True),
+        ("Anywhere                   ALLOW IN    2888/tcp", True),
+        ("2888/tcp on eth1           ALLOW IN    Anywhere", True),
+        ("2888/tcp                   ALLOW IN    2001:db8::/32", True),
+        ("2888/tcp (v6)              ALLOW IN    Anywhere (v6)", True),
+        ("2888/tcp                   ALLOW FWD   Anywhere", True),
+        ("2888/tcp                   ALLOW OUT   Anywhere", True),
+    ],
+)
+def test_only_a_tcp_rule_in_force_keeps_a_port_as_it_is(row: str, opened: bool) -> None:
+    commands = for_ufw(Zookeeper(), ACTIVE.format("allow") + row, "ens5").commands
+    assert (("ufw", "allow", "in", "2888/tcp", "comment", "zkboot") in commands) == opened
 
 
-def test_a_number_in_an_address_is_no_port() -> None:
-    assert "in 100/tcp" in added(ACTIVE.format("allow"), "ufw allow from 10.100.0.100 to any port 22", metrics_port=100)
+def test_one_line_names_each_port_of_both_directions() -> None:
+    status = ACTIVE.format("deny") + "10.0.0.0/8 2888:3888/tcp   ALLOW OUT   Anywhere on ens5"
+    assert for_ufw(Zookeeper(metrics_port=7000), status, "ens5").line() == (
+        "opened the TCP ports 2181 in, 2888 in, 3888 in, 7000 in, 2181 out; "
+        "kept the existing rules for the TCP ports 2888 out, 3888 out"
+    )
 
 
-def test_firewalld_gets_the_ports_now_and_for_its_next_reload() -> None:
-    ports = ("--add-port=2888/tcp", "--add-port=3888/tcp")
-    assert for_firewalld(Zookeeper(), "ports: 2181/tcp") == [("firewall-cmd", "--permanent", *ports), ("firewall-cmd", *ports)]
-    assert for_firewalld(Zookeeper(), "ports: 2181/tcp 2888/tcp 3888/tcp") == []
+def test_firewalld_gets_the_ports_in_the_zone_in_force_now_and_for_its_next_reload() -> None:
+    ports = ("--zone=work", "--add-port=2888/tcp", "--add-port=3888/tcp")
+    assert for_firewalld(Zookeeper(), ZONES, "public", "ens5").commands == [
+        ("firewall-cmd", "--permanent", *ports),
+        ("firewall-cmd", *ports),
+    ]
+    assert for_firewalld(Zookeeper(), ZONES, "public", "eth0").opened == ["2181", "2888"]
+    limited = "trusted (active)\n  sources: 10.0.0.0/8\n  ports: 2181/tcp 2888-3888/tcp\n"
+    assert for_firewalld(Zookeeper(), ZONES + limited, "public", "ens5").commands == []

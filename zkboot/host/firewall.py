@@ -1,6 +1,7 @@
 """Opens the ports of the settings in the host firewall of a hardened base image, if that is ufw or firewalld.
 
-A port that a rule already names is left alone: the operator may have limited its sources. The security group stays in front.
+A port is left alone if a TCP rule in force names it: the operator may have limited its sources.
+The security group stays in front.
 
     python -m zkboot.host.firewall     zkboot-firewall.service runs it
 """
@@ -9,7 +10,9 @@ import re
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterable
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NamedTuple
 
 from zkboot.errors import ZkbootError
 from zkboot.settings.keys import Zookeeper
@@ -17,29 +20,67 @@ from zkboot.settings.loading import load
 
 SECONDS = 60.0  # for each command
 FIREWALLD_IS_OFF = 252  # the exit code NOT_RUNNING of firewall-cmd(1)
+# A row of `ufw status verbose` for TCP and IPv4. The first column is [ADDRESS] PORTS [(APPLICATION)] [on INTERFACE].
+UFW_RULE = re.compile(
+    r"^(?:[\d./]+ )?(?P<ports>[\d,:]+)(?:/tcp)?(?: \((?![^)]*v6)[^)]*\))?(?: on (?P<to_on>\S+))?"
+    r" +(?P<action>[A-Z]+) (?P<way>IN|OUT) +(?P<source>Anywhere|[\d./]+)(?:/tcp)?(?: on (?P<from_on>\S+))?(?: |$)",
+    re.MULTILINE,
+)
 
 Command = tuple[str, ...]
 
 
-def for_ufw(zookeeper: Zookeeper, status: str, added: str) -> list[Command]:
-    """The commands that ufw needs. `status` is the output of `ufw status verbose`, and `added` that of `ufw show added`."""
-    if "Status: active" not in status:
-        return []
-    rules = {"in": "", "out": ""}
-    for rule in added.splitlines():
-        rules["out" if re.match(r"ufw \w+ out ", rule) else "in"] += rule + "\n"
-    return [
-        ("ufw", "allow", way, f"{port}/tcp", "comment", "zkboot")
-        for way, ports, default in (("in", _incoming(zookeeper), "incoming"), ("out", _between_members(zookeeper), "outgoing"))
-        if f"allow ({default})" not in status
-        for port in _unnamed(ports, rules[way])
-    ]
+class Plan(NamedTuple):
+    """The ports that get a rule, those that have one already, and the commands that add the rules."""
+
+    opened: list[str]
+    left_alone: list[str]
+    commands: list[Command]
+
+    def line(self) -> str:
+        parts = {"opened the TCP ports": self.opened, "kept the existing rules for the TCP ports": self.left_alone}
+        return "; ".join(f"{what} {', '.join(ports)}" for what, ports in parts.items() if ports)
 
 
-def for_firewalld(zookeeper: Zookeeper, zones: str) -> list[Command]:
-    """The commands that firewalld needs. `zones` is the output of `firewall-cmd --list-all-zones`."""
-    ports = [f"--add-port={port}/tcp" for port in _unnamed(_incoming(zookeeper), zones)]
-    return [("firewall-cmd", "--permanent", *ports), ("firewall-cmd", *ports)] if ports else []
+def for_ufw(zookeeper: Zookeeper, status: str, interface: str) -> Plan:
+    """What ufw needs. `status` is the output of `ufw status verbose`, and `interface` leads to the other members."""
+    plan = Plan([], [], [])
+    for way, ports, default in (("in", _incoming(zookeeper), "incoming"), ("out", _between_members(zookeeper), "outgoing")):
+        if "Status: active" not in status or f"allow ({default})" in status:
+            continue
+        # A rule that denies a port to all is the operator's will, and `ufw allow` would replace it.
+        named = [
+            rule["ports"]
+            for rule in UFW_RULE.finditer(status)
+            if rule["way"] == way.upper()
+            and (rule["to_on"] or rule["from_on"] or interface) == interface
+            and (rule["action"] in ("ALLOW", "LIMIT") or rule["source"] == "Anywhere")
+        ]
+        for port in ports:
+            if _names(named, port):
+                plan.left_alone.append(f"{port} {way}")
+            else:
+                plan.opened.append(f"{port} {way}")
+                plan.commands.append(("ufw", "allow", way, f"{port}/tcp", "comment", "zkboot"))
+    return plan
+
+
+def for_firewalld(zookeeper: Zookeeper, zones: str, default: str, interface: str) -> Plan:
+    """What firewalld needs. `zones` is the output of `firewall-cmd --list-all-zones`, and `default` names the default zone.
+
+    A connection meets the zone of its source, or else that of `interface`, or else the default zone.
+    """
+    listed = {text.split()[0]: text for text in re.split(r"\n(?=\S)", zones.strip())}
+    own = next((name for name, text in listed.items() if interface in _field(text, "interfaces")), default)
+    named = []
+    for text in (text for name, text in listed.items() if name == own or _field(text, "sources")):
+        named += [entry for entry in _field(text, "ports") if entry.endswith("/tcp")]
+        named += re.findall(r'(?m)^\s*rule (?!.*"ipv6").*(?<!-)port port="([\d-]+)" protocol="tcp".* accept', text)
+    ports = _incoming(zookeeper)
+    opened = [str(port) for port in ports if not _names(named, port)]
+    added = (f"--zone={own}", *(f"--add-port={port}/tcp" for port in opened))
+    commands: list[Command] = [("firewall-cmd", "--permanent", *added), ("firewall-cmd", *added)] if opened else []
+    return Plan(opened, [str(port) for port in ports if _names(named, port)], commands)
 
 
 def _between_members(zookeeper: Zookeeper) -> list[int]:
@@ -50,9 +91,19 @@ def _incoming(zookeeper: Zookeeper) -> list[int]:
     return _between_members(zookeeper) + ([zookeeper.metrics_port] if zookeeper.metrics_port else [])
 
 
-def _unnamed(ports: Iterable[int], rules: str) -> list[int]:
-    """The ports that no rule names. A number in an address is no port."""
-    return [port for port in ports if not re.search(rf"(?<![\w./]){port}(?![\w.])", rules)]
+def _names(lists: Sequence[str], port: int) -> bool:
+    """Whether one of these lists or ranges has the port's own number. A wide range was written for something else."""
+    return str(port) in re.findall(r"\d+", " ".join(lists))
+
+
+def _field(zone: str, name: str) -> list[str]:
+    return " ".join(re.findall(rf"(?m)^ +{name}:(.*)", zone)).split()
+
+
+def _interface() -> str:
+    """The interface of the default route, or "" without one."""
+    routes = [line.split() for line in Path("/proc/net/route").read_text().splitlines()]
+    return next((name for name, destination, *_ in routes if destination == "00000000"), "")
 
 
 def _run(*command: str, off: int = 0) -> str:
@@ -67,15 +118,18 @@ def _run(*command: str, off: int = 0) -> str:
 
 
 def open_ports(zookeeper: Zookeeper) -> None:
-    """Add the missing rules, and print each command. Raises ZkbootError."""
-    commands: list[Command] = []
+    """Add the missing rules, and print one line for each firewall. Raises ZkbootError."""
+    plans = {}
     if shutil.which("ufw"):
-        commands += for_ufw(zookeeper, _run("ufw", "status", "verbose"), _run("ufw", "show", "added"))
+        plans["ufw"] = for_ufw(zookeeper, _run("ufw", "status", "verbose"), _interface())
     if shutil.which("firewall-cmd") and _run("firewall-cmd", "--state", off=FIREWALLD_IS_OFF):
-        commands += for_firewalld(zookeeper, _run("firewall-cmd", "--list-all-zones"))
-    for command in commands:
-        _run(*command)
-        print(" ".join(command), flush=True)
+        zones, default = _run("firewall-cmd", "--list-all-zones"), _run("firewall-cmd", "--get-default-zone")
+        plans["firewalld"] = for_firewalld(zookeeper, zones, default.strip(), _interface())
+    for name, plan in plans.items():
+        for command in plan.commands:
+            _run(*command)
+        if plan.line():
+            print(f"{name}: {plan.line()}", flush=True)
 
 
 if __name__ == "__main__":

@@ -12,7 +12,16 @@ chrony_conf=/etc/chrony.conf
 chrony_unit=chronyd.service
 remove_agent="rpm --erase amazon-ssm-agent"
 
-dnf() { command dnf --assumeyes --quiet --setopt=install_weak_deps=False "$@"; }
+# dnf without questions. It does not wait for rpm's lock, which the SSM agent takes when it updates itself after the first boot.
+dnf() {
+    local pause once=(command dnf --assumeyes --quiet --setopt=install_weak_deps=False "$@")
+    for pause in 5 15 30 60; do
+        "${once[@]}" && return
+        echo "dnf $1 has failed, and is tried again in $pause seconds" >&2
+        sleep $pause
+    done
+    "${once[@]}"
+}
 
 stop_updates() {
     local timers=(dnf-automatic.timer dnf-automatic-install.timer dnf-makecache.timer)

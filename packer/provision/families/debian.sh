@@ -63,7 +63,8 @@ install_agent() {
     local file
     file=$(mktemp --suffix=.deb)
     chmod 0644 "$file" # apt reads it as another user
-    local download=(curl --fail --silent --show-error --location --connect-timeout 20 --retry 5 --output "$file" "$AGENT_URL")
+    local download=(curl --fail --silent --show-error --location --connect-timeout 20 --max-time 300 --retry 5 --retry-max-time 300
+        --output "$file" "$AGENT_URL")
     if command -v snap >/dev/null; then
         snap wait system seed.loaded
         snap remove --purge amazon-ssm-agent
