@@ -1,10 +1,11 @@
 """The parts of EC2 that an image builder needs and moto lacks: instances that boot, and images that keep the content of a disk.
 
 RunInstances boots a machine, RebootInstances reboots it, StopInstances shuts it down, and CreateImage keeps its disk. CopyImage,
-tags of snapshots and EnableImageDeprecation work too (EC2 API Reference). Auto Scaling groups launch their instances through
-tests.lab.autoscaling.
+GetConsoleOutput, tags of snapshots and EnableImageDeprecation work too (EC2 API Reference). Auto Scaling groups launch their
+instances through tests.lab.autoscaling.
 """
 
+import base64
 import subprocess
 import threading
 from collections.abc import Callable, Iterator, Mapping
@@ -164,6 +165,13 @@ def steered(ec2: Ec2) -> Iterator[None]:
         ami.deprecation_time = response._get_param("DeprecateAt")
         return ActionResult({"Return": True})
 
+    def console(response: Any) -> ActionResult:
+        """Return the last 64 kB, as EC2 does."""
+        instance = response._get_param("InstanceId")
+        machine = ec2.machine_of(instance)
+        output = (machine.root / "console.log").read_bytes()[-65536:] if machine else b""
+        return ActionResult({"InstanceId": instance, "Output": base64.b64encode(output).decode()})
+
     response_copy, modify = EC2Response.copy_image, EC2Response.modify_image_attribute
     told_devices = vars(Ami)["block_device_mappings"].fget
     replaced: list[tuple[Any, str, Any]] = [
@@ -174,6 +182,7 @@ def steered(ec2: Ec2) -> Iterator[None]:
         (AmiBackend, "create_image", create_image),
         (AmiBackend, "copy_image", copy_image),
         (EC2Response, "copy_image", copied),
+        (EC2Response, "get_console_output", console),
         (EC2Response, "enable_image_deprecation", deprecate),
         (EC2Response, "modify_image_attribute", modified),
         (Ami, "block_device_mappings", property(devices)),

@@ -6,8 +6,10 @@ import re
 import shlex
 import socket
 import subprocess
+import threading
 import time
 from collections.abc import Iterator
+from contextlib import nullcontext
 from pathlib import Path
 from types import SimpleNamespace
 from typing import cast
@@ -23,7 +25,7 @@ from tests.lab.narrator import Narrator
 from tests.lab.region import Region as LabRegion
 from tests.lab.settings import WITH_TLS
 from tests.tools.apps.lab import hosted
-from tests.tools.aws_check import assumptions, before, client, estimate, scene, stack, stories
+from tests.tools.aws_check import assumptions, before, client, estimate, evidence, operating, scene, stack, stories
 from tests.tools.aws_check.assumptions import Finding
 from tests.tools.aws_check.before import Account, Room
 from tests.tools.aws_check.check import EMPTY, Asked, Check
@@ -139,24 +141,30 @@ def test_not_healed(group: list[Instance], told: Told) -> None:
 # Before anything is made
 
 
+ALL, SHORT = stories.choose(""), stories.choose("kill,restore,balancer")
+
+
 def test_it_says_what_it_costs() -> None:
-    minutes = [story.minutes for story in stories.STORIES]
-    usual = estimate.estimate("t3.small", minutes, build=True)
+    usual = estimate.estimate("t3.small", ALL, build=True)
     assert usual.dollars is not None and usual.dollars < 1.0
-    assert "US dollars, and takes about" in usual.sentence()
-    assert estimate.estimate("t3.small", minutes, build=False).minutes < usual.minutes
-    assert "price of this instance type is not known" in estimate.estimate("x9.huge", minutes, build=True).sentence()
+    assert (
+        estimate.estimate("t3.small", SHORT, build=True).sentence()
+        == "It costs about 0.2 US dollars, and takes about 39 minutes."
+    )
+    assert estimate.estimate("t3.small", ALL, build=False).minutes < usual.minutes
+    assert "price of this instance type is not known" in estimate.estimate("x9.huge", ALL, build=True).sentence()
 
 
 def test_enough_rights_and_room_are_no_problem() -> None:
-    assert not list(before.problems(WHO, [], Room(64, 4)))
-    assert not list(before.problems(WHO, None, Room(None, None)))
+    assert not list(before.problems(WHO, [], Room(8, 4), SHORT, 2))
+    assert not list(before.problems(WHO, None, Room(None, None), ALL, 2))
 
 
 def test_each_problem_has_a_sentence() -> None:
-    rights, vcpus, vpcs = before.problems(WHO, ["ec2:CreateVpc"], Room(5, 0))
+    rights, vcpus, vpcs = before.problems(WHO, ["ec2:CreateVpc"], Room(8, 0), ALL, 2)
     assert "user/ann may not do this: ec2:CreateVpc" in rights
-    assert "needs 14 vCPUs, and the quota of this account leaves 5 in eu-west-1" in vcpus
+    assert "needs 12 vCPUs, and the quota of this account leaves 8 in eu-west-1" in vcpus and "--quota-code L-1216C47A" in vcpus
+    assert not list(before.problems(WHO, [], Room(8, 1), stories.choose(vcpus.split("ONLY=")[1].split(".")[0]), 2))
     assert "VPCs per Region" in vpcs
 
 
@@ -249,7 +257,7 @@ def test_a_check_that_fails_leaves_one_report_to_publish(aws: None, tmp_path: Pa
         one = Check(narrator, stack.Stack.create(NAME, WHO.place()), Asked("", ami, "t3.small", [], True, {}, None))
         one.found([Finding("rights", "No call is refused.", f"AccessDenied: {' '.join(PRIVATE)}", False)])
         assert not one.run([])
-    assert sorted(file.name for file in stack.CHECKS.iterdir()) == [f"{NAME}.log", f"{NAME}.md"]
+    assert sorted(file.name for file in stack.CHECKS.iterdir()) == [f"{NAME}.evidence", f"{NAME}.log", f"{NAME}.md"]
     page, log = one.page.read_text(), one.stack.log.read_text()
     assert [word for word in (*PRIVATE, NAME, ami, "acme", str(tmp_path)) if word in page] == []
     assert f"AccessDenied: {' '.join(PRIVATE)}" in log and "# terraform init ended with 1" in log
@@ -258,6 +266,49 @@ def test_a_check_that_fails_leaves_one_report_to_publish(aws: None, tmp_path: Pa
     assert "| **did not hold** | No call is refused. | AccessDenied: … " in page
     assert "| not looked at | A second `terraform plan` changes nothing. | the check ended before |" in page
     assert len(re.findall(r"(?m)^\| (\*\*did not hold|not looked at)", page)) == len(assumptions.not_seen([], ""))
+
+
+def test_a_source_that_hangs_or_is_refused_keeps_no_other_evidence_back(
+    aws: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(stack, "CHECKS", tmp_path)
+    monkeypatch.setattr(evidence, "SECONDS", 1.0)
+    never = threading.Event()
+    said = "s3:PutObject on orders/record: AccessDenied; the instance role needs the permission s3:PutObject"
+    monkeypatch.setattr(evidence.Evidence, "_log_group", lambda _: [said])
+    monkeypatch.setattr(evidence.Evidence, "_record", lambda _: [never.wait()])
+    monkeypatch.setattr(evidence.Evidence, "_activities", lambda _: operating.expect(False, "AWS refuses"))
+    monkeypatch.setattr(evidence.Evidence, "_instances", lambda _: [])
+    saved = evidence.Evidence(stack.Stack.create(NAME, WHO.place())).save()
+    never.set()
+    assert public(saved.summary()) == "Refused calls: s3:PutObject. 2 files could not be saved."
+    assert (
+        said in (saved.folder / "refused-calls.txt").read_text() and "NOT SAVED" in (saved.folder / "activities.txt").read_text()
+    )
+
+
+@pytest.mark.parametrize(
+    ("serves", "lasting", "told"), [(True, None, ["grow", "reboot"]), (False, None, ["grow"]), (True, 20.0, ["grow"])]
+)
+def test_after_a_failed_story_it_goes_on_only_if_the_ensemble_serves_and_time_is_left(
+    serves: bool, lasting: float | None, told: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    played = []
+
+    def fail_first(story: stories.Story, scene: Scene) -> Played:
+        played.append(story.name)
+        operating.expect(played[1:], "no capacity")
+        return Played(story.title, 1.0)
+
+    monkeypatch.setattr(stack, "CHECKS", tmp_path)
+    monkeypatch.setattr(operating, "undo_failed_story", lambda _: operating.expect(serves, "no quorum"))
+    with Narrator(4) as narrator, nullcontext() if told[1:] else pytest.raises(CheckError, match="were not played"):
+        one = Check(narrator, stack.Stack.create(NAME, WHO.place()), Asked("", "", "t3.small", [], True, {}, None))
+        one.lasting = lasting
+        monkeypatch.setattr(one, "one", fail_first)
+        monkeypatch.setattr(one, "save", lambda: None)
+        one.tell(stories.choose("grow,shrink,reboot"), cast(Scene, SimpleNamespace(lost=set)))
+    assert played == told and not one.report.whole
 
 
 @pytest.mark.parametrize(("may_lose", "whole"), [(False, False), (True, True)])
@@ -404,7 +455,7 @@ def test_a_hosted_zone_is_removed_with_its_records_in_its_own_region_alone(aws: 
 
 def test_leftovers_are_found_by_tag_and_nothing_else_is_removed(aws: None) -> None:
     ec2, s3, ssm, cloudwatch = (boto3.client(name, region_name=HERE) for name in ("ec2", "s3", "ssm", "cloudwatch"))
-    vpcs = []
+    elbv2, vpcs = boto3.client("elbv2", region_name=HERE), []
     for tags in ([{"Key": TAG, "Value": NAME}], [{"Key": "Name", "Value": "another's"}]):
         vpc = ec2.create_vpc(CidrBlock="10.0.0.0/16", TagSpecifications=[{"ResourceType": "vpc", "Tags": tags}])["Vpc"]["VpcId"]
         told = ec2.create_subnet(VpcId=vpc, CidrBlock="10.0.0.0/24", TagSpecifications=[{"ResourceType": "subnet", "Tags": tags}])
@@ -415,6 +466,9 @@ def test_leftovers_are_found_by_tag_and_nothing_else_is_removed(aws: None) -> No
         gateway = ec2.create_internet_gateway(TagSpecifications=[{"ResourceType": "internet-gateway", "Tags": tags}])
         ec2.attach_internet_gateway(VpcId=vpc, InternetGatewayId=gateway["InternetGateway"]["InternetGatewayId"])
         vpcs.append(vpc)
+        balanced = {"Name": f"zkboot-check-{len(vpcs)}", "Tags": tags}
+        elbv2.create_load_balancer(**balanced, Type="network", Subnets=[subnet])
+        elbv2.create_target_group(**balanced, Protocol="TCP", Port=2181, VpcId=vpc)
         bucket = f"zkboot-check-{len(vpcs)}"
         ssm.create_document(
             Name=f"{bucket}-look",
@@ -443,8 +497,8 @@ def test_leftovers_are_found_by_tag_and_nothing_else_is_removed(aws: None) -> No
     ec2.delete_key_pair(KeyName="builder")
     region = Region(HERE)
     found = region.find()
-    kinds = ["auto-scaling-group", "instance", "launch-template", "subnet", "internet-gateway", "route-table", "vpc", "bucket"]
-    assert [item.kind for item in found] == [*kinds, "alarm", "parameter", "document"]
+    kinds = ["auto-scaling-group", "instance", "load-balancer", "target-group", "launch-template", "subnet", "internet-gateway"]
+    assert [item.kind for item in found] == [*kinds, "route-table", "vpc", "bucket", "alarm", "parameter", "document"]
     assert {item.name for item in found} == {NAME}
     region.remove(found, print)
     assert region.find([NAME]) == []

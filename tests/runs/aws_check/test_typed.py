@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -82,6 +83,7 @@ def test_ctrl_c_removes_everything(region: Region, tmp_path: Path) -> None:
     assert "It was interrupted." in said and "nothing of this check is left in AWS" in said
     assert vpc not in [found["VpcId"] for found in ec2.describe_vpcs()["Vpcs"]]
     assert not folder.exists()
+    shutil.rmtree(folder.with_suffix(".evidence"))
     for left in CHECKS.glob(f"{folder.name}.*"):
         left.unlink()
 

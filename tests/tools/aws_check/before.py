@@ -10,7 +10,7 @@ from botocore.exceptions import BotoCoreError, ClientError, EndpointConnectionEr
 
 from tests.tools.aws_check import credentials
 from tests.tools.aws_check.errors import CheckError
-from tests.tools.aws_check.estimate import VCPUS, duration
+from tests.tools.aws_check.estimate import duration, instances
 from tests.tools.aws_check.stories import Story
 
 STANDARD_VCPUS = ("ec2", "L-1216C47A")
@@ -24,6 +24,7 @@ ACTIONS = (
     *("s3:CreateBucket", "s3:DeleteBucket", "s3:PutBucketVersioning", "logs:CreateLogGroup", "logs:DeleteLogGroup"),
     *("ssm:SendCommand", "ssm:GetCommandInvocation", "ssm:DeleteParameters", "ssm:CreateDocument"),
     *("route53:CreateHostedZone", "route53:DeleteHostedZone", "route53:ListHostedZones"),
+    *("elasticloadbalancing:DescribeLoadBalancers", "elasticloadbalancing:DescribeTargetGroups"),
 )
 NO_CREDENTIALS = "There are no AWS credentials here: run `aws login` or `aws sso login`, or set AWS_PROFILE. Nothing was made."
 EXPIRED = "Your AWS credentials have expired: log in again (`aws login`, `aws sso login`). Nothing was made."
@@ -166,14 +167,28 @@ def left(quota: tuple[str, str], used: float) -> float | None:
     return float(told["Quota"]["Value"]) - used
 
 
-def problems(who: Account, missing: list[str] | None, free: Room) -> Iterator[str]:
-    """Yield a sentence for each reason why the check would fail later."""
+def vcpus_of(instance_type: str) -> int:
+    """Return the vCPUs of one instance, or those of the usual types if EC2 does not tell."""
+    try:
+        (told,) = boto3.client("ec2").describe_instance_types(InstanceTypes=[instance_type])["InstanceTypes"]
+    except (BotoCoreError, ClientError):
+        return 2
+    return int(told["VCpuInfo"]["DefaultVCpus"])
+
+
+def problems(who: Account, missing: list[str] | None, free: Room, stories: list[Story], each: int) -> Iterator[str]:
+    """Yield a sentence for each reason why the check would fail later. `each` instance has so many vCPUs."""
     if missing:
         yield f"{who.arn} may not do this: {', '.join(missing)}. Use credentials of an administrator, or allow these actions."
-    if free.vcpus is not None and free.vcpus < VCPUS:
+    if free.vcpus is not None and free.vcpus < (needed := each * instances(stories)):
+        fitting = ",".join(story.name for story in stories if each * instances([story]) <= free.vcpus)
+        service, code = STANDARD_VCPUS
         yield (
-            f"The check needs {VCPUS} vCPUs, and the quota of this account leaves {free.vcpus:g} in {who.region}: raise the quota"
-            ' "Running On-Demand Standard instances" (Service Quotas, EC2), or choose another AWS_REGION.'
+            f"The check needs {needed} vCPUs, and the quota of this account leaves {free.vcpus:g} in {who.region}. "
+            + (f"These stories fit: ONLY={fitting}. Or raise" if fitting else "Raise")
+            + f' the quota "Running On-Demand Standard instances" by {needed - free.vcpus:g} or more:\n'
+            f"  aws service-quotas request-service-quota-increase --region {who.region} --service-code {service} "
+            f"--quota-code {code} --desired-value NEW-QUOTA"
         )
     if free.vpcs is not None and free.vpcs < 1:
         yield (

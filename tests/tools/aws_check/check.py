@@ -3,6 +3,7 @@
 import secrets
 import sys
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import NamedTuple
 
@@ -11,10 +12,11 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.lab import interrupts
 from tests.lab.narrator import Narrator
-from tests.tools.aws_check import assumptions, before, credentials
+from tests.tools.aws_check import assumptions, before, credentials, operating
 from tests.tools.aws_check.assumptions import Finding
 from tests.tools.aws_check.errors import CheckError
-from tests.tools.aws_check.estimate import estimate
+from tests.tools.aws_check.estimate import DESTROY_MINUTES, estimate, instances
+from tests.tools.aws_check.evidence import Evidence
 from tests.tools.aws_check.leftovers import TAG, Item, Region
 from tests.tools.aws_check.report import LOST, Failure, Played, Report
 from tests.tools.aws_check.scene import Scene
@@ -22,6 +24,7 @@ from tests.tools.aws_check.stack import Stack, kept
 from tests.tools.aws_check.stories import Story, choose
 
 EMPTY = "Terraform applies the stack, and three empty instances become an ensemble"
+MOST_FAILED = 3  # stories: each may have waited for half an hour
 EXPECTED = (CheckError, BotoCoreError, ClientError)
 
 
@@ -43,16 +46,17 @@ def check(asked: Asked) -> bool:
     who = before.account()
     offer_removal(who, asked.yes)
     missing = before.denied(who)
-    if found := list(before.problems(who, missing, before.room())):
+    if found := list(before.problems(who, missing, before.room(), stories, before.vcpus_of(asked.instance_type))):
         raise CheckError("\n".join([*found, "Nothing was made."]))
     before.time_enough(credentials.minutes_left(), stories, build=not asked.ami)
     before.tools(build=not asked.ami)
-    cost = estimate(asked.instance_type, (story.minutes for story in stories), not asked.ami)
+    cost = estimate(asked.instance_type, stories, not asked.ami)
     emulated = who.place()["endpoint"]
     where = f"The emulated region at {emulated}" if emulated else f"Account {who.number}, region {who.region}"
     print(f"{where}. The check makes all this in a network of its own, with the tag {TAG}:")
-    print(f"  {'' if asked.ami else 'an image, '}an ensemble of three to five {asked.instance_type}, and one more for a client")
-    print("  a bucket, a log group, and roles for the instances and the operator")
+    print(f"  {'' if asked.ami else 'an image, '}up to {instances(stories)} {asked.instance_type}: an ensemble and a client")
+    balancer = "a load balancer, " if any(story.name == "balancer" for story in stories) else ""
+    print(f"  {balancer}a bucket, a log group, and roles for the instances and the operator")
     price = "It costs nothing here." if emulated else cost.sentence()
     print(f"{price} At the end everything is removed, also after Ctrl-C.")
     if missing is None:
@@ -84,7 +88,19 @@ def offer_removal(who: before.Account, yes: bool) -> None:
         if not agreed("Remove what it left?", yes):
             raise CheckError("Nothing was made: remove it first (make aws-clean).")
         for stack in old:
+            save_evidence(stack, print)
             remove(stack, print)
+
+
+def save_evidence(stack: Stack, tell: Callable[[str], None]) -> str:
+    """Save what would be lost with the stack, and return what the report may say of it. Nothing here stops the removal."""
+    try:
+        saved = Evidence(stack).save()
+    except Exception as error:
+        tell(f"The evidence could not be saved: {error!r}")
+        return "The evidence could not be saved."
+    tell(f"Consoles, logs, scaling activities, the record and refused calls are in {saved.folder}. {saved.summary()}".strip())
+    return saved.summary()
 
 
 def remove(stack: Stack, tell: Callable[[str], None]) -> list[Item]:
@@ -116,6 +132,7 @@ def clean(yes: bool) -> bool:
     if not agreed("Remove all this? If a check runs on another machine now, it ends too.", yes):
         return False
     for stack in stacks:
+        save_evidence(stack, print)
         remove(stack, print)
     removed = {stack.name for stack in stacks}
     region.remove([item for item in found if item.name not in removed], print)
@@ -141,6 +158,7 @@ class Check:
         )
         self.missing: set[int] = set()  # writes that an earlier story lost
         self.chapter, self.step = 0, ""
+        self.lasting: float | None = None  # minutes from the beginning until the credentials expire
 
     def run(self, stories: list[Story]) -> bool:
         try:
@@ -156,6 +174,7 @@ class Check:
 
     def play(self, stories: list[Story]) -> None:
         self.begin("The image")
+        self.lasting = credentials.minutes_left()
         self.stack.choose(instance_type=self.asked.instance_type, tags=self.asked.tags, permissions_boundary=self.asked.boundary)
         ami = self.asked.ami or self.stack.build_image(*self.asked.packer)
         if not self.asked.ami:
@@ -178,10 +197,44 @@ class Check:
         self.found(assumptions.look(assumptions.AT_THE_END, scene))
 
     def tell(self, stories: list[Story], scene: Scene) -> None:
-        for story in stories:
+        """Go on after a failed story if the ensemble serves again. Raises CheckError otherwise."""
+        failed: list[str] = []
+        for number, story in enumerate(stories, 1):
+            if story.name == "shrink" and "grow" in failed:
+                continue
             self.begin(story.title[0].upper() + story.title[1:])
-            self.told(self.one(story, scene))
-            self.found(assumptions.look(assumptions.AFTER.get(story.name, ()), scene))
+            try:
+                self.told(self.one(story, scene))
+            except EXPECTED as error:
+                self.failed(str(error))
+                failed.append(story.name)
+                if not stories[number:]:
+                    return
+                self.go_on(scene, len(failed), stories[number:])
+            else:
+                self.found(assumptions.look(assumptions.AFTER.get(story.name, ()), scene))
+
+    def go_on(self, scene: Scene, failed: int, left: list[Story]) -> None:
+        """Prepare for the stories that are left. Raises CheckError if they cannot be played."""
+        needed = operating.SERVES_AGAIN / 60 + sum(story.minutes for story in left) + DESTROY_MINUTES
+        if self.lasting is not None and self.narrator.seconds / 60 + needed > self.lasting:
+            raise CheckError("The other stories were not played: your credentials could expire before everything is removed.")
+        if failed >= MOST_FAILED:
+            raise CheckError(f"The other stories were not played, because {failed} have failed.")
+        self.save()  # the next stories may replace these instances
+        try:
+            operating.undo_failed_story(scene)
+        except EXPECTED as error:
+            raise CheckError(f"The other stories were not played, because the ensemble does not serve. {error}") from None
+        lost = scene.lost()
+        if newly := lost - self.missing:
+            self.failed(f"{len(newly)} acknowledged writes are missing after this story.")
+        self.missing = lost
+
+    def save(self) -> None:
+        self.narrator.moves("saving the evidence")
+        if summary := save_evidence(self.stack, self.narrator.plain):
+            self.report = self.report._replace(evidence=f"{self.report.evidence} {summary}".strip())
 
     def one(self, story: Story, scene: Scene) -> Played:
         story.prepare(scene)
@@ -193,7 +246,10 @@ class Check:
         return Played(story.title, seconds, gap, len(newly), story.may_lose)
 
     def end(self) -> None:
-        """Remove everything. A second Ctrl-C ends even that, and `make aws-clean` removes the rest."""
+        """Save the evidence, and remove everything. A further Ctrl-C ends each of the two; `make aws-clean` removes the rest."""
+        interrupts.catch()
+        with suppress(KeyboardInterrupt):
+            self.save()
         interrupts.catch()
         self.begin("Everything is removed (a few minutes)")
         began = self.narrator.seconds

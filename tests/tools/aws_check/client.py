@@ -7,6 +7,7 @@ It writes all the time and remembers each acknowledged write. The image has what
     client.py check                        which acknowledged writes are missing; as JSON
     client.py create|delete|exists PATH    whether the znode exists afterwards
     client.py connects [REGION PARAMETER]  whether a member answers a read: in plain text, or with this certificate
+    client.py servers HOSTS                the ids of the servers that many sessions with this connect string have reached
 """
 
 import json
@@ -34,6 +35,7 @@ LOOK_EVERY = 3.0  # seconds between two looks at the members' addresses
 CONNECT = 2.0  # seconds until a server that does not answer is left for the next; kazoo would wait for a whole session timeout
 ANSWER = 3.0  # seconds until a write without an answer counts as unknown: neither acknowledged nor lost
 PORT = 2181
+SESSIONS = 20  # so many miss one of three servers once in a thousand times
 READER = ("digest", "reader:reader")  # an ensemble with DNS records hides its configuration from all other clients
 
 
@@ -74,9 +76,8 @@ def client(**more: Any) -> Any:
     connect = handler.create_connection
     handler.create_connection = lambda *given, **options: connect(*given, **{**options, "timeout": CONNECT})
     files = dict.fromkeys(("ca", "certfile", "keyfile"), str(CERTIFICATE))
-    return KazooClient(
-        HOSTS.read_text(), timeout=10.0, handler=handler, check_hostname=True, **{"use_ssl": True, **files, **more}
-    )
+    chosen = {"hosts": HOSTS.read_text(), "use_ssl": True, **files, **more}
+    return KazooClient(timeout=10.0, handler=handler, check_hostname=True, **chosen)
 
 
 @contextmanager
@@ -249,9 +250,20 @@ def connects(region: str = "", parameter: str = "") -> bool:
         return False
 
 
+def servers(hosts: str) -> list[int]:
+    """Each session must be able to write. The first byte of a session's id is the id of its server."""
+    found = set()
+    for _ in range(SESSIONS):
+        with connected(15, hosts=hosts) as one:
+            one.create_async(f"{ROOT}/through", makepath=True, ephemeral=True, sequence=True).get(timeout=ANSWER)
+            found.add(one.client_id[0] >> 56 & 0xFF)
+    return sorted(found)
+
+
 def main(command: str, *arguments: str) -> None:
     logging.getLogger("kazoo").setLevel(logging.CRITICAL)  # it warns of every lost connection, and many are lost here
-    commands: dict[str, Any] = {"write": write, "tell": lambda since: tell(float(since)), "check": check, "connects": connects}
+    commands: dict[str, Any] = {one.__name__: one for one in (write, check, connects, servers)}
+    commands["tell"] = lambda since: tell(float(since))
     print(json.dumps(commands[command](*arguments) if command in commands else znode(command, *arguments)))
 
 

@@ -18,7 +18,8 @@ TAG = "zkboot:check"
 PATIENCE = 900.0  # seconds until everything must be gone
 LOOK_EVERY = 3.0  # seconds
 ORDER = (
-    *("auto-scaling-group", "instance", "launch-template", "image", "snapshot", "volume", "key-pair", "network-interface"),
+    *("auto-scaling-group", "instance", "load-balancer", "target-group"),
+    *("launch-template", "image", "snapshot", "volume", "key-pair", "network-interface"),
     *("hosted-zone", "security-group-rule", "security-group", "subnet", "internet-gateway", "route-table", "vpc"),
     *("bucket", "log-group", "role", "alarm", "parameter", "document"),
 )
@@ -47,13 +48,14 @@ class Region:
         self.s3, self.logs, self.ssm = (session.client(name) for name in ("s3", "logs", "ssm"))
         self.cloudwatch = session.client("cloudwatch")
         self.route53 = session.client("route53")
+        self.elbv2 = session.client("elbv2")
 
     # Finding
 
     def find(self, names: Iterable[str] = ()) -> list[Item]:
         """Return all leftovers in the order of their removal. Of the checks `names`, things without a tag may be left alone."""
         tagged = [*self._in_ec2(), *self._groups(), *self._buckets(), *self._log_groups(), *self._roles(), *self._documents()]
-        tagged += self._hosted_zones()
+        tagged += [*self._hosted_zones(), *self._load_balancing()]
         known = {item.name for item in tagged} | set(names)
         found = {*tagged, *(item for name in known for item in self._by_name(name))}
         return sorted(found, key=lambda item: (item.name, ORDER.index(item.kind) if item.kind in ORDER else 0, item.id))
@@ -115,6 +117,16 @@ class Region:
                 if self.region in (vpc["VPCRegion"] for vpc in self.route53.get_hosted_zone(Id=zone).get("VPCs", ())):
                     yield from (Item(tag["Value"], "hosted-zone", zone) for tag in tags.get("Tags", ()) if tag["Key"] == TAG)
 
+    def _load_balancing(self) -> Iterator[Item]:
+        for kind, call, noun in (
+            ("load-balancer", "describe_load_balancers", "LoadBalancer"),
+            ("target-group", "describe_target_groups", "TargetGroup"),
+        ):
+            listed = (one for page in self._pages("elbv2", call) for one in page[f"{noun}s"])
+            for arn in (one[f"{noun}Arn"] for one in listed if one[f"{noun}Name"].startswith("zkboot-check-")):
+                (told,) = self.elbv2.describe_tags(ResourceArns=[arn])["TagDescriptions"]
+                yield from (Item(tag["Value"], kind, arn) for tag in told.get("Tags", ()) if tag["Key"] == TAG)
+
     def _by_name(self, name: str) -> Iterator[Item]:
         for page in self._pages("cloudwatch", "describe_alarms", AlarmNamePrefix=f"zkboot-{name}-"):
             yield from (Item(name, "alarm", alarm["AlarmName"]) for alarm in page["MetricAlarms"])
@@ -166,6 +178,8 @@ class Region:
         removals: dict[str, Callable[[], Any]] = {
             "auto-scaling-group": lambda: self._remove_group(item.id),
             "instance": lambda: ec2.terminate_instances(InstanceIds=[item.id]),
+            "load-balancer": lambda: self.elbv2.delete_load_balancer(LoadBalancerArn=item.id),
+            "target-group": lambda: self.elbv2.delete_target_group(TargetGroupArn=item.id),
             "launch-template": lambda: ec2.delete_launch_template(LaunchTemplateId=item.id),
             "image": lambda: ec2.deregister_image(ImageId=item.id),
             "snapshot": lambda: ec2.delete_snapshot(SnapshotId=item.id),

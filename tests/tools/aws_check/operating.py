@@ -11,6 +11,7 @@ from zkboot.errors import FAILED, HALTED
 
 # With these properties a server follows the leader, but only the first two clients get a session.
 BAD = {"connection_throttle_tokens": 2, "connection_throttle_fill_time": 2_000_000_000}
+SERVES_AGAIN = 600.0  # seconds after a failed story
 ODD = """/it's "a" $(b) $HOME %n {{ c }}"""  # a shell, systemd or Systems Manager would change this path
 
 
@@ -22,6 +23,14 @@ def expect(holds: object, otherwise: str) -> None:
 def scale(scene: Scene, size: int) -> None:
     scene.autoscaling.set_desired_capacity(AutoScalingGroupName=scene.group_name, DesiredCapacity=size)
     scene.until_done(size)
+
+
+def undo_failed_story(scene: Scene) -> None:
+    """Take back a bad setting and a larger size. Raises CheckError unless three members then serve."""
+    if scene.stack.choose().get("extra"):
+        scene.stack.apply(extra={})
+    scene.autoscaling.set_desired_capacity(AutoScalingGroupName=scene.group_name, DesiredCapacity=3)
+    scene.until_serving(3, seconds=SERVES_AGAIN)
 
 
 def back_up(scene: Scene) -> None:

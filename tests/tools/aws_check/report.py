@@ -68,6 +68,7 @@ class Report(NamedTuple):
     failures: list[Failure]
     times: dict[str, float]  # seconds of the steps that are no story
     image: str = ""  # its description in EC2
+    evidence: str = ""  # refused calls and failed units
 
     @property
     def whole(self) -> bool:
@@ -93,6 +94,8 @@ class Report(NamedTuple):
             yield "\n**The check did not end well.**\n"
             yield from (f"- {step}: {public(why.strip().partition(chr(10))[0])}" for step, why in self.failures)
             yield from (f"- Acknowledged writes were lost: {one.title}." for one in self.played if not one.well)
+        if self.evidence:
+            yield f"\n{public(self.evidence)}"
         yield "\n## Times\n"
         yield from table(
             ("what happens", "until all is healed", "longest time without a write", "acknowledged writes lost"),

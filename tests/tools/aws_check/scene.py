@@ -82,6 +82,7 @@ class Scene:
         self.laptop = Laptop(stack, outputs["roles"], session.client("sts"))
         self.fewest = 0  # in service at the same time, since the story began
         self.ended: list[str] = []  # the instances that a story has stopped or terminated last
+        self.balancer = ""  # its connect string
         self._moves = moves
 
     # The client
@@ -159,7 +160,7 @@ class Scene:
             raise CheckError(f"`zkboot status --wait` has ended too early: the group has {group}, the voters are {told.voters}.")
         self.until_serving(size)
 
-    def until_serving(self, size: int, without: Iterable[str] = ()) -> None:
+    def until_serving(self, size: int, without: Iterable[str] = (), seconds: float = 0.0) -> None:
         """Wait until exactly `size` instances serve, and none of `without`. The client sees that sooner than the metrics."""
         gone = set(without)
 
@@ -170,11 +171,12 @@ class Scene:
             self._moves(f"{modes}   {told.acknowledged} writes")
             return healed(size, group, told) and not gone & {instance.id for instance in group}
 
-        self.until(reached, f"{size} instances serve as voters and are in service")
+        self.until(reached, f"{size} instances serve as voters and are in service", seconds)
 
-    def until(self, condition: Callable[[], Any], what: str) -> Any:
+    def until(self, condition: Callable[[], Any], what: str, seconds: float = 0.0) -> Any:
         """Wait until the condition is true, and return its value. A failed look is repeated. Raises CheckError."""
-        deadline = time.monotonic() + DEADLINE
+        seconds = seconds or DEADLINE
+        deadline = time.monotonic() + seconds
         why: Exception | None = None
         while time.monotonic() < deadline:
             try:
@@ -186,4 +188,4 @@ class Scene:
                     raise CheckError(f"Your AWS credentials have expired: log in again. ({error})") from None
                 why = error
             time.sleep(LOOK_EVERY)
-        raise CheckError(f"Not reached within {DEADLINE / 60:g} minutes: {what}.{f' The last look failed: {why}' if why else ''}")
+        raise CheckError(f"Not reached within {seconds / 60:g} minutes: {what}.{f' The last look failed: {why}' if why else ''}")

@@ -13,13 +13,15 @@ LOOK_EVERY = 0.5  # seconds
 REGISTERS = 600.0  # seconds until the agent of a new instance must have registered
 NOT_REGISTERED = (
     "The agent of Systems Manager does not run on {}. "
-    "The image needs it: session_manager = true in image.pkrvars.hcl. If the image has it, see the instance's system log."
+    "The image needs it: session_manager = true in image.pkrvars.hcl. If the image has it, see the saved console."
 )
 
 
 class Shell:
-    def __init__(self, ssm: Any) -> None:
+    def __init__(self, ssm: Any, patient: bool = True) -> None:
+        """Only a `patient` shell waits for the agent of a new instance."""
         self._ssm = ssm
+        self._patient = patient
 
     def run(self, instance: str, script: str, seconds: int = 120) -> str:
         """Run a script as root, and return its output. Raises CommandFailed."""
@@ -39,7 +41,7 @@ class Shell:
                 raise CommandFailed(f"A command on {instance} ended with {told['StatusDetails']}: {said or 'it said nothing'}")
 
     def _send(self, instance: str, script: str, seconds: int) -> str:
-        deadline = time.monotonic() + REGISTERS
+        deadline = time.monotonic() + (REGISTERS if self._patient else 0)
         parameters = {"commands": [script], "executionTimeout": [str(seconds)]}
         while True:
             try:

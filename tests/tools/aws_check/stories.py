@@ -5,6 +5,7 @@ from functools import partial
 from typing import NamedTuple
 
 from tests.tools.aws_check import operating
+from tests.tools.aws_check.client import PORT
 from tests.tools.aws_check.errors import CheckError
 from tests.tools.aws_check.operating import back_up
 from tests.tools.aws_check.scene import Instance, Scene, ids
@@ -19,7 +20,7 @@ def nothing(scene: Scene) -> None:
 class Story(NamedTuple):
     """One story. `minutes` is how long it takes in AWS, about. With `may_lose`, lost writes are no failure.
 
-    The time of `prepare` does not count as healing.
+    The time of `prepare` does not count as healing. `members` is how many of them run at once, at most.
     """
 
     name: str
@@ -28,6 +29,7 @@ class Story(NamedTuple):
     tell: Callable[[Scene], None]
     may_lose: bool = False
     prepare: Callable[[Scene], None] = nothing
+    members: int = 3
 
 
 def kill(scene: Scene) -> None:
@@ -79,6 +81,25 @@ def restore(scene: Scene) -> None:
     scene.until_serving(3, ids(three))
 
 
+def add_balancer(scene: Scene) -> None:
+    scene.balancer = scene.stack.apply(load_balancer=True)["connect_string"]
+    through_balancer(scene)
+
+
+def balancer(scene: Scene) -> None:
+    terminate(scene)
+    through_balancer(scene)
+
+
+def through_balancer(scene: Scene) -> None:
+    """The client speaks TLS, so the servers' certificates must fit the load balancer's name.
+
+    The load balancer of an emulated region forwards nothing, so there the members' addresses stand for it.
+    """
+    entry = ",".join(f"{one.address}:{PORT}" for one in scene.instances()) if scene.stack.emulated else scene.balancer
+    scene.until(lambda: len(scene.ask("servers", entry)) == 3, "sessions through the load balancer reach all three members")
+
+
 def end(scene: Scene, instances: list[Instance]) -> None:
     scene.ended = ids(instances)
     scene.ec2.terminate_instances(InstanceIds=scene.ended)
@@ -88,20 +109,24 @@ STORIES = (
     Story("kill", "the leader is killed", 1, kill),
     Story("terminate", "an instance is terminated and replaced", 4, terminate),
     Story("early", "a successor is terminated while it boots", 6, early),
-    Story("grow", "the group goes from 3 to 5", 4, partial(operating.scale, size=5)),
-    Story("shrink", "the group goes from 5 to 3", 4, partial(operating.scale, size=3)),
+    Story("grow", "the group goes from 3 to 5", 4, partial(operating.scale, size=5), members=5),
+    Story("shrink", "the group goes from 5 to 3", 4, partial(operating.scale, size=3), members=5),
     Story("reboot", "2 of 3 are rebooted at once", 3, reboot),
     Story("majority", "2 of 3 are terminated at once", 6, majority, may_lose=True),
     Story("restore", "all are terminated, and the data come back from the bucket", 7, restore, True, back_up),
-    Story("change", "a changed setting replaces all members, one by one", 18, operating.change),
-    Story("back", "a bad setting stops at the first instance, and the next apply goes back", 15, operating.back),
+    Story("change", "a changed setting replaces all members, one by one", 18, operating.change, members=4),
+    Story("back", "a bad setting stops at the first instance, and the next apply goes back", 15, operating.back, members=5),
     Story("look", "an operator finds who fills the tree", 1, operating.look, prepare=back_up),
     Story("znode", "a deleted znode is brought back", 1, operating.znode, prepare=back_up),
     Story("rewind", "all data goes back to an earlier moment", 4, operating.rewind, True, back_up),
-    Story("halt", "all are stopped, and an operator answers the halt", 9, operating.halt, True, operating.without_auto_restore),
-    Story("tls", "one apply requires TLS", 12, operating.require_tls),
+    Story(
+        "halt", "all are stopped, and an operator answers the halt", 9, operating.halt, True, operating.without_auto_restore, 4
+    ),
+    Story("tls", "one apply requires TLS", 12, operating.require_tls, members=4),
     Story("revoke", "a client gets a certificate, which is then revoked", 3, operating.revoke),
     Story("restart", "the servers restart in order, with a new super password", 5, operating.restart),
+    # It is the last, because with a load balancer each replacement takes minutes longer.
+    Story("balancer", "clients reach a replaced member through the load balancer", 10, balancer, prepare=add_balancer),
 )
 
 

@@ -84,6 +84,12 @@ variable "dns" {
   default     = false
 }
 
+variable "load_balancer" {
+  description = "Whether the ensemble has a load balancer."
+  type        = bool
+  default     = false
+}
+
 variable "cidr" {
   description = "The network's range."
   type        = string
@@ -212,6 +218,7 @@ module "zookeeper" {
   instance_type    = var.instance_type
   clients          = { security_groups = { check = aws_security_group.client.id } }
   dns              = var.dns ? { name = "zk.${var.name}.internal", create_zone = true } : null
+  load_balancer    = var.load_balancer
   bucket           = { force_destroy = true }
   data_volume      = var.data_volume
   instance_refresh = { checkpoint_percentages = [] }
@@ -334,6 +341,10 @@ output "group" {
 
 output "bucket" {
   value = module.zookeeper.bucket
+}
+
+output "connect_string" {
+  value = module.zookeeper.connect_string
 }
 
 output "roles" {
