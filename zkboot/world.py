@@ -21,6 +21,7 @@ from zkboot.model import (
     Origin,
     Process,
     Pulse,
+    Record,
     Report,
 )
 
@@ -292,11 +293,23 @@ class BackupsApi(Protocol):
     def newest(self, cluster_id: str) -> Backup | None:
         """The newest state of the cluster that the bucket can restore. This only reads: `unpack` verifies it."""
 
+    def better_copy(self, cluster_id: str, zxid: int) -> str:
+        """For a halt: how to restore the copy, if it has data beyond `zxid` or cannot be read; else ""."""
+
+    def highest(self, cluster_id: str) -> tuple[int, int]:
+        """The highest generation and the highest epoch of the cluster that either bucket shows; 0 for none."""
+
     def reaching(self, cluster_id: str, zxid: int) -> Backup | None:
         """The state that ends with exactly this transaction, with what `send_rest` has sent; None if the bucket lacks a part."""
 
     def begin(self, identity: Identity, origin: Origin, source: str) -> None:
         """Say in the bucket what that generation begins from. `source` is the record's."""
+
+    def announce(self, record: Record, now: float, tell: Callable[[str], None]) -> None:
+        """If the record's generation has another cluster's data, mark the one of the two in which the data does not go on.
+
+        `now` is S3's time. Raises UnknownFact for as long as that cannot be told. It can be repeated.
+        """
 
     def send_rest(self, identity: Identity, server_id: int, zxid: int) -> None:
         """Send what the bucket lacks of the stopped server's log, which ends with `zxid`. Some of it may not be committed."""
@@ -305,7 +318,7 @@ class BackupsApi(Protocol):
         """Leave this last report and the rest of the log in both buckets, for a cluster in another region."""
 
     def moved(self, cluster_id: str) -> str:
-        """In words, that the cluster's data goes on elsewhere; "" if the second bucket has not told this node so."""
+        """In words, that the cluster's data goes on elsewhere; "" if no bucket has told this node so."""
 
     def last(self, tell: Callable[[str], None], keep: Callable[[], None]) -> None:
         """Back up this node's disk after its server was stopped for good. `keep` is called meanwhile. Raises ZkbootError."""

@@ -22,7 +22,6 @@ from tests.lab.vault import THERE, VAULT
 from tests.scenarios.copies import ADOPTED, COPIES, lost, with_copies
 from zkboot.stream import segments
 
-pytestmark = pytest.mark.long
 TO_VAULT = {"copy_bucket": VAULT, "copy_region": THERE}
 IN_VAULT = f"s3://{VAULT}/backups/zk/"
 NEW_BUCKET = "zkboot-lab-new"
@@ -107,6 +106,7 @@ def with_copies_as_its_bucket(region: Region, size: int, halted: str) -> Group:
     return new
 
 
+@pytest.mark.long
 def test_two_regions_that_share_a_bucket_never_mix_their_histories(region: Region) -> None:
     """The old region returns with one disk and halts, but an operator reseeds it. Later the new one loses all disks."""
     old = with_copies(region)
@@ -135,11 +135,34 @@ def test_two_regions_that_share_a_bucket_never_mix_their_histories(region: Regio
     assert seen(new) == {"both": 5, "new": 20, "old": 0}
 
 
-def moved_to_the_other_region(region: Region) -> tuple[Group, str]:
+@pytest.mark.slow
+def test_a_rehearsal_changes_nothing_for_production_or_for_the_real_day(region: Region) -> None:
+    """The stack of the rehearsal is scaled to zero, and leaves its record, its last report and its parameters behind."""
+    old = production(region, 1)
+    new, told = moved_to_the_other_region(region)
+    ids = record(old)["cluster_id"], record(new)["cluster_id"]
+    assert f"WARNING: this cluster is a rehearsal with the data of cluster {ids[0]}" in told
+    write(new, "new", 3, VAULT)
+    new.scale(0)
+    new.wait_until(lambda: not new.living and not any(machine.on for machine in new.machines.values()), "it has gone", LONG)
+    assert not warning(old) and f"backups/zk/{ids[0]}.moved.json" not in region.objects(bucket=VAULT)
+    write(old, "old", 2, VAULT)
+    old.living[0].power_cut()
+
+    new.scale(1)
+    hear(new.wait_until(lambda: new.living, "it is launched", LONG)[0], "halted: .* is a rehearsal", region, LONG)
+    asked = typed(new, "restore", "--from", IN_VAULT, *CONFIRM, code=1)
+    assert re.search(rf"`--of {ids[0]}` \(.* in {REGION}; .* or `--of {ids[1]}` \(a rehearsal", asked)
+    assert "WARNING" not in typed(new, "restore", "--from", IN_VAULT, "--of", ids[0], *CONFIRM)
+    assert seen(new) == {"both": 5, "new": 0, "old": 2}
+    assert [key for key in region.objects(bucket=VAULT) if "moved" in key] == [f"backups/zk/{ids[0]}.moved.json"]
+
+
+def moved_to_the_other_region(region: Region, *flags: str) -> tuple[Group, str]:
     vault.admit(region, [vault.role(REGION), vault.role(THERE)], [ADMIN.arn])
     new = applied(region, 1, THERE, **TO_VAULT)
     hear(new.living[0], f"{NO_RECORD}, but there is .* add `--from {IN_VAULT}`", region, LONG)
-    return new, typed(new, "restore", "--from", IN_VAULT, *CONFIRM)
+    return new, typed(new, "restore", "--from", IN_VAULT, *flags, *CONFIRM)
 
 
 def warning(zk: Group) -> str:
@@ -148,6 +171,7 @@ def warning(zk: Group) -> str:
     return next((line for line in said.splitlines() if "WARNING: this cluster's data was restored" in line), "")
 
 
+@pytest.mark.long
 def test_the_old_region_returns_and_the_data_moves_back(region: Region) -> None:
     old = production(region, 1)
     old.living[0].power_cut()
@@ -167,18 +191,33 @@ def test_the_old_region_returns_and_the_data_moves_back(region: Region) -> None:
     assert [refusal for refusal in region.gateway.refused if "s3:" in refusal] == []
 
 
+@pytest.mark.long
 def test_a_planned_move_loses_nothing_and_says_so(region: Region) -> None:
     old = production(region, 3)
     with ensemble.client(old.leader().address, **old.client_options) as session:
         session.create("/queue/n-", sequence=True, makepath=True)
     old.scale(0)
     old.wait_until(lambda: not old.living and not any(machine.on for machine in old.machines.values()), "all have gone", LONG)
-    new, told = moved_to_the_other_region(region)
+    new, told = moved_to_the_other_region(region, "--planned-move")
     assert "Nothing is lost" in told and "; nothing was lost" in told and "skipped" not in told
     with ensemble.client(new.leader().address, **new.client_options) as session:
         assert session.create("/queue/n-", sequence=True) == "/queue/n-0000000001"
 
 
+@pytest.mark.long
+def test_a_halt_names_the_copy_if_the_first_bucket_has_less(region: Region) -> None:
+    zk = production(region, 1)
+    lost(zk)
+    for key in [*region.objects("backups/"), *region.objects("streams/")]:
+        region.client("s3").delete_object(Bucket=BUCKET, Key=key)
+    region.no_capacity()
+    command = f"restore --from {IN_VAULT} --of {record(zk)['cluster_id']}"
+    hear(zk.wait_until(lambda: zk.living, "a successor is launched", LONG)[0], f"must choose: `zkboot {command}`", region, LONG)
+    typed(zk, *command.split(), *CONFIRM)
+    assert seen(zk)["both"] == 5
+
+
+@pytest.mark.long
 def test_bucket_and_instances_are_deleted_by_mistake(region: Region) -> None:
     """The parameter in SSM is left, so the cluster keeps its id."""
     zk = production(region, 1)
@@ -202,6 +241,7 @@ def next_second(region: Region) -> str:
     return str(second)
 
 
+@pytest.mark.long
 def test_no_empty_cluster_begins_over_hidden_copies(region: Region) -> None:
     old, s3 = with_copies(region), region.client("s3", THERE)
     s3.put_bucket_versioning(Bucket=COPIES, VersioningConfiguration={"Status": "Enabled"})
@@ -212,11 +252,12 @@ def test_no_empty_cluster_begins_over_hidden_copies(region: Region) -> None:
     for key in region.objects(bucket=COPIES):
         s3.delete_object(Bucket=COPIES, Key=key)
     new = with_copies_as_its_bucket(region, 1, f"{NO_RECORD}, but there is a deleted backup .*`--as-of TIME`")
-    assert "with --as-of TIME deleted ones" in typed(new, "restore", *ADOPTED, code=1)
+    assert "--as-of TIME lists deleted ones" in typed(new, "restore", *ADOPTED, code=1)
     typed(new, "restore", "--as-of", before, *ADOPTED)
     assert seen(new)["both"] == 5
 
 
+@pytest.mark.long
 def test_the_data_outlives_a_break_in(region: Region) -> None:
     old = production(region, 3)
     began, cluster_id = break_in.under_writes(old), record(old)["cluster_id"]
@@ -237,6 +278,7 @@ def test_the_data_outlives_a_break_in(region: Region) -> None:
     assert not list(segments.listed(((key, 0) for key in region.objects(bucket=NEW_BUCKET)), "streams/zk/", cluster_id))
 
 
+@pytest.mark.long
 def test_staging_gets_a_copy_and_cannot_write_to_production(region: Region, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(laptop, "CLUSTER", "staging")
     zk = applied(region, 1, tls="on")
@@ -248,12 +290,12 @@ def test_staging_gets_a_copy_and_cannot_write_to_production(region: Region, monk
         session.create("/deleted", acl=only_kafka)
         back_up(zk, zk.living[0])
         session.delete("/deleted")
-        session.create("/later", acl=only_kafka)
+        session.create("/later", acl=[*only_kafka, make_acl("world", "anyone", read=True)])
     write(zk, "both", 5, BUCKET)
     staging.wait_serving(1, LONG)
     own, before = record(staging)["cluster_id"], region.objects("backups/zk/")
     told = typed(staging, "restore", "--from", f"s3://{BUCKET}/backups/zk", "--replace-live", "--confirm", "staging")
-    assert "may hold secrets and addresses of zk" in told and "cannot read 2 znodes, such as '/kafka'" in told
+    assert "may hold secrets and addresses of zk" in told and "cannot read or change 2 znodes, such as '/kafka'" in told
     assert seen(staging)["both"] == 5 and record(staging)["cluster_id"] == own
     assert region.objects("backups/zk/").keys() == before.keys() and region.gateway.refused == []
     with pytest.raises(ClientError, match="AccessDenied"):

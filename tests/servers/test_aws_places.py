@@ -63,6 +63,18 @@ def test_the_bucket_as_it_was(found: Node) -> None:
         places.BucketAsOf(settings, then + 3600).list(prefix)
 
 
+def test_an_object_that_is_too_large_is_damaged(found: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    settings, key = under(found, "large", bucket=VAULT), "backups/zk/large/20261122T104700Z.manifest.json"
+    store = S3Backups(settings)
+    store.put(key, bytes(101))
+    written = store.list(key).objects[key]
+    found.region.wait_until(lambda: store.list(key).date > written, "S3's clock has gone on")
+    monkeypatch.setattr("zkboot.aws.backups.LARGEST_JSON", 100)
+    for reader in (store, places.BucketAsOf(settings, int(written) + 1)):
+        with pytest.raises(Damaged, match="may have at most"):
+            reader.get(key)
+
+
 def test_a_place_is_not_changed_even_by_a_writer(found: Node) -> None:
     store = places.read_only(under(found, "read"), Place(VAULT, "backups/zk/read/")).store
     assert isinstance(store, ReadOnly) and not store.list("backups/zk/read/").objects

@@ -41,7 +41,14 @@ def take_over(old: Director, new: Director) -> None:
     new.wait(lambda: len(sim.living()) == 3 and all("has no record" in node.said for node in sim.living()), "all halt")
     typing, source = sim.living()[0], backups.prefix + backups.made[0].about.name
     sim.command(typing, "restore --adopt-cluster-id", partial(stories.beginning, typing, source))
+    new.wait(lambda: typing.files.generation is not None, "the seed has its disk")
+    assert not marks(new), "the former data may still continue"
     new.wait(sim.settled, "the cluster serves there")
+    assert marks(new) == [f"{backups.prefix}{old.record().cluster_id}.moved.json"]
+
+
+def marks(region: Director) -> list[str]:
+    return [key for key in region.sim.backups.objects.list("").objects if key.endswith(".moved.json")]
 
 
 def catch_up(late: Director, other: Director) -> None:
@@ -49,7 +56,10 @@ def catch_up(late: Director, other: Director) -> None:
 
 
 @pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 21))])
-def test_each_region_restores_only_its_own_history(directed: Director, there: Director, seed: int) -> None:
+def test_each_region_restores_only_its_own_history(
+    directed: Director, there: Director, seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(NodeBackups, "moved", lambda *_: "")  # as if the old region could not read its mark
     choose, regions = Random(seed), [directed, there]
     directed.grow(3)
     directed.back_up()

@@ -3,6 +3,7 @@
 Each region uses only its own.
 """
 
+import re
 from collections.abc import Sequence
 from pathlib import Path
 from types import SimpleNamespace
@@ -61,21 +62,18 @@ def settings(tmp_path: Path) -> Settings:
     return Settings("orders", Aws(bucket="b"), node=node, backup=Backup(prefix=PREFIX, bucket="b", copy_bucket="copies"))
 
 
-def choose(settings: Settings, held: Sequence[tuple[str, str]], own: str | None, *asked: Any) -> Chosen:
+def choose(settings: Settings, held: Sequence[tuple[str, str]], own: str | None, *asked: Any, moved: str = "") -> Chosen:
     """Choose a backup. `own` is the cluster id in the region's parameter. There is no record."""
     store = SimpleNamespace(get=lambda key: None, secret=lambda name: own)
     shelf: Any = Shelf(held)
-    world: Any = SimpleNamespace(store=store)
+    world: Any = SimpleNamespace(store=store, backups=SimpleNamespace(moved=lambda cluster_id: moved))
     return whole.choose(world, Repository.of(shelf, settings), settings, Asked(*asked or (None, None, True)), lambda text: None)
 
 
 def test_a_lost_region_is_told_whose_backups_there_are_and_what_to_type(settings: Settings) -> None:
     with pytest.raises(Refused) as refused:
         choose(settings, BOTH, None)
-    for name, cluster_id in ((EU, "eu"), (US, "us")):
-        typed = f"`--of {cluster_id}` (its newest backup is {name})"
-        assert typed in str(refused.value), refused.value
-    assert OLD not in str(refused.value)
+    assert re.search(rf"`--of eu` \(its newest backup is {EU}, .* its oldest is {OLD}\) or `--of us` .*{US}", str(refused.value))
     chosen = choose(settings, BOTH, None, None, None, True, END, "eu")
     assert chosen.manifest.name == EU and ", of cluster eu)" in chosen.effect, "who confirms reads whose it is"
 
@@ -87,13 +85,15 @@ def test_before_the_other_region_had_any_nobody_is_asked(settings: Settings) -> 
 
 def test_without_a_backup_only_a_typed_moment_is_mentioned(settings: Settings) -> None:
     for before, then in ((END, ""), (Point(instant=1.0), " from before then")):
-        with pytest.raises(Refused, match=f"there is no backup under s3://b/{PREFIX}{then}; zkboot backups lists them"):
-            choose(settings, (), None, None, before, False)
+        with pytest.raises(Refused, match=f"there is no backup under s3://b/{PREFIX}{then}; zkboot backup"):
+            choose(settings, BOTH if then else (), None, None, before, False)
 
 
-@pytest.mark.parametrize("adopt", [False, True])
-def test_a_cluster_that_is_known_goes_back_to_its_own_newest(settings: Settings, adopt: bool) -> None:
-    assert choose(settings, BOTH, "eu", None, None, adopt).manifest.name == EU
+def test_a_known_cluster_goes_back_to_its_own_newest_unless_it_may_be_a_rehearsal(settings: Settings) -> None:
+    assert choose(settings, BOTH, "eu", None, None, False).manifest.name == EU
+    for adopt, moved in ((True, ""), (False, "it is a rehearsal")):
+        with pytest.raises(Refused, match="which of them you mean"):
+            choose(settings, BOTH, "us", None, None, adopt, moved=moved)
 
 
 def test_a_cluster_without_a_backup_takes_the_only_others_in_when_told_to(settings: Settings) -> None:
@@ -167,3 +167,22 @@ def test_the_rules_of_one_region_delete_nothing_of_the_other(settings: Settings)
     planned = prune.plan(world, Repository.of(second, strict), strict, table.read(repository(first, PREFIX)))
     assert planned.delete == (OLD,) and planned.segments == (streams["eu"],)
     assert planned.kept[US] == "another region has copied it"
+
+
+def test_a_rehearsal_in_the_bucket_of_copies_deletes_nothing_of_production(
+    settings: Settings, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shelf: Any = Shelf(BOTH)
+    monkeypatch.setattr(prune.records, "read", lambda *_: (SimpleNamespace(cluster_id="us", intent=None, state=None), ""))
+    strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0))
+    world: Any = SimpleNamespace(store=None)
+    assert prune.plan(world, repository(shelf, PREFIX), strict).delete == (OLD,), "that cluster has ended"
+    shelf.objects[segments.key_of("streams/orders/", Identity("eu", 1), 1, 2, 1)] = b""
+    assert prune.plan(world, repository(shelf, PREFIX), strict).delete == ()
+
+
+def test_the_list_judges_the_stream_of_the_cluster_that_is_meant() -> None:
+    listed = table.read(repository(Shelf(BOTH), PREFIX))
+    assert "with --of CLUSTER_ID" in table.as_text(listed)
+    assert [entry.name for entry in listed._replace(meant="eu").complete.entries] == [OLD, EU]
+    assert [entry.name for entry, _ in listed.only("us").rows] == [US]

@@ -264,7 +264,12 @@ def former(a: ActionContext) -> Identity | None:
 
 
 def set_created(a: ActionContext) -> None:
-    """Mark the generation as created in the record. Several nodes may try; the first one does it."""
+    """Mark the generation as created in the record. Several nodes may try; the first one does it.
+
+    A restore is announced only now: until a majority serves, the former data may still continue in its place.
+    """
+    if a.record.state is State.RESTORING:
+        a.world.backups.announce(a.record, a.seen.date, a.tell)
     amend_record(a, created, "set created")
 
 

@@ -21,10 +21,13 @@ from zkboot.errors import Damaged, Stale
 from zkboot.settings import aws_keys
 from zkboot.settings.keys import Settings
 from zkboot.steps import step
+from zkboot.text import mib
 
 CREDENTIALS_FILE = "/etc/zkboot/credentials"  # has the profiles that settings name: systemd units cannot read root's home
 MIB = 1 << 20
 PART = 8 * MIB
+LARGEST_JSON = 32 * MIB  # the manifest of an archive of 400 GiB
+LARGEST_SEGMENT = 256 * MIB  # beside one transaction of jute.maxbuffer
 MOST_PARTS = 9000  # fewer than the 10,000 that are allowed, because the archive may become larger than expected
 MOST_DELETED = 1000  # objects in one call
 OF_A_PART = ("ETag", "ChecksumCRC32")  # fields in S3's answer to each part, needed again to complete the upload
@@ -39,6 +42,7 @@ class Bucket:
     def __init__(self, settings: Settings, **limits: object) -> None:
         backup = settings.backup
         self.bucket = backup.bucket or settings.aws.bucket
+        self._largest_segment = LARGEST_SEGMENT + settings.zookeeper.jute_maxbuffer
         # Servers of other makers rarely support S3's newer checksums, so they get Content-MD5. Amazon's S3 needs the upload's
         # kind of checksum with each part, and again at the end. A bucket with Object Lock refuses objects without any checksum.
         self._md5 = bool(backup.endpoint)
@@ -56,6 +60,14 @@ class Bucket:
             begin = {"StartAfter": after} if after else {}
             for page in self._s3.get_paginator("list_objects_v2").paginate(Bucket=self.bucket, Prefix=prefix, **begin):
                 yield Listing({one["Key"]: one["LastModified"].timestamp() for one in page.get("Contents", ())}, date_of(page))
+
+    def _whole(self, key: str, answer: Any) -> bytes:
+        """The content of a small object. Raises Damaged, before it reads anything, if zkboot writes no such large one."""
+        largest = LARGEST_JSON if key.endswith(".json") else self._largest_segment
+        if answer["ContentLength"] > largest:
+            answer["Body"].close()
+            raise Damaged(f"{self._name(key)} has {mib(answer['ContentLength'])}, and may have at most {mib(largest)}")
+        return bytes(answer["Body"].read())
 
     def _put(self, key: str, body: bytes, content_type: str) -> None:
         with asking("s3:PutObject", self._name(key)):
@@ -88,7 +100,7 @@ class S3Backups(Bucket):
     def get(self, key: str) -> bytes | None:
         with asking("s3:GetObject", self._name(key)):
             answer = get_object(self._s3, self.bucket, key)
-            return None if answer is None else bytes(answer["Body"].read())
+            return None if answer is None else self._whole(key, answer)
 
     def put(self, key: str, body: bytes) -> None:
         self._put(key, body, "application/json")

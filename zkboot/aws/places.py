@@ -78,24 +78,24 @@ class BucketAsOf(Versions):
 
     def get(self, key: str) -> bytes | None:
         with asking("s3:GetObjectVersion", self._name(key)):
-            body = self._body(key)
-            return None if body is None else bytes(body.read())
+            answer = self._answer(key)
+            return None if answer is None else self._whole(key, answer)
 
     def read(self, key: str) -> Iterator[bytes]:
         with asking("s3:GetObjectVersion", self._name(key)):
-            body = self._body(key)
-            if body is None:
+            answer = self._answer(key)
+            if answer is None:
                 raise Damaged(f"{self._name(key)} did not exist at {instant(self._as_of)}, or that version has expired")
-            yield from body.iter_chunks(MIB)
+            yield from answer["Body"].iter_chunks(MIB)
 
-    def _body(self, key: str) -> Any:
+    def _answer(self, key: str) -> Any:
         if key not in self._then:
             self.list(key)
         version = self._then.get(key)
         if version is None or not version.exists:
             return None
         try:
-            return self._s3.get_object(Bucket=self.bucket, Key=key, VersionId=version.id)["Body"]
+            return self._s3.get_object(Bucket=self.bucket, Key=key, VersionId=version.id)
         except ClientError as error:
             if code_of(error) == "NoSuchVersion":  # it has expired since the listing
                 return None

@@ -15,6 +15,7 @@ from zkboot.world import Listed, Stored
 
 # Seconds before each further attempt of a write, if another write happened at the same time (409): S3 asks to send it again.
 CONFLICT_PAUSES = (0.05, 0.1, 0.2, 0.4)
+LARGEST = 32 << 20  # bytes of an object
 
 
 class S3Store:
@@ -32,7 +33,8 @@ class S3Store:
             answer = get_object(self._s3, self._bucket, key)
             if answer is None:
                 return None
-            found = Stored(answer["Body"].read(), answer["ETag"], answer["LastModified"].timestamp(), date_of(answer))
+            body = answer["Body"].read() if answer["ContentLength"] <= LARGEST else b""  # each reader takes that for damage
+            found = Stored(body, answer["ETag"], answer["LastModified"].timestamp(), date_of(answer))
             if listed is not None:
                 self._read[key] = found
             return found

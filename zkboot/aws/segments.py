@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from zkboot.aws.backups import Bucket
+from zkboot.aws.backups import LIMITS, Bucket
 from zkboot.settings.keys import Settings
 from zkboot.steps import step
 
@@ -12,7 +12,10 @@ class Segments(Bucket):
 
     def __init__(self, settings: Settings) -> None:
         # The second attempt is for a connection that S3 has closed since the last turn.
-        super().__init__(settings, retries={"mode": "standard", "total_max_attempts": 2})
+        retries = {"mode": "standard", "total_max_attempts": 2}
+        super().__init__(settings, retries=retries)
+        # A listing may have to cross a great many delete markers, and nothing is sent before it has ended.
+        self._patient = Bucket(settings, retries=retries, read_timeout=LIMITS["read_timeout"])
 
     def put(self, key: str, body: bytes) -> None:
         with step("put segment"):
@@ -20,4 +23,4 @@ class Segments(Bucket):
 
     def list(self, prefix: str, after: str) -> Iterator[tuple[str, float]]:
         """The keys that begin with `prefix` and follow `after`, in order, each with the time when it was written."""
-        return (entry for page in self._pages(prefix, after) for entry in page.objects.items())
+        return (entry for page in self._patient._pages(prefix, after) for entry in page.objects.items())

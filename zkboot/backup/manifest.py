@@ -9,8 +9,8 @@ there is no backup. Both are never written again. Later facts are stored in thei
 - `<name>.differs.json`: a server was started from the backup, and had other data.
 - `<name>.current.json`: nothing was written since the backup.
 
-The time of a mark is the object's time in the store. A backup's name is the UTC time at which the backup began, by the store's
-clock. So sorted names are in the order of time.
+The time of a mark is the object's time in the store, or its field `at` if the object was copied (`store.made_at`). A backup's
+name is the UTC time at which the backup began, by the store's clock. So sorted names are in the order of time.
 """
 
 import calendar
@@ -76,6 +76,7 @@ class Manifest(NamedTuple):
     zkboot: str  # zkboot's version
     zookeeper: str  # ZooKeeper's version, "" if it is unknown
     by_volume: bool = False  # it was due only because the stream had grown long; such backups are thinned out
+    region: str = ""  # of the node that made the backup; "" if it is unknown
 
     @property
     def bytes(self) -> int:
@@ -139,9 +140,10 @@ def of_json(body: bytes, key: str) -> Manifest:
 
 def _manifest(document: Field) -> Manifest:
     """Unknown fields are ignored: a later version may have written them."""
-    fields = {"by_volume": Field("", False)} | document.fields(*(name for name in Manifest._fields if name != "by_volume"))
+    optional = {name: Field("", default) for name, default in Manifest._field_defaults.items()}
+    fields = optional | document.fields(*(name for name in Manifest._fields if name not in optional))
     readers: dict[tuple[str, ...], Callable[[Field], Any]] = {
-        ("cluster", "cluster_id", "instance_id", "mode", "zkboot", "zookeeper"): Field.text_or_empty,
+        ("cluster", "cluster_id", "instance_id", "mode", "zkboot", "zookeeper", "region"): Field.text_or_empty,
         ("generation", "server_id", "epoch", "largest", "size"): Field.whole,
         ("had_quorum", "extended_types", "by_volume"): Field.truth,
         ("first", "last"): Field.zxid,

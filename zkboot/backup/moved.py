@@ -1,14 +1,15 @@
-"""The mark that a cluster's data went on in another cluster of the same name, as after a lost region (schema 1).
+"""The mark that a cluster is not the one in which its data goes on: `<prefix><cluster id>.moved.json` (schema 1).
 
-The new cluster writes `<prefix><old cluster id>.moved.json` into its own buckets. So the old ensemble finds it only if they share
-the bucket of copies: a copy for staging leaves no mark that production reads. A node keeps what it has read in a small file, for
-the metrics of each minute, and for the time when that bucket is away. So this module imports nothing slow.
+`restore.succession` says who gets one. A node keeps what it has read in a small file, for the metrics of each minute, and for the
+time when a bucket is away. So this module imports nothing slow.
 """
 
 import json
-from typing import TYPE_CHECKING
+from enum import StrEnum
+from typing import TYPE_CHECKING, NamedTuple
 
 from zkboot import files
+from zkboot.errors import Damaged
 from zkboot.text import readable
 
 if TYPE_CHECKING:
@@ -18,43 +19,49 @@ SCHEMA = 1
 MOVED = ".moved.json"
 
 
-def key_of(prefix: str, cluster_id: str) -> str:
-    return f"{prefix}{cluster_id}{MOVED}"
+class Why(StrEnum):
+    MOVE = "move"  # also in a mark of zkboot 0.9.0, which does not say
+    MOVE_BACK = "move back"
+    REHEARSAL = "rehearsal"
 
 
-def write(repository: "Repository", old: str, zxid: int, new: str) -> None:
-    """Say that cluster `new` has the data of cluster `old`, up to `zxid`. It may have lost its own to `old` before."""
-    store, prefix = repository.store, repository.prefix
-    store.put(key_of(prefix, old), json.dumps({"schema": SCHEMA, "zxid": hex(zxid), "to": new}).encode())
-    if store.get(key_of(prefix, new)) is not None:
-        store.delete(key_of(prefix, new))
+class Mark(NamedTuple):
+    to: str  # the id of the cluster in which the data goes on; "" if the mark cannot be read
+    zxid: int  # the last transaction that both have
+    why: Why = Why.MOVE
+
+    def __str__(self) -> str:
+        if self.why is Why.REHEARSAL:
+            return f"a rehearsal with the data of cluster {self.to}"
+        return f"its data was restored {f'in cluster {self.to}' if self.to else 'elsewhere'}"
 
 
-def read(repository: "Repository", cluster_id: str) -> str:
-    """What the mark says, and what to type; "" if there is none. Raises UnknownFact."""
-    bucket, prefix, _ = repository.place
-    body = repository.store.get(key_of(prefix, cluster_id))
-    if body is None:
-        return ""
+def write(repository: "Repository", cluster_id: str, mark: Mark) -> None:
+    """Mark a cluster. After a move, the cluster that has the data loses its own mark. Raises UnknownFact."""
+    document = {"schema": SCHEMA, "zxid": hex(mark.zxid), "to": mark.to, "why": mark.why}
+    repository.store.put(repository.key(cluster_id, MOVED), json.dumps(document).encode())
+    if mark.why is not Why.REHEARSAL and read(repository, mark.to) is not None:
+        repository.store.delete(repository.key(mark.to, MOVED))
+
+
+def read(repository: "Repository", cluster_id: str) -> Mark | None:
+    """Raises UnknownFact."""
     try:
-        mark = json.loads(body)
-        where, since = f"in cluster {readable(mark['to'])[:40]}", f" --since {int(mark['zxid'], 16) + 1:#x}"
-    except (ValueError, LookupError, TypeError):
-        where, since = "elsewhere", ""
-    return (
-        f"this cluster's data was restored {where}, and goes on there: keep clients away from here. "
-        f"`zkboot history / --below{since} --from s3://{bucket}/{prefix} --of {cluster_id}` lists what was written only here. "
-        f"If that restore was a rehearsal, type `aws s3 rm s3://{bucket}/{key_of(prefix, cluster_id)}`"
-    )
+        if (body := repository.store.get(repository.key(cluster_id, MOVED))) is None:
+            return None
+        fields = json.loads(body)
+        return Mark(readable(fields["to"])[:40], int(fields["zxid"], 16), Why(fields.get("why", Why.MOVE)))
+    except (Damaged, ValueError, LookupError, TypeError, RecursionError):
+        return Mark("", 0)
 
 
-def remember(state_dir: str, said: str) -> None:
+def remember(state_dir: str, warning: str) -> None:
     """Raises OSError."""
-    if said != remembered(state_dir):
+    if warning != remembered(state_dir):
         files.make_folder(state_dir)
-        files.write(f"{state_dir}/moved", said)
+        files.write(f"{state_dir}/moved", warning)
 
 
 def remembered(state_dir: str) -> str:
-    """What `read` said when this node last could read the bucket. Raises OSError."""
+    """The warning of the last time when this node could read the buckets. Raises OSError."""
     return files.read_text(f"{state_dir}/moved") or ""

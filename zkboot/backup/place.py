@@ -39,3 +39,9 @@ def stream_prefix(backups: str) -> str:
     Every look for backups lists all that is under their prefix, so the stream has its own.
     """
     return f"streams/{backups.removeprefix('backups/')}"
+
+
+def stream_prefixes(backups: str) -> list[str]:
+    """The same, and where the stream is if the whole bucket was copied into a folder: beside `backups/`."""
+    folder, within, cluster = backups.rpartition("/backups/")
+    return [stream_prefix(backups), *([f"{folder}/streams/{cluster}"] if within else [])]

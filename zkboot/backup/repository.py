@@ -1,18 +1,25 @@
 """The backups and the stream in one place: the only way into a bucket of backups."""
 
 import json
+import time
 from collections.abc import Callable, Container, Iterator
+from contextlib import suppress
+from functools import cached_property
 
+from zkboot import parallel
 from zkboot.backup import catalogue
 from zkboot.backup.catalogue import Catalogue, Entry
-from zkboot.backup.manifest import ARCHIVE, DAMAGED, SCHEMA, Manifest
-from zkboot.backup.place import Place, stream_prefix
-from zkboot.backup.store import ReadOnly, Store
-from zkboot.errors import Damaged, ZkbootError
+from zkboot.backup.manifest import ARCHIVE, CURRENT, DAMAGED, DIFFERS, DRILLED, MANIFEST, NAME_LENGTH, SCHEMA, VERIFIED, Manifest
+from zkboot.backup.place import Place, stream_prefix, stream_prefixes
+from zkboot.backup.store import Listing, ReadOnly, Store, made_at
+from zkboot.errors import Damaged, Denied, UnknownFact, ZkbootError
 from zkboot.settings.keys import Settings
 from zkboot.steps import step
+from zkboot.text import readable
 
 IMPORT = "import"  # the mode of a backup that was made from another ensemble's files
+READERS = 8  # small objects that are read at the same time
+OPPOSITE = {VERIFIED: DAMAGED, DAMAGED: VERIFIED, DRILLED: DIFFERS, DIFFERS: DRILLED}
 
 Usable = tuple[Entry, Manifest]
 
@@ -40,15 +47,52 @@ class Repository:
         return isinstance(self.store, ReadOnly)
 
     @property
+    def stream_places(self) -> list[str]:
+        """The prefixes under which the stream is looked for. The cluster writes to only one."""
+        return stream_prefixes(self.prefix) if self.read_only else [stream_prefix(self.prefix)]
+
+    @cached_property
     def streams(self) -> str:
         """What the keys of the stream begin with."""
-        return stream_prefix(self.prefix)
+        usual, *others = self.stream_places
+        for other in others:
+            with suppress(Denied):
+                if self.store.list(other).objects:
+                    return other
+        return usual
 
     def key(self, name: str, ending: str) -> str:
         return f"{self.prefix}{name}{ending}"
 
+    def listing(self) -> Listing:
+        """The objects under the prefix. A mark whose time decides something has the time at which it was made."""
+        objects, date = self.store.list(self.prefix)
+        stem = len(self.prefix) + NAME_LENGTH
+        contradicted = {key for key in objects if key[stem:] in OPPOSITE and key[:stem] + OPPOSITE[key[stem:]] in objects}
+        marks = [key for key in objects if key[stem:] == CURRENT or key in contradicted]
+        stated = zip(marks, parallel.read(self._time_in_mark, marks, READERS), strict=True)
+        return Listing({**objects, **{key: made_at(objects[key], at) for key, at in stated}}, date)
+
+    def _time_in_mark(self, key: str) -> float:
+        try:
+            return float(json.loads(self.store.get(key) or b"")["at"])
+        except (Damaged, ValueError, LookupError, TypeError, RecursionError):
+            return 0.0
+
     def catalogue(self) -> Catalogue:
-        return catalogue.read(self.store, self.prefix)
+        return catalogue.of_listing(self.listing(), self.prefix)
+
+    def no_backup(self) -> ZkbootError:
+        """The error if there is no backup at all. A typed prefix may be too short or too long, so it names those nearby."""
+        problem = f"there is no backup under {self.place.url}"
+        if not self.read_only:
+            return ZkbootError(problem, "zkboot backup makes one, and zkboot backups --as-of TIME lists deleted ones")
+        folder = self.prefix.rstrip("/").rpartition("/")[0]
+        with suppress(UnknownFact):
+            keys = [key for key in self.store.list(f"{folder}/" if folder else self.prefix).objects if key.endswith(MANIFEST)]
+            if nearby := sorted({readable(key.removesuffix(MANIFEST)[:-NAME_LENGTH]) for key in keys} - {self.prefix})[:5]:
+                return ZkbootError(problem, "there are some under " + ", ".join(f"s3://{self.place.bucket}/{p}" for p in nearby))
+        return ZkbootError(problem, "check the prefix; with --as-of TIME, deleted backups are read too")
 
     def archive(self, name: str) -> Iterator[bytes]:
         """Raises Damaged if it does not exist."""
@@ -70,7 +114,7 @@ class Repository:
         """Raises UsageError if there is no backup `name`, ZkbootError if there is no backup at all, Damaged."""
         listed = self.catalogue()
         if listed.latest is None:
-            raise ZkbootError(f"there is no backup under {self.place.url}", "zkboot backup makes one")
+            raise self.no_backup()
         return self.manifest_or_mark((listed.named(name) if name else listed.latest).name, by)
 
     def usable(
@@ -96,18 +140,18 @@ class Repository:
             if cluster_id in (None, manifest.cluster_id) or entry.name in adopted:
                 yield entry, manifest
 
-    def writers(self) -> dict[str, Manifest]:
-        """The newest backup of each ensemble that has written here, by cluster id, newest first. An import is no ensemble's."""
-        newest: dict[str, Manifest] = {}
+    def writers(self) -> dict[str, list[Manifest]]:
+        """The backups of each ensemble that has written here, by cluster id, newest first. An import is no ensemble's."""
+        backups: dict[str, list[Manifest]] = {}
         for _, manifest in self.usable(self.catalogue()):
             if manifest.mode != IMPORT:
-                newest.setdefault(manifest.cluster_id, manifest)
-        return newest
+                backups.setdefault(manifest.cluster_id, []).append(manifest)
+        return backups
 
     def mark(self, name: str, kind: str, **facts: object) -> None:
         """Write a mark: an object beside the manifest. A place that is only read gets none."""
         if not self.read_only:
-            document = {"schema": SCHEMA, "name": name, **facts}
+            document = {"schema": SCHEMA, "name": name, "at": int(time.time()), **facts}
             self.store.put(self.key(name, kind), (json.dumps(document, indent=1, sort_keys=True) + "\n").encode())
 
     def mark_damaged(self, name: str, by: str, damage: Damaged) -> None:

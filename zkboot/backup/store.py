@@ -5,6 +5,8 @@ from typing import NamedTuple, NoReturn, Protocol
 
 from zkboot.errors import ZkbootError
 
+LATE = 10.0  # seconds that an object may need to reach the store
+
 
 class Listing(NamedTuple):
     """All objects under a prefix: the key of each, and the time when it was written.
@@ -14,6 +16,14 @@ class Listing(NamedTuple):
 
     objects: Mapping[str, float]
     date: float
+
+
+def made_at(written: float, stated: float) -> float:
+    """When an object was made. `written` is its time in the store, and `stated` the time in its content, or 0.
+
+    Whoever syncs a bucket or brings it back gives each object a new time. Only then does the clock of the node count.
+    """
+    return stated if 0 < stated < written - LATE else written
 
 
 class Upload(Protocol):
@@ -35,7 +45,7 @@ class Reader(Protocol):
         """All objects under a prefix whose keys come after a key, even if the store's answer has several pages."""
 
     def get(self, key: str) -> bytes | None:
-        """Read a small object; None if it does not exist."""
+        """Read a small object; None if it does not exist. Raises Damaged if it is far too large."""
 
     def read(self, key: str) -> Iterator[bytes]:
         """Read a large object, in pieces. Raises Damaged if it does not exist."""

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from zkboot.cli.command import FROM_ANYWHERE, Document, Group, OnMember, command, one_of, option
 from zkboot.cli.first_backup import with_first_backup
 from zkboot.cli.hints import place_of
-from zkboot.cli.places import meant, opened
+from zkboot.cli.places import meant, of_several, opened
 from zkboot.cli.repair import NEW_GENERATION, new_generation
 from zkboot.cli.shared import (
     advice_on_damage,
@@ -27,6 +27,7 @@ from zkboot.errors import DONE, FAILED, UsageError, ZkbootError
 from zkboot.settings.keys import Settings
 
 if TYPE_CHECKING:
+    from zkboot.backup.manifest import Manifest
     from zkboot.backup.repository import Repository
 
 BESIDE_A_SERVER = 10  # nice: a tenth of a busy processor, as an operator waits for it; the timer's unit gets less
@@ -70,7 +71,7 @@ def backup(options: Namespace) -> int:
     return DONE
 
 
-@command(Group.BACKUPS, "zkboot backups --json", *PLACE, *FROM_ANYWHERE)
+@command(Group.BACKUPS, "zkboot backups --json", *PLACE, OF, *FROM_ANYWHERE)
 def backups(options: Namespace) -> int:
     """List the backups.
 
@@ -81,10 +82,16 @@ def backups(options: Namespace) -> int:
     from zkboot.restore import reach
     from zkboot.upkeep import table
 
-    _, repository = opened(options)
+    settings, repository = opened(options)
     listed = table.read(repository)
-    listed = listed._replace(stream=learn(lambda: reach.of_backups(repository, listed.complete)))
-    print_as(options, listed, lambda told: place_of(options).text(table.as_text(told)), table.as_json)
+    cluster_id = of_several(options, settings, repository, listed.writers)
+    listed = listed.only(options.of) if options.of else listed._replace(meant=cluster_id)
+    if listed.meant or len(listed.writers) < 2:
+        listed = listed._replace(stream=learn(lambda: reach.of_backups(repository, listed.complete)))
+    if not listed.rows and repository.read_only and not options.of and not options.json:
+        print(repository.no_backup())
+    else:
+        print_as(options, listed, lambda told: place_of(options).text(table.as_text(told)), table.as_json)
     return FAILED if listed.unreadable else DONE
 
 
@@ -95,7 +102,8 @@ def backups(options: Namespace) -> int:
     option("--drill", "also start a separate server from the backup, and compare its tree with the ensemble's"),
     SCHEDULED,
     *PLACE,
-    on_member=OnMember(Document.OPERATE, "--latest --drill --copies --from --as-of"),
+    OF,
+    on_member=OnMember(Document.OPERATE, "--latest --drill --copies --from --as-of --of"),
 )
 def verify(options: Namespace) -> int:
     """Read a whole backup and check that it can be restored.
@@ -121,10 +129,23 @@ def verify(options: Namespace) -> int:
         if options.scheduled:
             tasks.drill_scheduled(world(settings), repository, settings, speaker(options))
         elif options.drill:
-            drill.drill(repository, settings, repository.named_or_latest(options.name, by), by, speaker(options))
+            drill.drill(repository, settings, _to_verify(options, settings, repository), by, speaker(options))
         else:
-            verify.read_back(repository, repository.named_or_latest(options.name, by), by, speaker(options))
+            verify.read_back(repository, _to_verify(options, settings, repository), by, speaker(options))
     return DONE
+
+
+def _to_verify(options: Namespace, settings: Settings, repository: "Repository") -> "Manifest":
+    """The named backup, or else the latest one. If several clusters have backups, it is the latest of the one that is meant."""
+    from zkboot.restore.whole import not_one
+
+    writers = {} if options.name else repository.writers()
+    if options.name or (len(writers) < 2 and options.of is None):
+        return repository.named_or_latest(options.name, os.uname().nodename)
+    cluster_id = of_several(options, settings, repository, writers)
+    if cluster_id in writers:
+        return writers[cluster_id][0]
+    raise not_one(repository, {}, f" of cluster {options.of}") if options.of else not_one(repository, writers, "")
 
 
 @command(
@@ -251,6 +272,7 @@ def _past(options: Namespace) -> tuple[Settings, "Repository", str]:
     FROM,
     AS_OF,
     OF,
+    option("--planned-move", "that cluster was scaled to zero and has not been started since: keep its sessions"),
     option("--path PATH", "bring only this znode back, and everything below it, while the ensemble serves"),
     option("--delete-newer", "with --path: delete the znodes that came later"),
     option("--reuse-numbers", "with --path: do not let parents count on; quicker, but sequence numbers are given out again"),
@@ -260,7 +282,7 @@ def _past(options: Namespace) -> tuple[Settings, "Repository", str]:
     on_member=OnMember(
         Document.RESCUE,
         "--latest --before --adopt-cluster-id --from --as-of --of --path --delete-newer --reuse-numbers --dry-run --confirm"
-        " --replace-live --abort",
+        " --planned-move --replace-live --abort",
         when=lambda options: options.to is None,
     ),
 )
@@ -300,7 +322,7 @@ def restore(options: Namespace) -> int:
     before, adopt = point_of(options.before), options.adopt_cluster_id or options.place is not None
     with nothing_done(), advice_on_damage("nothing was done; zkboot backups lists the other backups"):
         _, repository = opened(options)
-        asked = whole.Asked(options.name, before, adopt, end, meant(options, repository))
+        asked = whole.Asked(options.name, before, adopt, end, meant(options, repository), options.planned_move)
         chosen = whole.choose(world(settings), repository, settings, asked, speaker(options))
         effect = question.of_restore(options, world(settings), buckets_of(settings).first, settings, chosen)
     if options.dry_run:
@@ -313,7 +335,7 @@ def restore(options: Namespace) -> int:
 def _restore_to(options: Namespace) -> int:
     from zkboot.restore import export, moment
 
-    others = ("path", "delete_newer", "reuse_numbers", "dry_run", "abort", "replace_live", "instance")
+    others = ("path", "delete_newer", "reuse_numbers", "dry_run", "abort", "replace_live", "planned_move", "instance")
     if not options.to or any(getattr(options, name) for name in others):
         raise UsageError("--to needs a folder, and works only with a backup's name, --latest or --before")
     point = moment.point_of(options.before)
@@ -327,8 +349,8 @@ def _restore_path(options: Namespace, settings: Settings) -> int:
 
     if options.before is None or options.abort or options.replace_live or options.adopt_cluster_id:
         raise UsageError("--path needs --before, and does not work with --abort, --replace-live or --adopt-cluster-id")
-    if options.place is not None or options.as_of is not None or options.of is not None:
-        raise UsageError("--path uses the cluster's own backups:", "remove --from, --as-of and --of")
+    if options.place is not None or options.as_of is not None or options.of is not None or options.planned_move:
+        raise UsageError("--path uses the cluster's own backups:", "remove --from, --as-of, --of and --planned-move")
     path, here = restore_path.checked(options.path), world(settings)
     with nothing_done():
         living = restore_path.Living.of(here, settings)

@@ -47,6 +47,9 @@ def history(told: History, below: bool, place: Place = AS_SAID) -> str:
     if any(event.session is None for event in told.events):
         lines.append(f"From before backup {backup}, only the first and the last change of each znode are known.")
     lines.append(until)
+    if last.session is not None:
+        audit = "With the audit log on (docs/security.md#who-changed-a-znode)"
+        lines.append(f"{audit}, `session={_session(last.session)}` in `zkboot logs --all` has the user and address.")
     if last.what != "created":
         zxid, change = last.zxid, "the last change"
         if told.cleared:

@@ -2,10 +2,11 @@
 
 import os
 from argparse import Namespace
+from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from zkboot.backup.place import Place, parse_place
-from zkboot.cli.shared import buckets_of, expect_node, settings_of
+from zkboot.cli.shared import buckets_of, expect_node, settings_of, world
 from zkboot.errors import SettingsError, UsageError
 from zkboot.settings import forms
 from zkboot.settings.keys import Settings
@@ -20,7 +21,11 @@ def opened(options: Namespace) -> tuple[Settings, "Repository"]:
 
     as_of = _second_of(options.as_of)
     if options.place is not None:
-        place = parse_place(options.place + "/" * options.place[-1:].isalnum())._replace(as_of=as_of)
+        place = parse_place(options.place + "/" * options.place[-1:].isalnum())
+        if as_of is not None:
+            if place.as_of not in (None, as_of):
+                raise UsageError(f"--from names the time @{place.as_of}, and --as-of another one:", "remove one of them")
+            place = place._replace(as_of=as_of)
         settings = _settings_for(options, place)
         return settings, places.read_only(settings, place)
     settings = settings_of(options)
@@ -43,13 +48,22 @@ def meant(options: Namespace, repository: "Repository") -> str | None:
     return only_writer(repository)
 
 
+def of_several(options: Namespace, settings: Settings, repository: "Repository", writers: Collection[str]) -> str | None:
+    """For `backups` and `verify`: the cluster that is meant, if several have backups there and it is known; else None."""
+    from zkboot.restore.whole import own_id
+
+    if options.of is not None:
+        return meant(options, repository)
+    return own_id(world(settings), settings) if len(writers) > 1 and options.place is None else None
+
+
 def _second_of(text: str | None) -> int | None:
-    from zkboot.restore.moment import point_of
+    from zkboot.restore.when import read_time
 
     if text is None:
         return None
-    instant = point_of(text).instant
-    if instant is None or instant < 0:
+    instant = read_time(text)
+    if instant < 0:
         raise UsageError(f"--as-of {text!r}: write a time, such as 2026-11-22T10:47:00Z or '2h ago'")
     return int(instant)
 

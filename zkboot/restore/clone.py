@@ -12,27 +12,29 @@ from zkboot.zookeeper.blocks import Block
 from zkboot.zookeeper.transactions import SET_ACL, Acl, effect_of
 from zkboot.zookeeper.znodes import in_snapshot
 
-READ = 1  # in the permissions of an ACL
+USE = 15  # in the permissions of an ACL: read, write, create and delete
 
 
 def warning(repository: Repository, settings: Settings, state: moment.Moment) -> str:
     """Raises Damaged, UnknownFact."""
     theirs = state.manifest.cluster
     text = f"The znodes may hold secrets and addresses of {theirs}: applications of {settings.cluster} may then connect there"
-    if closed := closed_znodes(repository, state.manifest, state.stream.blocks(state.parts)):
+    if closed := closed_znodes(repository, settings.cluster, state.manifest, state.stream.blocks(state.parts)):
         which = f"{len(closed):,} znodes, such as" if len(closed) > 1 else "the znode"
-        text += f". Clients of {settings.cluster} cannot read {which} {min(closed)!r}"
-        text += f": the ACLs allow only certificates of {theirs}"
+        text += f". Clients of {settings.cluster} cannot read or change {which} {min(closed)!r}"
+        text += f": the ACLs name certificates of {theirs}. Change them as the super user, see docs/security.md"
     return text
 
 
-def closed_znodes(repository: Repository, manifest: Manifest, stream: Iterable[Block]) -> set[str]:
-    """The znodes that only clients with a certificate of the backup's cluster may read, after these further transactions."""
+def closed_znodes(repository: Repository, cluster: str, manifest: Manifest, stream: Iterable[Block]) -> set[str]:
+    """The znodes on which some right belongs only to certificates that `cluster` has not issued, after these transactions."""
     closed: set[str] = set()
 
     def note(path: str, acls: Iterable[Acl]) -> None:
-        readers = [acl for acl in acls if acl.perms & READ]
-        if readers and all(acl.scheme == "x509" and f"O={manifest.cluster}" in acl.id.split(",") for acl in readers):
+        rights = {True: 0, False: 0}  # by whether they are those of such a certificate
+        for acl in acls:
+            rights[acl.scheme == "x509" and f"O={cluster}" not in acl.id.split(",")] |= acl.perms & USE
+        if rights[True] & ~rights[False]:
             closed.add(path)
         else:
             closed.discard(path)

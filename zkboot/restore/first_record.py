@@ -36,20 +36,21 @@ def begin(world: World, settings: Settings, source: str, whole: bool = False) ->
         raise Refused(f"nothing was done: cluster {settings.cluster} has no record, and {refusal}")
     identities = [i for r in reports.values() for i in (r.identity, *(a.identity for a in r.archives)) if i is not None]
     backup, known = world.backups.backup(source), cluster_id(world, settings, identities)
-    # No generation is given out twice. Another place may lack the later ones, or is read as it was before them.
-    latest = world.backups.newest(known) if known else None
+    # No generation is given out twice. An earlier restore under this id may have left its own only in the copy. Another place may
+    # lack the later ones, or is read as it was before them.
+    generation, epoch = world.backups.highest(known) if known else (0, 0)
     unseen = backup.identity.generation + LEAP if known and source_of(source).place else 0
     former = Record(
         revision=max((r.revision for r in reports.values()), default=0),
         nonce="",
         cluster_id=known or uuid.uuid4().hex,
         scope=seen.me.scope,
-        generation=max([unseen, latest.identity.generation if latest else 0, *(i.generation for i in identities)]),
+        generation=max([unseen, generation, *(i.generation for i in identities)]),
         state=State.RESTORING,
         seed="",
         started=False,
         created=(),
-        zk_epoch=latest.epoch if latest else 0,
+        zk_epoch=epoch,
         members={},
     )
     act = commands.context_for_command(world, settings, Seen(seen._replace(record=former), ""))

@@ -18,7 +18,7 @@ from zkboot.errors import Damaged, UsageError, ZkbootError
 from zkboot.restore import when
 from zkboot.stream import replay
 from zkboot.stream.replay import Span, Stream
-from zkboot.stream.segments import Segment
+from zkboot.stream.segments import MERGED, Segment
 from zkboot.text import instant_in_ms
 from zkboot.zookeeper import blocks, formats
 from zkboot.zookeeper.transactions import effect_of, header_of
@@ -131,7 +131,7 @@ def find(repository: Repository, point: Point, cluster_id: str, differed: bool =
         stream = replay.stream_of(repository, cluster_id)
         state = _find(backups(stream.adopted), stream, point, listed.date)
     if state is None:
-        raise _too_early(listed, point, cluster_id)
+        raise _too_early(repository, listed, point, cluster_id)
     return state._replace(gap=_why_earlier(repository, stream, state, point, listed.date))
 
 
@@ -139,6 +139,9 @@ def _why_earlier(repository: Repository, stream: Stream, state: Moment, point: P
     """Why a state is earlier than the moment that was asked for; "" if it is not."""
     if stream.whose.refused and repository.streamed:
         return f"the stream after the backup cannot be read ({stream.whose.refused})"
+    if repository.streamed and not stream.segments and point.zxid != state.last + 1:
+        places = " or ".join(f"s3://{repository.place.bucket}/{prefix}{state.cluster_id}/" for prefix in repository.stream_places)
+        return " and ".join(filter(None, (not_yet(point.zxid, state.last), f"there is no stream under {places}")))
     end = stream.segments[-1].last if stream.segments else 0
     if state.gap and all(now - segment.written < SETTLED for segment in stream.segments if segment.after > state.last):
         return f"{state.gap}; another member may still send them, which takes some seconds"
@@ -196,9 +199,10 @@ def _ends_later(entry: Entry, manifest: Manifest, stream: Stream, point: Point, 
     return (stream.instant(manifest.last) or entry.began + manifest.seconds + DOUBT) >= point.instant
 
 
-def _too_early(listed: Catalogue, point: Point, cluster_id: str) -> TooEarly:
+def _too_early(repository: Repository, listed: Catalogue, point: Point, cluster_id: str) -> TooEarly:
     if not listed.entries:
-        return TooEarly("there is no backup", "zkboot backup makes one")
+        error = repository.no_backup()
+        return TooEarly(error.problem, error.next_step)
     differed = ", ".join(entry.name for entry in listed.entries if entry.differs is not None)
     but = f" (not used, because of a failed drill: {differed})" if differed else ""
     if point == END:
@@ -247,9 +251,11 @@ def _reaching(backups: Iterable[Usable], stream: Stream, last: int, now: float) 
     for entry, manifest in backups:
         if (history := stream.leading(manifest, last)) is not None:
             parts = tuple(history.way(manifest.last, last) or ())
-            written = max([entry.as_of, *(one.written for one in history.segments if one.after <= last <= one.last)])
+            senders = (one for one in history.segments if one.after <= last <= one.last and one.server_id != MERGED)
+            instant = history.instant(last)
+            written = max(entry.as_of, history.last_sent(senders) or instant or 0.0)
             generation = history.generation_of(last) if parts else manifest.generation
-            return Moment(entry, manifest, generation, last, history.instant(last), now - written, "", history, parts)
+            return Moment(entry, manifest, generation, last, instant, now - written, "", history, parts)
     return None
 
 

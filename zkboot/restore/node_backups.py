@@ -6,20 +6,22 @@ from contextlib import suppress
 
 from zkboot.aws import places
 from zkboot.backup import catalogue, moved, progress
+from zkboot.backup.moved import Mark, Why
 from zkboot.backup.repository import IMPORT, Repository
 from zkboot.backup.source import Source, source_of
 from zkboot.backup.verify import Tell
-from zkboot.errors import Damaged, UnknownFact
-from zkboot.model import Backup, Identity, Origin, Report
-from zkboot.restore import moment, traces, unpack
+from zkboot.errors import Damaged, Denied, ZkbootError
+from zkboot.model import Backup, Identity, Origin, Record, Report
+from zkboot.restore import moment, succession, traces, unpack
 from zkboot.restore.moment import Moment, TooEarly
 from zkboot.restore.unpack import of_manifest, streamed
 from zkboot.settings.loading import Settings
-from zkboot.stream import ship
+from zkboot.stream import replay, ship
 from zkboot.stream.beginnings import Beginning
 from zkboot.stream.buckets import Buckets
 from zkboot.stream.replay import DamagedStream
 from zkboot.stream.tail import Tail
+from zkboot.text import span
 
 
 class NodeBackups:
@@ -42,14 +44,36 @@ class NodeBackups:
         end = moment.reaching(self._first, cluster_id, zxid)
         return of_moment(end) if end is not None and end.cluster_id == cluster_id else None
 
-    def moved(self, cluster_id: str) -> str:
-        if self._buckets.copy is None:
+    def better_copy(self, cluster_id: str, zxid: int) -> str:
+        if (copy := self._buckets.copy) is None:
             return ""
+        command = f"`zkboot restore --from {copy.place} --of {cluster_id}`"
+        try:
+            newest = newest_in(copy, cluster_id)
+        except ZkbootError as error:
+            return f"{command} may bring newer data, once the copy can be read ({error.problem})"
+        if newest is None or newest.zxid <= zxid:
+            return ""
+        age = "" if newest.age is None else f", {span(newest.age)} old"
+        return f"{command} goes back to {newest.zxid:#x}{age}: the copy has the newest data"
+
+    def highest(self, cluster_id: str) -> tuple[int, int]:
+        used = [(0, 0)]
+        for repository in self._buckets.both:
+            backups = repository.usable(repository.catalogue(), cluster_id)
+            used += [(manifest.generation, manifest.epoch) for _, manifest in backups]
+            stream = replay.stream_of(repository, cluster_id, rests=True)
+            used += [(segment.generation, segment.last >> 32) for segment in stream.segments]
+            used += [(generation, 0) for generation in stream.whose.began]
+        generations, epochs = zip(*used, strict=True)
+        return max(generations), max(epochs)
+
+    def moved(self, cluster_id: str) -> str:
         state_dir, warning = self._settings.node.state_dir, ""
         with suppress(OSError):
             warning = moved.remembered(state_dir)
-        with suppress(UnknownFact, OSError):  # the failure of another region must not stop this one from healing
-            warning = moved.read(self._buckets.copy, cluster_id)
+        with suppress(ZkbootError, OSError):  # the failure of another region must not stop this one from healing
+            warning = succession.warning(self._buckets, cluster_id)
             moved.remember(state_dir, warning)
         return warning
 
@@ -69,9 +93,8 @@ class NodeBackups:
         wanted = source_of(source)
         own = wanted.prefix == self._first.prefix  # this node must not write under another cluster's prefix
         try:
-            download = unpack.find(self._repository(wanted), wanted)
             with progress.kept(keep):
-                unpack.to_archive(download, self._settings, name, identity, server_id, tell)
+                unpack.to_archive(unpack.find(self._repository(wanted), wanted), self._settings, name, identity, server_id, tell)
         except DamagedStream as damage:
             if own:
                 damage.mark(self._first)
@@ -80,10 +103,31 @@ class NodeBackups:
             if own:
                 self._first.mark_damaged(wanted.name, os.uname().nodename, damage)
             raise
-        manifest, old = download.manifest, download.backup
-        is_successor = manifest.cluster == self._settings.cluster and old.identity.cluster_id != identity.cluster_id
-        if is_successor and (manifest.mode != IMPORT or wanted.cluster_id):
-            self._buckets.mark_move(old.identity.cluster_id, old.zxid, identity.cluster_id, tell)
+
+    def announce(self, record: Record, now: float, tell: Tell) -> None:
+        wanted, origin, own_id = source_of(record.source), record.origin, record.cluster_id
+        if origin is None or origin.parent or not record.source:
+            return
+        try:
+            manifest = self._repository(wanted).manifest(wanted.name)
+        except (Damaged, Denied) as error:
+            return tell(f"WARNING: the cluster whose data was restored cannot be marked: {error}")
+        source_id = wanted.cluster_id or manifest.cluster_id
+        if (
+            manifest.cluster != self._settings.cluster
+            or source_id == own_id
+            or (manifest.mode == IMPORT and not wanted.cluster_id)
+        ):
+            return
+        there = places.read_only(self._settings, wanted.place._replace(as_of=None)) if wanted.place else self._first
+        own, theirs = succession.mark_of(self._buckets.both, own_id), succession.mark_of([there], source_id)
+        why = succession.judge(own, theirs, own_id, kept=bool(record.created))
+        if why is None:
+            seen_in = {repository.place: repository for repository in (there, *self._buckets.both)}
+            running = succession.writes_on([*seen_in.values()], manifest, source_id, origin.at, now, self._settings)
+            why = Why.REHEARSAL if running else Why.MOVE
+        marked, to = (own_id, source_id) if why is Why.REHEARSAL else (source_id, own_id)
+        self._buckets.mark_moved(marked, Mark(to, origin.zxid, why), tell)
 
     def _repository(self, wanted: Source) -> Repository:
         if wanted.place:

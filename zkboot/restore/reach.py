@@ -9,7 +9,7 @@ from zkboot.backup.repository import Repository
 from zkboot.errors import Damaged
 from zkboot.model import Identity
 from zkboot.restore.moment import SETTLED, missing
-from zkboot.stream import segments
+from zkboot.stream import replay, segments
 from zkboot.stream.segments import Segment
 from zkboot.text import span
 
@@ -57,8 +57,11 @@ def of_backups(repository: Repository, listed: Catalogue) -> Reach | None:
 
 def look(repository: Repository, ensemble: Identity, begin: int) -> Reach:
     """How far the stream of this generation goes on from transaction `begin`. Raises UnknownFact."""
-    found, now = _after(repository, ensemble, begin)
-    return reach(found, begin, now)
+    listed, now = _after(repository, ensemble, begin)
+    stream = reach(listed, begin, now)
+    sent = replay.Stream(repository.store, (one for one in listed if one.last == stream.last))
+    still = sent.still_at(stream.last) if sent.segments else None
+    return stream if still is None else stream._replace(age=max(now - still, 0.0))
 
 
 def _after(repository: Repository, ensemble: Identity, begin: int) -> tuple[list[Segment], float]:

@@ -2,14 +2,21 @@
 
 from zkboot.aws import places
 from zkboot.backup.repository import Repository
+from zkboot.errors import UnknownFact
 from zkboot.settings.keys import Settings
 from zkboot.stream.buckets import Buckets
 
 
 def in_buckets(buckets: Buckets, settings: Settings) -> str:
-    """The first trace in words, with the flags that restore it; "" if there is none. Raises UnknownFact."""
+    """The traces in words, with the flags that restore them; "" if there is none. Raises UnknownFact."""
     first = _in_bucket(buckets.first, settings, [])
-    return first or (_in_bucket(buckets.copy, settings, [f"--from {buckets.copy.place}"]) if buckets.copy else "")
+    try:
+        copy = _in_bucket(buckets.copy, settings, [f"--from {buckets.copy.place}"]) if buckets.copy else ""
+    except UnknownFact:
+        if not first:
+            raise
+        return first
+    return " and ".join(filter(None, (first, copy)))
 
 
 def _in_bucket(repository: Repository, settings: Settings, flags: list[str]) -> str:

@@ -5,10 +5,10 @@ a new bucket, the cluster is created from the backup.
 """
 
 import os
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from zkboot.backup import catalogue
+from zkboot.backup import catalogue, moved
 from zkboot.backup.catalogue import Catalogue, Entry
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import Repository, Usable
@@ -28,8 +28,13 @@ from zkboot.restore.unpack import expect_room
 from zkboot.restore.verify import verify_stream
 from zkboot.settings.loading import Settings
 from zkboot.stream import last_reports, replay
-from zkboot.text import instant_in_ms, mib, span
+from zkboot.text import instant_in_ms, mib, readable, span
 from zkboot.world import World
+
+PLANNED = (
+    "That cluster was scaled to zero then, but its later writes may never have come here, so all sessions end. If you know that "
+    "it has not been started since, add --planned-move"
+)
 
 
 class Asked(NamedTuple):
@@ -40,6 +45,7 @@ class Asked(NamedTuple):
     adopt: bool  # the backup of another cluster is allowed
     end: Point = moment.END  # the end as it was when an operator on another machine confirmed it
     of: str | None = None  # the id of the cluster whose data is meant
+    planned: bool = False  # the operator's word: that cluster was scaled to zero, and has not been started since
 
     @property
     def to_the_end(self) -> bool:
@@ -59,15 +65,17 @@ class Chosen(NamedTuple):
     differed: bool  # in a drill, its tree differed from the ensemble's
     recorded: bool  # the cluster has a record
     warning: str = ""  # about the data of a cluster with another name
-    whole: bool = False  # it creates the cluster here, and last reports prove that it has every acknowledged write
+    advice: str = ""  # on what else the operator may have meant
+    whole: bool = False  # it creates the cluster here, and it is a planned move with every acknowledged write
 
     @property
     def told(self) -> str:
         without = "" if self.had_all else ", made without a quorum: other nodes may have had newer data"
         differed = "; in its drill, the data differed from the ensemble's" if self.differed else ""
-        stream = "" if self.last == self.manifest.last else " and the stream after it"
-        about = f"{span(self.age)} old, {mib(self.manifest.bytes)}, of cluster {self.manifest.cluster_id}"
-        return f"backup {self.manifest.name}{stream} ({about}{without}{differed})"
+        about = f"{mib(self.manifest.bytes)}, of cluster {self.manifest.cluster_id}{without}{differed}"
+        if self.last == self.manifest.last:
+            return f"backup {self.manifest.name} ({span(self.age)} old, {about})"
+        return f"backup {self.manifest.name} ({about}) and the stream after it, as of {span(self.age)} ago"
 
     @property
     def moment(self) -> str:
@@ -77,13 +85,14 @@ class Chosen(NamedTuple):
     @property
     def done(self) -> str:
         gap = f"; nothing later was restored, because {self.gap}" if self.gap else ""  # --confirm skips the question
-        return f"restored at {self.moment} from {self.told}{'; nothing was lost' if self.whole else gap}"
+        warning = f". WARNING: {self.warning}" if self.warning else ""
+        return f"restored at {self.moment} from {self.told}{'; nothing was lost' if self.whole else gap}{warning}"
 
     @property
     def effect(self) -> str:
         gap = f". Nothing later can be restored, because {self.gap}" if self.gap else ""
-        gap += f". {self.warning}" if self.warning else ""
-        gap += ". Nothing is lost: the last reports of its members prove it" if self.whole else ""
+        gap += "".join(f". {sentence}" for sentence in (self.warning, self.advice) if sentence)
+        gap += ". Nothing is lost, if that cluster has not been started since it was scaled to zero" if self.whole else ""
         if self.recorded:
             return f"stops every member and goes back to transaction {self.moment}, {self.told}{gap}"
         return f"finds no record of the cluster and creates it here at transaction {self.moment}, from {self.told}{gap}"
@@ -109,16 +118,27 @@ def only_writer(repository: Repository) -> str:
     return next(iter(writers))
 
 
-def not_one(repository: Repository, newest: Mapping[str, Manifest], when: str) -> Refused:
-    """The refusal if no cluster has backups, or several. `newest` has the newest backup of each."""
-    where = repository.place.url
-    if not newest:
-        return Refused(f"there is no backup under {where}{when}", "zkboot backups lists them, and with --as-of TIME deleted ones")
-    ways = (f"`--of {of}` (its newest backup is {manifest.name})" for of, manifest in newest.items())
+def not_one(repository: Repository, backups: Mapping[str, list[Manifest]], when: str) -> Refused:
+    """The refusal if no cluster has backups, or several. `backups` are those of each cluster, newest first."""
+    if not backups and not when:
+        error = repository.no_backup()
+        return Refused(error.problem, error.next_step)
+    if not backups:
+        return Refused(f"there is no backup under {repository.place.url}{when}", "zkboot backups lists them")
     return Refused(
-        f"{where} has backups of {len(newest)} clusters, and it is not known which of them you mean: nothing was done. "
-        f"Add {' or '.join(ways)}; `zkboot status` on a running cluster shows its id"
+        f"{repository.place.url} has backups of {len(backups)} clusters, and it is not known which of them you mean: "
+        f"nothing was done. Add {' or '.join(to_choose_from(repository, backups))}"
     )
+
+
+def to_choose_from(repository: Repository, backups: Mapping[str, list[Manifest]]) -> Iterator[str]:
+    """The flag for each cluster, and what tells it from the others. Those without a mark come first, and of them the oldest."""
+    marks = {cluster_id: moved.read(repository, cluster_id) for cluster_id in backups}
+    for cluster_id in sorted(backups, key=lambda one: (marks[one] is not None, backups[one][-1].epoch, backups[one][-1].name)):
+        newest, oldest, mark = backups[cluster_id][0], backups[cluster_id][-1], marks[cluster_id]
+        maker = readable(f"{newest.instance_id} in {newest.region}" if newest.region else newest.instance_id)
+        facts = f"its newest backup is {newest.name}, made by {maker}; its oldest is {oldest.name}"
+        yield f"`--of {readable(cluster_id)}` ({f'{mark}; ' if mark else ''}{facts})"
 
 
 def choose(world: World, repository: Repository, settings: Settings, asked: Asked, tell: Tell) -> Chosen:
@@ -129,7 +149,9 @@ def choose(world: World, repository: Repository, settings: Settings, asked: Aske
     listed = repository.catalogue()
     record, _ = records.read(world.store, settings.cluster) or (None, "")
     own = record.cluster_id if record else world.store.secret(settings.aws.witness)
-    backup = pick(repository, listed, asked, own, os.uname().nodename)
+    # What a rehearsal has left behind makes its cluster the own one. So that wins only if nothing speaks for another.
+    preferred = None if asked.adopt or (own and world.backups.moved(own)) else own
+    backup = pick(repository, listed, asked, preferred, os.uname().nodename)
     cluster_id = cluster_of(repository, settings, asked, backup[1], own)
     proved_ends: list[int] = []
     if asked.name:
@@ -137,7 +159,7 @@ def choose(world: World, repository: Repository, settings: Settings, asked: Aske
     else:
         point = point_of(world, asked, record)
         state = moment_of(repository, point, cluster_id)
-        if asked.to_the_end and record and not repository.read_only:
+        if asked.to_the_end and record and cluster_id == own and not repository.read_only:
             state = with_rests(world, repository, settings, state, point)
         elif asked.to_the_end:
             state, proved_ends = handed_over(repository, state, asked)
@@ -145,6 +167,12 @@ def choose(world: World, repository: Repository, settings: Settings, asked: Aske
             tell(f"newer backups are damaged or failed their drill, and are not used: {', '.join(newer)}")
     state = verified(repository, settings, state, tell)
     entry, manifest = state.entry, state.manifest
+    proved = state.last in proved_ends and entry.differs is None
+    if asked.planned and not proved:
+        raise Refused(
+            f"{repository.place} has no proof that cluster {cluster_id} has stopped at 0x{state.last:x}: nothing was done",
+            "scale it to zero and wait until all its instances are terminated, or remove --planned-move",
+        )
     return Chosen(
         source=str(state.source(str(repository.place) if repository.read_only else repository.prefix)),
         manifest=manifest,
@@ -156,7 +184,8 @@ def choose(world: World, repository: Repository, settings: Settings, asked: Aske
         differed=entry.differs is not None,
         recorded=record is not None,
         warning="" if manifest.cluster == settings.cluster else clone.warning(repository, settings, state),
-        whole=state.last in proved_ends and record is None and entry.differs is None,
+        advice=PLANNED if proved and record is None and not asked.planned else "",
+        whole=asked.planned and record is None,
     )
 
 
@@ -251,24 +280,26 @@ def foreign(manifest: Manifest, cluster: str, own: str | None) -> str:
 
 
 def pick(repository: Repository, listed: Catalogue, asked: Asked, own: str | None, by: str) -> Usable:
-    """The named backup, else the newest one of the cluster that is asked for, of `own`, or of the only other one with backups.
+    """The named backup, else the newest one of the cluster that is asked for, of `own`, or of the only one with backups.
 
-    If several other clusters have backups, only the operator knows which is meant. Raises Refused.
+    If several clusters have backups, only the operator knows which is meant. Raises Refused.
     """
     if asked.name is not None:
         entry = listed.named(asked.name)
         return entry, repository.manifest_or_mark(entry.name, by)
     point = asked.before or moment.END
-    others: dict[str, Usable] = {}  # the newest of each cluster id
+    others: dict[str, list[Usable]] = {}  # by cluster id, newest first
     for entry, manifest in repository.usable(listed, asked.of, point.may_follow):
         if point.follows(entry, manifest):
             if manifest.cluster_id in (own, asked.of):
                 return entry, manifest
-            others.setdefault(manifest.cluster_id, (entry, manifest))
+            others.setdefault(manifest.cluster_id, []).append((entry, manifest))
+    if not listed.entries:
+        raise not_one(repository, {}, "")
     if len(others) != 1:
         when = (f" of cluster {asked.of}" if asked.of else "") + ("" if point == moment.END else " from before then")
-        raise not_one(repository, {of: manifest for of, (_, manifest) in others.items()}, when)
-    return next(iter(others.values()))
+        raise not_one(repository, {of: [manifest for _, manifest in its] for of, its in others.items()}, when)
+    return next(iter(others.values()))[0]
 
 
 def passed_over(listed: Catalogue, chosen: Entry, point: Point) -> list[str]:
@@ -300,4 +331,6 @@ def restore(world: World, settings: Settings, say: Say, chosen: Chosen, live: bo
         instead = "the ensemble continues with the newest data of its members"
         say(latest[0]._replace(sentence=f"not restored: {chosen.told} could not be used, and {instead}"))
         return FAILED
+    if warning := world.backups.moved(recorded[0].cluster_id):
+        say(latest[0]._replace(sentence=f"WARNING: {warning}"))
     return DONE

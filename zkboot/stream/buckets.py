@@ -8,7 +8,7 @@
 | a generation's beginning | before its seed starts | before its first segment there |
 | the rest of a log at a shutdown | at once | only with a last report |
 | the last report of a group that was scaled to zero | at once | at once |
-| the mark of a move | at once | at once; a failure is only a warning |
+| the mark of a move or a rehearsal | at once | at once; a failure is only a warning |
 
 Nothing in the first region waits for the copy. So the copy may lack anything, and what it lacks proves nothing.
 """
@@ -19,7 +19,7 @@ from typing import NamedTuple
 from zkboot.backup import moved
 from zkboot.backup.repository import Repository
 from zkboot.backup.store import Store
-from zkboot.errors import UnknownFact
+from zkboot.errors import Denied, UnknownFact
 from zkboot.model import Identity, Report
 from zkboot.settings.keys import Settings
 from zkboot.stream import beginnings, last_reports, ship
@@ -61,10 +61,11 @@ class Buckets(NamedTuple):
         if self.copy:
             ship.send_rest(self.copy, logs(), report.identity, report.server_id, report.data.zxid)
 
-    def mark_move(self, old: str, zxid: int, new: str, tell: Callable[[str], None]) -> None:
-        moved.write(self.first, old, zxid, new)
-        try:
-            if self.copy:
-                moved.write(self.copy, old, zxid, new)
-        except UnknownFact as error:
-            tell(f"WARNING: if the backup's ensemble returns, it cannot learn that its data goes on here: {error}")
+    def mark_moved(self, cluster_id: str, mark: moved.Mark, tell: Callable[[str], None]) -> None:
+        for repository in self.both:
+            try:
+                moved.write(repository, cluster_id, mark)
+            except UnknownFact as error:
+                if repository is self.first and not isinstance(error, Denied):
+                    raise
+                tell(f"WARNING: {repository.place} lacks the mark for cluster {cluster_id} ({mark}): {error}")

@@ -7,6 +7,7 @@ a stopped one could take its promise back. `zkboot.policy.losses` has the argume
 import re
 
 from zkboot.backup.repository import Repository
+from zkboot.errors import Damaged
 from zkboot.model import Identity, Report
 from zkboot.policy.ranking import proved
 from zkboot.record import documents
@@ -29,7 +30,8 @@ def write(repository: Repository, report: Report) -> None:
 def ends(repository: Repository, identity: Identity) -> list[int]:
     """The transactions up to which a generation is proved to have every write that the cluster acknowledged, newest first.
 
-    There are none if a later generation has begun. Raises UnknownFact.
+    There are none if the bucket shows a later generation. But a copy may lack it, so they count only on an operator's word.
+    Raises UnknownFact.
     """
     store, prefix, cluster_id = repository.store, repository.streams, identity.cluster_id
     folder = _folder(prefix, identity)
@@ -37,5 +39,8 @@ def ends(repository: Repository, identity: Identity) -> list[int]:
     later = [one.generation for one in segments.listed(objects.items(), prefix, cluster_id, rests=True)]
     if max([0, *later, *beginnings.listed(objects, prefix, cluster_id)]) > identity.generation:
         return []
-    bodies = {key: store.get(key) for key in objects if key.startswith(folder) and NAME.fullmatch(key, len(folder))}
+    try:
+        bodies = {key: store.get(key) for key in objects if key.startswith(folder) and NAME.fullmatch(key, len(folder))}
+    except Damaged:
+        return []
     return proved([documents.report_of_json(body, key) for key, body in bodies.items() if body is not None])

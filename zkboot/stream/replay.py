@@ -16,7 +16,7 @@ from zkboot import parallel
 from zkboot.backup import progress
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import Repository
-from zkboot.backup.store import Store
+from zkboot.backup.store import Store, made_at
 from zkboot.errors import Damaged, Denied
 from zkboot.model import Identity
 from zkboot.stream import beginnings, segments
@@ -193,7 +193,24 @@ class Stream:
 
     def still_at(self, zxid: int) -> float | None:
         """When the stream ended with this transaction for certain, in seconds since 1970. None if not, or if that is unknown."""
-        return segments.still_at(self.segments, zxid) if self.segments[-1].last == zxid else None
+        senders = [segment for segment in self.segments if segment.last == zxid and segment.server_id != segments.MERGED]
+        return self.last_sent(senders) if self.segments[-1].last == zxid else None
+
+    def last_sent(self, some: Iterable[Segment]) -> float | None:
+        """When the last of these segments was sent, in seconds since 1970. Unless the bucket was copied, only one is read."""
+        times: list[float] = []
+        for segment in sorted(some, key=lambda segment: segment.written, reverse=True):
+            if segment.written <= max(times, default=0):
+                break
+            times.append(made_at(segment.written, segments.sent_at(self._content(segment) or b"")))
+        return max(times, default=None)
+
+    def _content(self, segment: Segment) -> bytes | None:
+        """None if it does not exist. One that is too large is as damaged as an empty object."""
+        try:
+            return self._store.get(segment.key)
+        except Damaged:
+            return b""
 
     def reachable(self, parts: Iterable[Span]) -> list[Span]:
         """The parts up to the first gap, as the listing shows it."""
@@ -244,7 +261,7 @@ class Stream:
 
     def read(self, segment: Segment) -> Iterator[formats.Record]:
         """The records of one segment. Raises Damaged, UnknownFact."""
-        content = self._store.get(segment.key)
+        content = self._content(segment)
         if content is None and self._is_merged(segment):
             return self.records([Span(segment.after, segment.last)])
         return records_of(segment, content)
@@ -253,7 +270,7 @@ class Stream:
         """The contents of the segments, in order; the next few are fetched together."""
         for begin in range(0, len(chosen), AT_ONCE):
             some = chosen[begin : begin + AT_ONCE]
-            yield from zip(some, parallel.read(lambda segment: self._store.get(segment.key), some, AT_ONCE), strict=True)
+            yield from zip(some, parallel.read(self._content, some, AT_ONCE), strict=True)
 
 
 def _in_order(found: Iterable[Segment]) -> list[Segment]:

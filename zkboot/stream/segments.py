@@ -15,7 +15,9 @@ import io
 import re
 import zlib
 from collections.abc import Iterable, Iterator
-from typing import Any, NamedTuple, cast
+from functools import partial
+from itertools import islice
+from typing import Any, NamedTuple
 
 from isal import igzip, isal_zlib
 
@@ -30,6 +32,9 @@ MERGED = 0  # the server id of a segment that was made from several others
 MOST = 20_000  # transactions in a segment: so a look for the one with a certain transaction begins shortly before it
 FAST = 1  # zlib's level: higher ones cost the server's CPU, and save little
 NOT_GZIP: tuple[Any, ...] = (EOFError, gzip.BadGzipFile, isal_zlib.error)
+PIECE = 1 << 20
+MTIME = slice(4, 8)  # in the header of gzip (RFC 1952)
+LARGEST = formats.LONGEST + (16 << 20)  # bytes of an inflated segment: the longest record, and others before it
 GZIP = 31  # zlib's `wbits` for the format of gzip
 
 
@@ -86,11 +91,17 @@ def chain(segments: Iterable[Segment], begin: int, upto: int = 1 << 63) -> list[
     return chosen
 
 
-def pack(records: Iterable[bytes]) -> bytes:
-    """The content of a segment, from whole records as `formats.pack_record` and the logs have them."""
+def pack(records: Iterable[bytes], sent: float = 0.0) -> bytes:
+    """The content of a segment, from whole records as `formats.pack_record` and the logs have them. `sent` is the time."""
     packer = zlib.compressobj(FAST, zlib.DEFLATED, GZIP)
     pieces = [packer.compress(formats.LOG_BEGIN + bytes(8)), *map(packer.compress, records)]
-    return b"".join([*pieces, packer.flush()])
+    content = b"".join([*pieces, packer.flush()])
+    return content[: MTIME.start] + int(sent).to_bytes(4, "little") + content[MTIME.stop :]
+
+
+def sent_at(content: bytes) -> float:
+    """The time that `pack` was given; 0 if there was none, as in a merged segment or one of zkboot 0.9.0."""
+    return int.from_bytes(content[MTIME], "little")
 
 
 def unpack(content: bytes, key: str, largest: int = formats.LONGEST) -> Iterator[Record]:
@@ -117,6 +128,10 @@ def blocks_of(content: bytes, key: str) -> list[blocks.Block]:
 
 def inflated(content: bytes, key: str) -> bytes:
     try:
-        return cast(bytes, igzip.decompress(content))  # type: ignore[no-untyped-call]
+        with igzip.IGzipFile(fileobj=io.BytesIO(content)) as file:  # type: ignore[no-untyped-call]
+            pieces = list(islice(iter(partial(file.read, PIECE), b""), LARGEST // PIECE + 1))
     except NOT_GZIP as error:
         raise Damaged(f"{key}: the gzip data is incomplete or damaged: {error}") from error
+    if len(pieces) > LARGEST // PIECE:
+        raise Damaged(f"{key}: it inflates to more than {LARGEST >> 20} MiB")
+    return b"".join(pieces)

@@ -181,7 +181,7 @@ class Shipper:
 
     def _put(self, served: Served, after: int, last: int, records: Iterable[bytes]) -> None:
         key = segments.key_of(self._prefix, served.identity, after, last, served.server_id)
-        self._bucket.put(key, segments.pack(records))
+        self._bucket.put(key, segments.pack(records, time.time()))
         self._last_put = time.monotonic()
 
     def _logs(self) -> Tail:
@@ -240,7 +240,7 @@ def send_rest(repository: Repository, tail: Tail, identity: Identity, server_id:
         unsent(tail, lambda folder, after: sorted(store.list(folder, after).objects.items()), prefix, identity)
         while batch := tail.read(last):
             key = segments.key_of(prefix, identity, batch.after, batch.last, server_id) + segments.REST
-            store.put(key, segments.pack(map(formats.pack_record, batch.payloads)))
+            store.put(key, segments.pack(map(formats.pack_record, batch.payloads), time.time()))
     if tail.damage and tail.reached < last:
         raise UnknownFact(tail.damage)
 

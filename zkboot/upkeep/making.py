@@ -178,6 +178,7 @@ def copy(
         mode=settings.backup.mode,
         had_quorum=node.has_all,
         by_volume=node.by_volume,
+        region=node.me.scope.region,
         epoch=max(begun.epoch, written.last >> 32),
         extended_types=extended_types(settings),
         seconds=round(time.monotonic() - begun.monotonic, 3),

@@ -11,6 +11,7 @@ from zkboot.backup.manifest import ARCHIVE, CURRENT, DAMAGED, DIFFERS, DRILLED, 
 from zkboot.backup.repository import Repository, Usable
 from zkboot.backup.retention import Plan
 from zkboot.backup.source import source_of
+from zkboot.backup.store import Listing
 from zkboot.backup.verify import Tell
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Record, State
@@ -53,14 +54,17 @@ def plan(world: World, repository: Repository, settings: Settings, first: Listed
     Raises UnknownFact if the store does not answer. Raises ZkbootError with the name of a manifest that cannot be read: then
     nothing is deleted, because the manifest's content is unknown.
     """
-    listing = repository.store.list(repository.prefix)
+    listing = repository.listing()
     listed = catalogue.of_listing(listing, repository.prefix)
     if first is not None:
         listed = listed.as_current_as(entry for entry, _ in first.rows)
     backups = _all_readable(table.of_catalogue(repository, listed))
     record, _ = records.read(world.store, settings.cluster) or (None, "")
-    # If two clusters share a prefix, each deletes only its own backups.
-    here = {manifest.cluster_id for _, manifest in (first.readable if first else backups)}
+    streams = _streams(repository)
+    # If two clusters share a prefix, each deletes only its own backups, and those of a cluster that has ended here.
+    here = _cluster_ids(first.readable if first else backups)
+    if record:
+        here -= _running(streams, repository.streams) - {record.cluster_id}
     kept = {entry.name: why for entry, manifest in backups if (why := foreign(manifest, settings.cluster, here))}
     own = [(entry, manifest) for entry, manifest in backups if entry.name not in kept]
     kept |= _kept_by_rules(own, settings, listed.date)
@@ -73,7 +77,7 @@ def plan(world: World, repository: Repository, settings: Settings, first: Listed
         delete=tuple(name for name in names if name not in kept),
         kept=kept,
         left=_left(listing.objects, repository.prefix, set(names), listed.date),
-        segments=_segments(repository, settings, staying, others, record.cluster_id if record else None),
+        segments=_segments(streams, repository.streams, settings, staying, others, record.cluster_id if record else None),
     )
 
 
@@ -111,20 +115,29 @@ def foreign(manifest: Manifest, cluster: str, here: Collection[str]) -> str:
     return "" if manifest.cluster_id in here else "another region has copied it"
 
 
-def _segments(
-    repository: Repository, settings: Settings, backups: list[Usable], others: Collection[str], own: str | None
-) -> tuple[str, ...]:
-    """The stream's segments that no rule keeps. `backups` are those that stay. The clusters `others` delete their own segments.
-
-    None if the stream cannot be listed: a role of an earlier version may not do it, and its old backups are deleted all the same.
-    """
-    prefix = repository.streams
+def _streams(repository: Repository) -> Listing:
+    """Empty if the stream cannot be listed: a role of an earlier version may not do it, and its old backups are deleted still."""
     try:
-        listing = repository.store.list(prefix)
+        return repository.store.list(repository.streams)
     except UnknownFact:
-        return ()
-    objects = {key: time for key, time in listing.objects.items() if key.removeprefix(prefix).partition("/")[0] not in others}
-    return keep.outdated(listing._replace(objects=objects), prefix, settings.backup.stream_days, backups, own)
+        return Listing({}, 0.0)
+
+
+def _owner(key: str, prefix: str) -> str:
+    return key.removeprefix(prefix).partition("/")[0]
+
+
+def _running(streams: Listing, prefix: str) -> set[str]:
+    """The clusters that have written within a day, such as production, whose copy is the first bucket of a rehearsal."""
+    return {_owner(key, prefix) for key, written in streams.objects.items() if streams.date - written < retention.DAY}
+
+
+def _segments(
+    streams: Listing, prefix: str, settings: Settings, backups: list[Usable], others: Collection[str], own: str | None
+) -> tuple[str, ...]:
+    """The stream's segments that no rule keeps. `backups` are those that stay. The clusters `others` delete their own."""
+    objects = {key: written for key, written in streams.objects.items() if _owner(key, prefix) not in others}
+    return keep.outdated(streams._replace(objects=objects), prefix, settings.backup.stream_days, backups, own)
 
 
 def restored(record: Record) -> tuple[str, ...]:

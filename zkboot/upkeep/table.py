@@ -7,14 +7,13 @@ from zkboot import parallel
 from zkboot.backup import catalogue
 from zkboot.backup.catalogue import Catalogue, Entry
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.repository import Repository, Usable
+from zkboot.backup.repository import IMPORT, READERS, Repository, Usable
 from zkboot.backup.retention import Plan
 from zkboot.errors import Damaged, NewerSchema
 from zkboot.model import Unknown
 from zkboot.restore.reach import Reach
-from zkboot.text import instant, mib, span
+from zkboot.text import instant, mib, readable, span
 
-READERS = 8  # how many manifests are read at the same time
 HEADER = ("backup", "age", "up to", "size", "archive", "mode", "verified", "")
 
 
@@ -27,10 +26,20 @@ class Listed(NamedTuple):
     rows: tuple[tuple[Entry, Manifest | str], ...]
     date: float
     stream: Reach | Unknown | None = None  # after the newest verified backup that is complete
+    meant: str | None = None  # the id of the cluster whose stream that is, if several have backups
 
     @property
     def readable(self) -> list[Usable]:
         return [(entry, manifest) for entry, manifest in self.rows if isinstance(manifest, Manifest)]
+
+    @property
+    def writers(self) -> set[str]:
+        return {manifest.cluster_id for _, manifest in self.readable if manifest.mode != IMPORT}
+
+    def only(self, cluster_id: str) -> "Listed":
+        """Without the backups of other clusters."""
+        others = {entry for entry, manifest in self.readable if manifest.cluster_id != cluster_id}
+        return self._replace(rows=tuple(row for row in self.rows if row[0] not in others), meant=cluster_id)
 
     @property
     def unreadable(self) -> bool:
@@ -42,7 +51,8 @@ class Listed(NamedTuple):
 
         The stream goes on from the newest of them.
         """
-        return Catalogue(tuple(entry for entry, manifest in self.readable if catalogue.has_all(entry, manifest)), self.date)
+        own = (self.only(self.meant) if self.meant else self).readable
+        return Catalogue(tuple(entry for entry, manifest in own if catalogue.has_all(entry, manifest)), self.date)
 
 
 def read(repository: Repository) -> Listed:
@@ -65,7 +75,7 @@ def of_catalogue(repository: Repository, listed: Catalogue) -> Listed:
 def as_text(listed: Listed) -> str:
     """The backups as a text table, the newest last."""
     if not listed.rows:
-        return "there is no backup; zkboot backup makes one"
+        return f"there is no backup of cluster {listed.meant}" if listed.meant else "there is no backup; zkboot backup makes one"
     several = len({manifest.cluster_id for _, manifest in listed.readable}) > 1
     rows = [HEADER, *(_cells(entry, manifest, listed.date, several) for entry, manifest in listed.rows)]
     widths = [max(len(row[column]) for row in rows) for column in range(len(HEADER))]
@@ -73,7 +83,9 @@ def as_text(listed: Listed) -> str:
     if isinstance(listed.stream, Unknown):
         lines.append(f"the stream is unknown: {listed.stream.why}")
     elif listed.stream is not None:
-        lines.append(listed.stream.line())
+        lines.append(f"of cluster {listed.meant}, {listed.stream.line()}" if several and listed.meant else listed.stream.line())
+    elif len(listed.writers) > 1 and not listed.meant:
+        lines.append("several clusters have backups here: with --of CLUSTER_ID, this shows how far the stream of one goes on")
     return "\n".join(lines)
 
 
@@ -119,7 +131,7 @@ def _cells(entry: Entry, manifest: Manifest | str, date: float, several_clusters
     if not manifest.had_quorum:
         remarks.append("made without a quorum")
     if several_clusters:
-        remarks.append(f"of cluster {manifest.cluster_id}")
+        remarks.append(f"of cluster {manifest.cluster_id}" + (f" in {readable(manifest.region)}" if manifest.region else ""))
     sizes = mib(manifest.bytes), mib(manifest.size)
     return entry.name, age, f"0x{manifest.last:x}", *sizes, manifest.mode, verified, "; ".join(remarks)
 

@@ -50,8 +50,7 @@ def scheduled(
         tell("no backup: backup.interval is 0, which switches scheduled backups off")
         if buckets.first.streamed:
             tell('WARNING: the stream grows until you type `zkboot backup` and `zkboot prune`; or set backup.stream = "off"')
-        if buckets.copy is not None:
-            warn_if_moved(world, settings, tell)
+        warn_if_moved(world, settings, tell)
         return
 
     def back_up(gap_there: str = "") -> Work:
@@ -60,6 +59,7 @@ def scheduled(
 
     def copy(work: Work) -> str:
         if buckets.copy is None:
+            warn_if_moved(world, settings, tell)
             return ""
         return parallel.beside(
             partial(keep_copies, world, buckets, settings, work, tell),

@@ -212,7 +212,7 @@ def a_copy_for_staging(walk: Walk) -> None:
     own = record(staging)["cluster_id"]
     walk.turn_to("staging")
     told = walk.type(f"zkboot restore --from {walk.production} --replace-live --cluster staging --confirm staging")
-    assert "may hold secrets and addresses of orders" in told and "cannot read the znode '/kafka'" in told
+    assert "may hold secrets and addresses of orders" in told and "cannot read or change the znode '/kafka'" in told
     assert names(staging) == {"app", "after-the-backup"} and record(staging)["cluster_id"] == own
     staging.scale(0)
 
@@ -284,7 +284,7 @@ def restore_after_the_move(walk: Walk) -> None:
     walk.turn_to(THIRD)
     restore = f"zkboot restore --from {PLACE} --cluster orders --region {THIRD} --confirm orders"
     assert f"`--of {walk.ids[HOME]}`" in walk.type(restore, code=1), "two clusters have written to the copy by now"
-    assert "; nothing was lost" in walk.type(f"{restore} --of {walk.ids[HOME]}")
+    assert "; nothing was lost" in walk.type(f"{restore} --of {walk.ids[HOME]} --planned-move")
     new = walk.zk(THIRD)
     new.wait_serving(1, PATIENCE)
     walk.ids[THIRD] = record(new)["cluster_id"]

@@ -88,3 +88,10 @@ def test_help_is_a_command(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
         parser.run(["help", "restore"])
     assert capsys.readouterr().out.startswith("usage: zkboot restore")
+
+
+def test_advice_stays_in_the_place_that_was_typed() -> None:
+    place = Place(reading=(("--from", "s3://b/p/"), ("--as-of", "1795344420")))
+    assert place.text("type zkboot restore and a name") == "type zkboot restore --from s3://b/p/ --as-of 1795344420 and a name"
+    for said in ("`zkboot restore --abort`", "`zkboot restore --from s3://c/p/`"):
+        assert place.text(said) == said

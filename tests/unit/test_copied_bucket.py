@@ -1,0 +1,97 @@
+"""A bucket is ordinary files: it is synced, or put into a folder. Then each object has a new time, in the order of the keys."""
+
+import gzip
+import time
+from argparse import Namespace
+from itertools import count
+
+import pytest
+
+from tests.lab.stream import BACKUPS, STREAMS, Bucket, node_backups, repository
+from tests.unit.streams import BEGAN, SETTINGS, backed_up_twice
+from zkboot.backup.manifest import CURRENT, DIFFERS, DRILLED
+from zkboot.backup.place import Place
+from zkboot.backup.repository import Repository
+from zkboot.backup.store import ReadOnly
+from zkboot.cli import places
+from zkboot.errors import Damaged, UsageError
+from zkboot.model import Identity
+from zkboot.restore import moment, reach
+from zkboot.stream import segments, ship
+from zkboot.stream.tail import Batch
+
+WEEK = 7 * 86_400
+
+
+def synced(bucket: Bucket, folder: str = "") -> Bucket:
+    copy, second = Bucket(), count(int(time.time()) - len(bucket.objects))
+    for key in sorted(bucket.objects):
+        copy.objects[folder + key], copy.written[folder + key] = bucket.objects[key], next(second)
+    return copy
+
+
+def read_only(bucket: Bucket, prefix: str) -> Repository:
+    return Repository(ReadOnly(bucket), Place("b", prefix))
+
+
+def test_the_stream_stays_as_old_as_it_is(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster, _, _ = backed_up_twice()
+    last, then = cluster.history[-1].zxid, time.time() - WEEK
+    for key in cluster.bucket.objects:
+        cluster.bucket.written[key] = then
+    with monkeypatch.context() as patch:
+        patch.setattr(time, "time", lambda: then)
+        for key, content in cluster.bucket.objects.items():
+            if key.startswith(STREAMS):
+                records = [gzip.decompress(content)[16:]]
+                cluster.bucket.objects[key] = segments.pack(records, then)
+        ship.Shipper(cluster.bucket, SETTINGS, print)._flush(ship.Served(Identity("c", 1), 1, last, 0, 1), Batch(last, last, ()))
+    for bucket in (cluster.bucket, synced(cluster.bucket)):
+        backups = node_backups(bucket, SETTINGS)
+        stream = reach.look(repository(bucket), Identity("c", 1), last - 1)
+        for state in (backups.newest("c"), backups.reaching("c", last), stream):
+            assert state and state.age == pytest.approx(WEEK, rel=0.01)
+
+
+def test_marks_keep_their_times_and_their_order(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster, _, name = backed_up_twice()
+    for day, kind in enumerate((DRILLED, DIFFERS, CURRENT), 1):
+        with monkeypatch.context() as patch:
+            patch.setattr(time, "time", lambda day=day: BEGAN + day * 86_400)
+            repository(cluster.bucket).mark(name, kind)
+    entry = repository(synced(cluster.bucket)).catalogue().named(name)
+    assert entry.as_of == BEGAN + 3 * 86_400 and entry.differs and not entry.drilled
+
+
+def test_the_stream_is_found_beside_the_backups_or_its_lack_is_named() -> None:
+    cluster, _, _ = backed_up_twice()
+    bucket = synced(cluster.bucket, "zk/")
+    end = moment.find(read_only(bucket, f"zk/{BACKUPS}"), moment.END, "c")
+    assert (end.last, end.gap) == (cluster.history[-1].zxid, "")
+    bucket.delete_all([key for key in bucket.objects if STREAMS in key])
+    gap = moment.find(read_only(bucket, f"zk/{BACKUPS}"), moment.END, "c").gap
+    assert gap == f"there is no stream under s3://b/streams/zk/{BACKUPS}c/ or s3://b/zk/{STREAMS}c/"
+
+
+@pytest.mark.parametrize("typed", ["backups/", f"{BACKUPS}*", f"{BACKUPS}20231114T221411Z.tar.gz/", "backups/tset/"])
+def test_a_wrong_prefix_names_the_right_one(typed: str) -> None:
+    with pytest.raises(moment.TooEarly) as error:
+        moment.find(read_only(backed_up_twice()[0].bucket, typed), moment.END, "c")
+    assert str(error.value) == f"there is no backup under s3://b/{typed}; there are some under s3://b/{BACKUPS}"
+
+
+def test_a_segment_that_inflates_too_far_is_damaged(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(segments, "LARGEST", 2 << 20)
+    assert len(segments.inflated(gzip.compress(bytes(2 << 20)), "key")) == 2 << 20
+    with pytest.raises(Damaged, match="key: it inflates to more than 2 MiB"):
+        segments.inflated(gzip.compress(bytes(3 << 20)), "key")
+
+
+def test_a_place_keeps_its_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    """`zkboot status` prints this form."""
+    monkeypatch.setattr(places, "_settings_for", lambda *_: SETTINGS)
+    typed = f"s3://copies@{BEGAN}/{BACKUPS}"
+    for as_of in (None, str(BEGAN)):
+        assert places.opened(Namespace(place=typed, as_of=as_of))[1].place == Place("copies", BACKUPS, BEGAN)
+    with pytest.raises(UsageError, match="and --as-of another one"):
+        places.opened(Namespace(place=typed, as_of="1h ago"))
