@@ -12,6 +12,10 @@ from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from kazoo.client import KazooClient
+from kazoo.protocol.serialization import Create
+from kazoo.security import OPEN_ACL_UNSAFE
+
 from tests.lab.processes import stat
 from tests.lab.stream import records
 from zkboot.zookeeper import formats
@@ -68,6 +72,13 @@ def _hold(thread: int, seconds: float | None, held: Future[None], over: threadin
         elif seconds is not None:
             over.wait(seconds / 2)  # it stops before and after each call
             LIBC.ptrace(SYSCALL, thread, 0, 0)
+
+
+def create_container_as_go_does(client: KazooClient, path: str) -> None:
+    """go-zookeeper sends a plain `create` with the flag of a container. The leader's digest of that write matches no tree."""
+    answer = client.handler.async_result()
+    client._call(Create(path, b"", OPEN_ACL_UNSAFE, 4), answer)
+    answer.get(timeout=20)
 
 
 def falsify(data: Path, truth: bytes) -> None:

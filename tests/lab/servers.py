@@ -50,13 +50,6 @@ class Member:
         self.disk.prepare_start(zoo_cfg.super_digest(PASSWORD), aside)
         self.server.start()
 
-    def start_whatever_its_tree(self) -> None:
-        """Start an only voter, and accept its tree if zkboot stops it for its digests."""
-        self.start()
-        if not self.server.process().running:
-            self.disk.accept_tree()
-            self.start()
-
     def create(self, identity: Identity = IDENTITY) -> None:
         """Create a cluster with this machine as the seed, and wait until it leads."""
         self.disk.build_empty(identity, self.number, Configuration(0, (self.line(),)), 0)

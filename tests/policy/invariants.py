@@ -77,11 +77,11 @@ def nobody_waits_for_a_damaged_disk(f: Facts, d: Decision) -> bool:
 
 @invariant(*Action)
 def only_the_server_with_the_fault_is_stopped(f: Facts, d: Decision) -> bool:
-    """A stuck server is stopped after a while; never one that is overloaded, differs, or only waits for a stuck leader."""
+    """A stuck server is stopped after a while; never one that is overloaded, differs as a follower, or waits for its leader."""
     symptom, held = f.seen.vitals.symptom, f.seen.condition_ages.get(STUCK)
     if held is None or held.seconds < f.seen.limits.staleness:
         return d.action is not Action.STOP_STUCK
-    faults = [Symptom.DEAF, Symptom.UNFLUSHED] + [Symptom.STALLED] * (f.seen.server.mode == "leader")
+    faults = [Symptom.DEAF, Symptom.UNFLUSHED, Symptom.OUTVOTED] + [Symptom.STALLED] * (f.seen.server.mode == "leader")
     faults += [Symptom.STALLED, Symptom.MUTE] * any(f.seen.vitals.others.values())
     return (d.action is Action.STOP_STUCK) == (symptom in faults)
 

@@ -64,26 +64,19 @@ def test_a_wait_for_a_stopped_instance_says_start_it(situation: Alone) -> None:
     assert "i-2 is stopped: start it (`aws ec2 start-instances --instance-ids i-2`)" in plan(observe(situation)).reason
 
 
-def test_a_wrong_tree_is_never_healthy_never_copied_from_an_only_voter_and_never_given_up_without_a_quorum(
-    sample: list[Observation],
-) -> None:
+def test_digests_change_no_decision_except_that_a_restore_halts(sample: list[Observation]) -> None:
     reached = set()
     for seen in (one for one in sample if one.disk.state is DiskState.DATA and one.disk.data):
         right, wrong = plan(seen), plan(seen._replace(disk=seen.disk._replace(mismatch=5)))
-        reached.add((wrong.name, wrong.action))
-        quorum = seen.quorum if isinstance(seen.quorum, Quorum) else None
+        assert (wrong.action, wrong.change) == (right.action, right.change), seen
+        assert wrong.warns or wrong.action is not Action.HEALTHY, seen
+        restored = plan(seen._replace(disk=seen.disk._replace(mismatch=5, restored=True)))
+        reached.add((restored.name, restored.action))
         assert seen.disk.data is not None
-        known = quorum.configuration if quorum else seen.disk.data.committed
+        known = seen.quorum.configuration if isinstance(seen.quorum, Quorum) else seen.disk.data.committed
         alone = known is not None and [(v.id, v.address) for v in known.voters] == [(1, seen.me.address)]
-        assert wrong.action not in (Action.HEALTHY, Action.ROLL), seen
-        assert not alone or wrong.action not in (Action.START, Action.RESTART, Action.PROVE, Action.REJOIN), seen
-        assert quorum or wrong.action is right.action or wrong.name == "wrong_tree", seen
-        if wrong.action is Action.LEAVE and right.action is not Action.LEAVE:
-            assert quorum and known and wrong.change
-            others = {v.id for v in known.voters} - set(wrong.change.leaving)
-            assert known.server(1) not in known.voters or 2 * len(others & quorum.serving) > len(others), seen
+        assert not alone or restored.action not in (Action.START, Action.RESTART, Action.PROVE, Action.HEALTHY), seen
     assert {("wrong_tree", Action.HALT), ("wrong_tree", Action.STOP)} <= reached
-    assert {("member_serving", Action.LEAVE), ("member_stopped", Action.REJOIN)} <= reached
 
 
 def test_a_stuck_leader_is_restarted_or_halts(sample: list[Observation]) -> None:

@@ -5,21 +5,11 @@ from contextlib import suppress
 from pathlib import Path
 
 from tests.lab.ensemble import client
+from tests.lab.gray import falsify
 from tests.lab.servers import Machine, machines
+from tests.lab.settings import SMALL_JVM
 from zkboot.errors import UnknownFact
 from zkboot.model import Comparison, Role
-from zkboot.zookeeper import formats
-
-
-def falsify(machine: Machine, text: bytes, other: bytes) -> None:
-    """Replace a text in the machine's transaction logs."""
-    for log in (machine.data / "version-2").glob("log.*"):
-        with log.open("rb") as file:
-            formats.expect_header(file, str(log))
-            begin = file.tell()
-            records = [record.payload for record in formats.read_records(file, str(log), begin, 1 << 20)]
-        packed = b"".join(formats.pack_record(payload.replace(text, other)) for payload in records)
-        log.write_bytes(log.read_bytes()[:begin] + packed)
 
 
 def until(new: Machine, old: Machine, what: str, holds: Callable[[Comparison], bool]) -> None:
@@ -42,8 +32,17 @@ def test_other_data_are_found_and_only_while_they_differ(tmp_path: Path) -> None
             session.create("/price", b"12 euro")
             until(two, one, "the same data", lambda found: found.behind == 0 == found.mismatches)
             two.kill()
-            falsify(two, b"12 euro", b"13 euro")
+            falsify(two.data, b"12 euro")
             two.start()
             until(two, one, "other data", lambda found: found.mismatches > 0)
             session.set("/price", b"14 euro")
             until(two, one, "the same data again", lambda found: found.behind == 0 == found.mismatches)
+            assert not two.server.pulse(two.address).differs
+
+            two.kill()
+            other = Machine(tmp_path, 2, jvm_flags=(*SMALL_JVM, "-Dfile.encoding=ISO-8859-1"))
+            other.address = two.address
+            session.create("/müller")
+            other.start()
+            until(other, one, "a charset is no difference", lambda found: found.behind == 0 == found.mismatches)
+            assert other.server.pulse(other.address).differs

@@ -281,7 +281,7 @@ def test_transactions_missing_right_after_the_snapshot_are_damage_though_a_serve
         assert disk.state is DiskState.DAMAGED and disk.data is not None
         assert disk.why.startswith(f"{after}, offset 16: transaction 0x{records(after)[0].zxid:x} follows 0x0")
         assert disk.data.zxid == 0
-        machine.start_whatever_its_tree()
+        machine.start()
         machine.wait_for(Mode.LEADER)
 
 

@@ -10,8 +10,9 @@ import pytest
 from kazoo.exceptions import KazooException
 
 from tests.lab import ensemble
-from tests.lab.gray import falsify
+from tests.lab.gray import create_container_as_go_does, falsify
 from tests.lab.servers import Machine, machines
+from tests.lab.settings import SMALL_JVM
 from zkboot.model import Configuration, Identity, Mode
 from zkboot.zookeeper import own_load
 
@@ -26,38 +27,57 @@ def seed_again(machine: Machine, generation: int) -> None:
     machine.start()
 
 
-def test_a_wrong_seed_never_leads_until_its_tree_is_accepted(tmp_path: Path) -> None:
-    with machines(tmp_path, 1) as (one,):
-        one.create()
-        with ensemble.client(one.address) as client:
-            client.create("/lock/held-", ephemeral=True, sequence=True, makepath=True)
+def restore(machine: Machine, generation: int) -> int:
+    """Start from this disk as if it came from the bucket. Return the finding, after checking that only that stops the server."""
+    machine.server.stop()
+    own_load.forget(str(machine.data))
+    own_load.mark_restored(str(machine.data))
+    seed_again(machine, generation)
+    found = machine.disk.read().mismatch
+    assert machine.server.process().running == (not found)
+    return found
+
+
+@pytest.mark.slow
+def test_a_restore_stops_for_a_wrong_tree_but_not_for_a_charset_or_a_container(tmp_path: Path) -> None:
+    with machines(tmp_path, 1, jvm_flags=(*SMALL_JVM, "-Dfile.encoding=US-ASCII")) as (old,):
+        one = Machine(tmp_path, 1, jvm_flags=(*SMALL_JVM, "-Dfile.encoding=UTF-8"))
+        one.address = old.address
+        old.create()
+        with ensemble.client(old.address) as client:
+            client.create("/müller/held-", ephemeral=True, sequence=True, makepath=True)
+            client.set("/müller", b"data")
             client.create("/precious")
-            one.kill()
-        seed_again(one, 2)
+            create_container_as_go_does(client, "/locks")
+            old.kill()
+        assert restore(one, 2) == 0
         one.wait_for(Mode.LEADER)
-        assert one.disk.read().mismatch == 0
+        with ensemble.client(one.address) as client:
+            client.create("/other")
+            create_container_as_go_does(client, "/more")
+            create_container_as_go_does(client, "/still-more")
+            one.kill()
+        assert restore(one, 3) == 0
+        one.wait_for(Mode.LEADER)
         with ensemble.client(one.address) as client:
             zxid = client.set("/precious", b"the whole truth").mzxid
         one.kill()
         falsify(one.data, b"the whole truth")
-        seed_again(one, 3)
-        assert not one.server.process().running and one.disk.read().mismatch == zxid
-        assert one.log().count("LEADING - LEADER ELECTION TOOK") == 2 and "Digests are matching" not in one.log()
-        one.disk.accept_tree()
-        seed_again(one, 4)
+        assert restore(one, 4) == zxid
+        assert one.log().count("LEADING - LEADER ELECTION TOOK") == 3 and "Digest in log" not in one.log()
+        seed_again(one, 5)  # as a survivor does, or an operator who accepts the tree
         one.wait_for(Mode.LEADER)
-        assert one.disk.read().mismatch == 0
+        assert one.disk.read().mismatch == zxid
 
 
-def test_a_finding_outlasts_a_clean_load_and_only_the_last_comparison_counts(tmp_path: Path) -> None:
+def test_only_a_difference_that_is_repeated_after_the_last_match_counts(tmp_path: Path) -> None:
     def loaded(trail: str) -> int:
-        own_load.begin(str(tmp_path))
         (tmp_path / own_load.TRAIL).write_text(trail)
-        return own_load.mismatch(str(tmp_path))
+        return own_load.mismatch(str(tmp_path), str(tmp_path))
 
-    assert [loaded(trail) for trail in ("", "loaded", ":5mloaded", "m:5", "m:5m:9loaded", "mmloaded")] == [0, 0, 0, 0, 9, 9]
-    own_load.accept(str(tmp_path))
-    assert [loaded(trail) for trail in ("m:9loaded", "mloaded", "m:12loaded")] == [0, 0, 12]
+    harmless = ("", "loaded", "m:5 7 8 7 8", ":5 7 8 7 8mloaded", "m:5loaded", "m:5 7 8loaded", "m:5 7 8 9 11loaded")
+    assert not any(map(loaded, harmless))
+    assert [loaded(trail) for trail in ("m:5 1 2m:9 7 8 -3 -2loaded", ":12 7 8 7 8 9 1loaded")] == [9, 12]
 
 
 @contextmanager

@@ -69,7 +69,7 @@ def test_a_log_that_a_full_disk_tore_is_mended_and_loads_every_write(machine: Ma
     assert machine.disk.mend()
     assert machine.disk.read().state is DiskState.DATA
     assert not machine.disk.mend()
-    machine.start_whatever_its_tree()  # the log may also have a write that the server has refused
+    machine.start()
     machine.wait_for(Mode.LEADER)
     client = KazooClient(f"{machine.address}:2181")
     client.start(60)

@@ -5,12 +5,12 @@ import pytest
 from tests.lab.sim.director import Director
 from tests.lab.sim.node import Link, Node
 from tests.sim.shared import leader_last, server
-from zkboot import model
+from zkboot import model, policy
 from zkboot.errors import Denied
 from zkboot.loop import pause
 from zkboot.loop.turn import plan, turn
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.health import crowded_zone
+from zkboot.policy.health import crowded_zone, patience
 
 
 @pytest.fixture
@@ -32,9 +32,36 @@ def test_only_the_half_dead_are_restarted(directed: Director, nodes: list[Node],
     assert [number for number, node in enumerate(nodes) if node.files.notes["impaired"]] == sick
 
 
-@pytest.mark.parametrize(
-    ("gray", "said"), [("overloaded", "it is overloaded"), ("differs", "another tree"), ("stuck", "paused until")]
-)
+def test_members_that_all_have_a_symptom_restart_one_after_the_other(nodes: list[Node]) -> None:
+    assert len({patience(ClusterView(observation(node))) for node in nodes}) == 3
+
+
+def test_a_leader_that_misses_all_answers_takes_no_vote(nodes: list[Node]) -> None:
+    for node in nodes[:2]:
+        node.machine.lifecycle = "Terminating:Wait"
+    seen = observation(nodes[2])
+    assert isinstance(seen.quorum, model.Quorum)
+    assert policy.plan(seen._replace(quorum=seen.quorum._replace(serving=frozenset({seen.quorum.leader})))).change is None
+
+
+def observation(node: Node) -> model.Observation:
+    seen = plan(node.world, node.settings).observation
+    assert seen is not None
+    return seen
+
+
+@pytest.mark.parametrize("wrong", [0, 2], ids=["a follower", "the leader"])
+def test_only_a_leader_is_restarted_for_its_tree_and_no_data_is_given_up(
+    directed: Director, nodes: list[Node], wrong: int
+) -> None:
+    servers = list(map(server, nodes))
+    servers[wrong].gray = "differs"
+    directed.run(100)
+    assert [one.alive for one in servers] == [True, True, wrong != 2] and not any(node.files.archives for node in nodes)
+    assert wrong == 2 or (f"--instance-ids {nodes[0].id}`" in nodes[0].said and nodes[0].files.notes["impaired"])
+
+
+@pytest.mark.parametrize(("gray", "said"), [("overloaded", "it is overloaded"), ("stuck", "paused until")])
 def test_what_restarts_nothing(directed: Director, nodes: list[Node], gray: str, said: str) -> None:
     if gray == "stuck":
         pause.begin(nodes[0].world, "c", 3600)
@@ -44,7 +71,7 @@ def test_what_restarts_nothing(directed: Director, nodes: list[Node], gray: str,
     directed.run(100)
     assert all(one.alive for one in servers) and said in nodes[2].said and "not serving" not in nodes[2].said
     assert nodes[2].last is not None and nodes[2].last.warns == ("WARNING" in nodes[2].said)
-    assert bool(nodes[0].files.notes["impaired"]) == (gray == "differs")
+    assert not nodes[0].files.notes["impaired"]
 
 
 @pytest.mark.parametrize("torn", [True, False], ids=["its log is torn", "only its memory has the data"])

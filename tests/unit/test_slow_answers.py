@@ -10,7 +10,7 @@ import pytest
 from tests.lab.schema import checked
 from tests.lab.situation import TURN
 from zkboot.cli import output, status
-from zkboot.model import Mode, Pulse, Server, Symptom
+from zkboot.model import Mode, Server
 from zkboot.world import Peer
 from zkboot.zookeeper import fourletter
 
@@ -72,8 +72,3 @@ def test_a_leader_whose_answer_is_cut_off_still_leads() -> None:
     peer = Peer(Mode.LEADER, 1)
     assert fourletter.add_mntr(peer, "zk_version\t3.9\nzk_server_state\tleader\n") == peer._replace(late=True)
     assert fourletter.add_mntr(peer, fourletter.NOT_SERVING) is None
-
-
-def test_unknown_counters_are_no_symptom() -> None:
-    known, unknown = Pulse(0.1, Mode.FOLLOWER, 5, 1, 1, mismatches=7), Pulse(0.1, Mode.FOLLOWER, 4, mismatches=None)
-    assert known.symptom(unknown) is Symptom.NONE

@@ -93,7 +93,7 @@ def doubt(facts: Facts) -> str:
     if not facts.stored and answer.has_written:
         return "the disk has no snapshot or no transaction log"
     if facts.mismatch:
-        return "the server has loaded a wrong tree"
+        return "the tree that the server has loaded does not match its digests"
     if is_late(facts.certificate_days):
         return "a certificate was not renewed in time"
     return _not_member(facts, answer.mode) or _not_in_step(answer, facts.configuration) or _unaudited(facts, answer.mode)
@@ -156,7 +156,7 @@ def _gather(settings: Settings) -> Facts:
         stored=any(name.startswith("snapshot.") for name in files.listing(f"{node.data_dir}/version-2"))
         and any(name.startswith("log.") for name in files.listing(f"{node.log_dir}/version-2")),
         certificate_days=tls_folder.days(node.conf_dir, clock.now()),
-        mismatch=own_load.mismatch(node.data_dir),
+        mismatch=own_load.mismatch(node.data_dir, node.log_dir),
     )
 
 
@@ -168,7 +168,7 @@ def _writes_come_back(settings: Settings, facts: Facts) -> bool:
         return True  # it refuses this client, and a full turn would learn no more
     members = facts.configuration.servers if own.mode is Mode.LEADER else ()
     others = (pulse.take(settings, member.address) for member in members if member.address != address)
-    well = not own.symptom(last_pulse(facts.state)) and all(other is None or other.seconds is not None for other in others)
+    well = not own.symptom(last_pulse(facts.state)) and not any(other and other.symptom(None) for other in others)
     with suppress(Busy, OSError), node_lock(settings.node.state_dir, 0.0, print, NodeClock()):
         noted = state_file.read(settings.node) | {"pulse": own._asdict()} | ({} if well else {"healthy": False})
         state_file.write(settings.node, noted)

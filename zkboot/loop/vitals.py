@@ -49,8 +49,8 @@ def with_others(world: World, view: ClusterView, peers: Mapping[str, Peer | None
     members = [one for one in health.members_to_try(view) if (peer := peers.get(one.address)) and peer.mode in SERVING]
     if not members:
         return view.seen
-    pulses = zip(members, parallel.read(lambda one: pulse_of(world, one.address), members, len(members)), strict=True)
-    vitals = view.seen.vitals._replace(others={one.id: pulse.seconds is not None for one, pulse in pulses if pulse})
+    taken = parallel.read(lambda one: pulse_of(world, one.address), members, len(members))
+    vitals = health.with_pulses(view, {one.id: pulse for one, pulse in zip(members, taken, strict=True) if pulse})
     quorum = health.working(view.quorum, vitals, view.leads) if view.quorum else view.seen.quorum
     return view.seen._replace(vitals=vitals, quorum=quorum)
 

@@ -25,7 +25,7 @@ from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.text import mib
-from zkboot.zookeeper import formats, membership, tree, txnlog, znodes
+from zkboot.zookeeper import formats, membership, own_load, tree, txnlog, znodes
 from zkboot.zookeeper.contents import CURRENT_EPOCH
 
 
@@ -90,6 +90,8 @@ def _rewritten(settings: Settings, path: str, found: Given, place: scratch.Scrat
     wanted = tree.of_files(copies[0], copies[1:], largest(settings))
     new = _load(server, f"{place.folder}/new")
     made = tree.of_snapshot(new)
+    if own_load.is_excused(server.data):
+        wanted = wanted._replace(digest=None)
     if wanted.digest is None or made.digest is None:
         warnings += gaps.in_the_middle(copies[0], copies[1:])
     if differ := drill.difference(wanted, made):

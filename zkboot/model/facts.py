@@ -49,7 +49,8 @@ class Disk(NamedTuple):
     archives: tuple[Archive, ...] = ()
     logged: bool = True  # there is a transaction log; a server creates the first one with its first transaction
     torn: bool = False  # the damage is a torn log, which can be mended
-    mismatch: int = 0  # a load of this data gave a wrong tree, from this transaction on (digest mismatch)
+    mismatch: int = 0  # from this transaction on, the tree of the last load did not match the digests in the log
+    restored: bool = False  # the data is from the bucket, and the last load was its first
 
 
 class Process(NamedTuple):
@@ -74,6 +75,7 @@ class Symptom(StrEnum):
     UNFLUSHED = "commits writes, but flushes none to its disk"
     DEAF = "has closed its election port"
     DIFFERS = "has another tree than the leader (digest mismatch)"
+    OUTVOTED = "leads with another tree than most voters have (digest mismatch)"
 
 
 class Pulse(NamedTuple):
@@ -87,19 +89,20 @@ class Pulse(NamedTuple):
     mismatches: int | None = 0  # transactions after which the digest of its tree was not the leader's
     deaf: bool = False  # its election port is closed
     names: int = 0  # about how many top-level names it keeps metrics for, if they are many
+    differs: bool = False  # several test writes in a row were mismatches
 
     def symptom(self, earlier: "Pulse | None") -> Symptom:
         """Overload and a stuck thread both lose the test write. Only the counters tell them apart."""
         votes = self.mode is not Mode.OBSERVER
+        answers = Symptom.DIFFERS if self.differs else Symptom.NONE
         if self.deaf and votes:
             return Symptom.DEAF
         if earlier is None or earlier.zxid >> 32 != self.zxid >> 32:
-            return Symptom.LATE if self.seconds is None else Symptom.NONE
+            return Symptom.LATE if self.seconds is None else answers
         if votes and self.zxid > earlier.zxid and self.flushed is not None and self.flushed == earlier.flushed:
             return Symptom.UNFLUSHED
         if self.seconds is not None:
-            grown = self.mismatches is not None and earlier.mismatches is not None and self.mismatches > earlier.mismatches
-            return Symptom.DIFFERS if grown else Symptom.NONE
+            return answers
         if self.answered is not None and self.answered == earlier.answered:
             return Symptom.STALLED if self.zxid == earlier.zxid else Symptom.MUTE
         return Symptom.OVERLOADED if earlier.seconds is None else Symptom.LATE

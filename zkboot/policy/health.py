@@ -1,8 +1,9 @@
 """Servers that are half dead: one that says that it serves and does not work, and one that restarts do not cure."""
 
 from collections import Counter
+from collections.abc import Mapping
 
-from zkboot.model import Action, Decision, DiskState, Mode, Quorum, Server, State, Symptom, Vitals
+from zkboot.model import Action, Decision, DiskState, Mode, Pulse, Quorum, Server, State, Symptom, Vitals
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.conflicts import commanded, conflict
 from zkboot.policy.shared import halt, lasting, loads, say
@@ -36,6 +37,18 @@ def members_to_try(w: ClusterView) -> list[Server]:
     return [member for member in members if member.address != w.seen.me.address]
 
 
+def with_pulses(w: ClusterView, pulses: Mapping[int, Pulse]) -> Vitals:
+    """This node's vitals with the pulses of other members, by their ids.
+
+    If most voters differ from the leader, the finding is about the leader. It must not lead: each new member would copy it.
+    """
+    vitals, voters = w.seen.vitals, known_voters(w)
+    differing = sum(voter.id in pulses and pulses[voter.id].differs for voter in voters)
+    outvoted = w.leads and not vitals.symptom and differing >= majority(len(voters))
+    others = {member: pulse.seconds is not None for member, pulse in pulses.items()}
+    return vitals._replace(symptom=Symptom.OUTVOTED if outvoted else vitals.symptom, others=others)
+
+
 def working(quorum: Quorum, vitals: Vitals, leads: bool) -> Quorum:
     """The quorum, in which a member serves only if its write came back. An overloaded leader cannot blame its followers."""
     mute = {member for member, answered in vitals.others.items() if not answered}
@@ -65,7 +78,7 @@ def is_stuck(w: ClusterView) -> bool:
         return data is None or data.pending is None  # else its change of members may be the reason: `leads_in_vain`
     if vitals.symptom in (Symptom.STALLED, Symptom.MUTE):
         return any(vitals.others.values())
-    return vitals.symptom in (Symptom.DEAF, Symptom.UNFLUSHED)
+    return vitals.symptom in (Symptom.DEAF, Symptom.UNFLUSHED, Symptom.OUTVOTED)
 
 
 def data_outlasts_server(w: ClusterView) -> bool:
@@ -74,9 +87,9 @@ def data_outlasts_server(w: ClusterView) -> bool:
 
 
 def patience(w: ClusterView) -> float:
-    """Seconds for which a symptom must last. Followers wait longer by their ids, so that two do not restart at once."""
+    """Seconds for which a symptom must last. Followers wait longer by their ids, so that no two members restart at once."""
     limits = w.seen.limits
-    before = 0 if w.seen.server.mode is Mode.LEADER else sum(v.id < (w.own_id or 0) for v in known_voters(w))
+    before = 0 if w.seen.server.mode is Mode.LEADER else 1 + sum(v.id < (w.own_id or 0) for v in known_voters(w))
     return (max(limits.start / 3, limits.staleness) + before * limits.start / 6) * (1 << min(w.seen.vitals.cures, 6))
 
 
@@ -98,13 +111,14 @@ def halt_stuck(w: ClusterView) -> Decision:
 
 def differs(w: ClusterView) -> bool:
     """It never joins again for that: the leader may be the wrong one, and this the last good copy."""
-    return w.seen.vitals.symptom is Symptom.DIFFERS and lasting(w, DIFFERS, w.seen.limits.start / 3)
+    follows = w.seen.server.mode is not Mode.LEADER
+    return follows and w.seen.vitals.symptom is Symptom.DIFFERS and lasting(w, DIFFERS, w.seen.limits.start / 3)
 
 
 def impaired(w: ClusterView) -> str:
     """What an operator must know about this server, for an alarm; "" for nothing."""
     if w.seen.disk.mismatch:
-        return "has loaded a wrong tree (digest mismatch)"
+        return "has loaded a tree that does not match its digests"
     if differs(w) or (is_stuck(w) and lasting(w, STUCK, w.seen.limits.staleness)):
         return w.seen.vitals.symptom
     return "was stuck, and was restarted" if w.seen.vitals.cures else ""
@@ -114,8 +128,8 @@ def impaired(w: ClusterView) -> str:
 
 
 def is_unwell(w: ClusterView) -> bool:
-    """This server does not work, while all other voters do, and are a quorum without it."""
-    if w.quorum is None or (w.serves and not is_stuck(w)):
+    """This server does not work, while all other voters do, and are a quorum without it. Digests do not count."""
+    if w.quorum is None or (w.serves and not is_stuck(w)) or w.seen.vitals.symptom is Symptom.OUTVOTED:
         return False
     voters = w.quorum.configuration.voters
     others = {v.id for v in voters if v.address != w.seen.me.address}

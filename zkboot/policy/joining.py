@@ -38,7 +38,7 @@ def undecided(w: ClusterView) -> str:
 
 def is_in_the_way(w: ClusterView, disk: Disk) -> bool:
     """Whether what this node's disk holds is archived before it joins. `disk` may have been read after the observation."""
-    usable = w.of_generation and not w.epoch_ahead and not disk.mismatch
+    usable = w.of_generation and not w.epoch_ahead
     return disk.state is DiskState.DAMAGED or (disk.state is DiskState.DATA and not usable)
 
 
@@ -46,8 +46,6 @@ def what_is_archived(w: ClusterView) -> str:
     identity = w.seen.disk.identity
     if w.seen.disk.state is DiskState.DAMAGED:
         return "its damaged disk"
-    if w.seen.disk.mismatch:
-        return "its wrong tree"
     return f"its data of generation {identity.generation}" if identity else "what its disk holds"
 
 
@@ -88,8 +86,6 @@ def begin(w: ClusterView, text: str) -> Decision:
     text += f"; {what_is_archived(w)} is archived first" if is_in_the_way(w, w.seen.disk) else ""
     if w.epoch_ahead:
         return say(Action.REJOIN, f"{text}; {why_it_cannot_follow(w)}")
-    if w.seen.disk.mismatch and w.of_generation:
-        return say(Action.REJOIN, text)
     found = say(Action.JOIN, text)
     return without_lost_proposal(w, found) if w.of_generation else found
 
@@ -99,7 +95,7 @@ def runs_as_joiner(w: ClusterView) -> bool:
 
     Its disk is not checked, because it looks damaged while data is copied.
     """
-    return w.seen.server.running and w.claimed_id is not None and w.of_generation and not w.seen.disk.mismatch
+    return w.seen.server.running and w.claimed_id is not None and w.of_generation
 
 
 def waits_alone(w: ClusterView) -> bool:

@@ -30,7 +30,7 @@ def next_change(w: ClusterView) -> Decision:
     if are_a_burden(w, terminated):
         return change((), terminated, f"terminated voters are removed: {w.names(terminated)}")
     given_up = tuple(v for v in voters if v in terminated or (w.leaving(v) and v.id not in w.quorum.serving))
-    if are_a_burden(w, given_up):
+    if serving >= majority(len(voters)) and are_a_burden(w, given_up):  # else answers were missed: a majority follows
         # EC2 cannot call an instance terminated while its zone is lost. As an observer it can still come back, and leave.
         silent = next(v for v in given_up if v not in terminated)
         text = f"{w.name(silent)} loses its vote: it does not serve, and Auto Scaling is terminating its instance"

@@ -1,7 +1,7 @@
 """A quorum serves, and this node is one of its members."""
 
 from zkboot.model import Action, Decision, DiskState, Record, Role, State, Unknown
-from zkboot.policy import canary, wrong_tree
+from zkboot.policy import canary
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.joining import undecided
 from zkboot.policy.leader import next_change, why_it_stays
@@ -40,8 +40,6 @@ def start(w: ClusterView) -> Decision:
     assert own is not None
     if (member := not_adopted(w)) is not None:
         return to_be_adopted(w, member)
-    if wrong_tree.can_be_replaced(w):
-        return say(Action.REJOIN, f"{wrong_tree.finding(w)}: the disk is archived, and the server joins again")
     if disk.state is DiskState.DATA and (w.of_generation or (w.record is None and disk.identity is not None and not disk.over)):
         if w.promised and (w.record is None or isinstance(w.seen.reports, Unknown)):
             text = f"server {own.id} had reported an empty disk and holds data again, and it is unknown {undecided(w)}"
@@ -98,16 +96,11 @@ def wait_or_restart(w: ClusterView) -> Decision:
 
 
 def serve(w: ClusterView) -> Decision:
-    assert w.own_server is not None
-    if wrong_tree.can_be_replaced(w) and w.group is not None and (change := way_out(w, w.own_server)):
-        return leave(w, f"{wrong_tree.finding(w)}, and joins again", w.own_server, change)
     found = serving_member(w)
     if found.action is not Action.HEALTHY:
         return found
     if (member := not_adopted(w)) is not None:
         return to_be_adopted(w, member)
-    if w.seen.disk.mismatch:
-        return wrong_tree.wait_for_others(w)
     return serves_from_memory(w) if w.seen.disk.state is DiskState.DAMAGED else stops_voting(w) or found
 
 

@@ -1,7 +1,7 @@
 """What applies to the decision of any row."""
 
 from zkboot.model import Action, Code, Decision, DiskState, State, Symptom
-from zkboot.policy import rolling
+from zkboot.policy import rolling, wrong_tree
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.health import differs
 from zkboot.policy.member import launching
@@ -51,8 +51,10 @@ def symptoms(w: ClusterView, d: Decision) -> Decision:
     said = f"server {w.own_id} {vitals.symptom}"
     if d.action in (Action.HEALTHY, Action.LET_IN) and vitals.symptom not in (Symptom.NONE, Symptom.OVERLOADED, Symptom.DIFFERS):
         return waiting(d, f"waiting: {said}; zkboot tries again")
-    if d.action in (Action.HEALTHY, Action.WAIT) and vitals.symptom and (vitals.symptom is not Symptom.DIFFERS or differs(w)):
+    if d.action in (Action.HEALTHY, Action.WAIT) and vitals.symptom not in (Symptom.NONE, Symptom.DIFFERS):
         d = with_warning(d, said)
+    if d.action in (Action.HEALTHY, Action.WAIT) and (mismatch := wrong_tree.warning(w)):
+        d = with_warning(d, mismatch)._replace(code=d.code or (Code.OTHER_TREE if differs(w) else Code.NONE))
     if d.action is not Action.HALT and vitals.out_of_memory:
         d = with_warning(d, 'the server ran out of memory: see "The heap is full" in the manual')
     if d.action in (Action.HEALTHY, Action.WAIT) and vitals.names > MANY_NAMES:

@@ -140,12 +140,15 @@ ROWS = named(
     stuck=Row(
         25,
         when(
-            ("its server says that it serves, but its pulse shows that it is stuck", lambda w: health.is_stuck(w)),
+            (
+                "its pulse shows that its server is stuck, or leads with another tree than most voters",
+                lambda w: health.is_stuck(w),
+            ),
             ("that has lasted for a third of `timing.start_limit`, or more", lambda w: lasting(w, STUCK, health.patience(w))),
             ("the data is on its disk, or on other voters", lambda w: health.data_outlasts_server(w)),
         ),
         "Stop the server. The next turn starts it.",
-        "A stuck leader stops all writes, and ZooKeeper elects no other.",
+        "A stuck leader stops all writes, and ZooKeeper elects no other. New members copy the leader's tree.",
         health.stop_stuck,
     ),
     terminating=Row(
@@ -165,10 +168,11 @@ ROWS = named(
         28,
         when(
             ("its server has loaded a tree that does not match the digests in its log", lambda w: bool(w.seen.disk.mismatch)),
+            ("that was the first load of restored data", lambda w: w.seen.disk.restored),
             ("it is the only voter, as a seed is", lambda w: wrong_tree.is_only_copy(w)),
         ),
         "Stop the server, halt, and list the commands that an operator can choose from.",
-        "Transactions are missing or changed, and all other members would copy this tree.",
+        "Transactions may be missing or changed, and all other members would copy this tree.",
         wrong_tree.stop_and_halt,
     ),
     stuck_alone=Row(
@@ -196,7 +200,7 @@ ROWS = named(
             ("its server is stopped, or zkboot does not manage it yet", lambda w: member.idle(w)),
             ("the state of its disk is known", lambda w: w.seen.disk.state is not DiskState.UNKNOWN),
         ),
-        "Start the server. If its disk is damaged or empty, or its tree is wrong, archive the disk and join again.",
+        "Start the server. If its disk is damaged or empty, archive the disk and join again.",
         "A member with its own data can go on. One without may not vote.",
         member.start,
     ),

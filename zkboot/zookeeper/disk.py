@@ -61,7 +61,7 @@ class NodeDisk:
     def _read(self) -> Disk:
         generation, build = Generation.read(self._data_dir), Build.read(self._data_dir)
         held = self._contents.read()
-        mismatch = 0 if held.empty else own_load.mismatch(self._data_dir)
+        mismatch = 0 if held.empty else own_load.mismatch(self._data_dir, self._log_dir)
         if build is not None and not build.finished(generation):
             over = generation is not None and generation.over
             return build.as_it_was(held)._replace(over=over, torn=held.torn, mismatch=mismatch)
@@ -73,6 +73,7 @@ class NodeDisk:
             logged=held.logged,
             torn=held.torn,
             mismatch=mismatch,
+            restored=own_load.is_restored(self._data_dir),
         )
         if generation is None:
             return disk._replace(myid=configuration.own_id(self._data_dir))
@@ -110,10 +111,9 @@ class NodeDisk:
                 self._clear()
                 return unfinished
             data = disk.data or Data(0, 0, contents.NOTHING, None)
-            damaged = disk.state is DiskState.DAMAGED or bool(disk.mismatch)
             # A damaged disk may hold no whole transaction at all.
             epoch, zxid = max(data.current_epoch, 0), max(data.zxid, 0)
-            made = self._archives.begin(disk.identity, epoch, zxid, time.time(), damaged)
+            made = self._archives.begin(disk.identity, epoch, zxid, time.time(), disk.state is DiskState.DAMAGED)
             self._archives.finish()
             return made
 
@@ -185,7 +185,7 @@ class NodeDisk:
 
     def accept_tree(self) -> None:
         with files.unknown_on_error():
-            own_load.accept(self._data_dir)
+            own_load.forget(self._data_dir)
 
     def fence(self) -> None:
         with files.unknown_on_error():

@@ -1,38 +1,46 @@
-"""Whether the tree that a server has loaded from its own files is the tree that the ensemble had.
+"""Whether the tree that a server has loaded from its own files matches the digests in them.
 
 A leader writes the digest of its tree behind each transaction. A server compares it while it loads its logs, and serves whatever
-the result. Only the last comparison counts here: the first transactions also differ after a snapshot that a member has copied
-during writes. No four-letter word tells of that comparison, so the server's logging writes a trail beside the data:
+the result. No four-letter word tells of that comparison, so the server's logging writes a trail beside the data:
 
-    mmmm:4294967310mmmm:4294967322loaded
+    mmmm:4294967310 8120 8127mmmm:4294967322 9034 9011 9512 9489loaded
 
-An `m` is a match. A number is the zxid with which a run of mismatches begins. Without digests there is only `loaded`.
+An `m` is a match. A run of mismatches begins with its zxid; each then has the digest in the log and that of the tree. Without
+digests there is only `loaded`. These mismatches do not count:
 
-A finding is kept until the data is archived or an operator accepts it. The next load would not show it: the server's next
-snapshot has the digest of the wrong tree.
+- Those before the last match. The first transactions differ after a snapshot that a member has copied during writes.
+- A difference that the next comparison does not repeat. A leader computes the digest before it applies a write, and for some
+  writes wrongly, such as a container that go-zookeeper creates.
+- A difference that `charsets` explains.
+
+What remains proves that two trees differ: this one, and that of the leader who wrote the log. It does not tell which is right.
 """
 
 import os
 import re
+from contextlib import suppress
+from itertools import pairwise
 
 from zkboot import files
 
-TRAIL, KEPT = "zkboot-load", "zkboot-mismatch"
-LOADED, ACCEPTED = "loaded", " accepted"
+TRAIL, LOADED = "zkboot-load", "loaded"
+VERDICT = "zkboot-mismatch"  # on the trail: the files that it needs may be purged later
+RESTORED = "zkboot-restored"  # marks data from the bucket, until a server is started from it a second time
+WHOLE = 1 << 26  # bytes of a trail: more than a million mismatches
 END = "</configuration>"
 # The server loads its files in the thread `main`, and only that thread has `myid` in its logging context. So the filter turns the
 # debugging messages off for all other threads, and a server that serves pays nothing for them.
 LOGBACK = r"""
   <turboFilter class="ch.qos.logback.classic.turbo.DynamicThresholdFilter">
     <key>myid</key>
-    <defaultThreshold>${log.level:-INFO}</defaultThreshold>
+    <defaultThreshold>@OTHERS@</defaultThreshold>
     <MDCValueLevelPair><value>@MYID@</value><level>DEBUG</level></MDCValueLevelPair>
   </turboFilter>
   <appender name="zkboot-load" class="ch.qos.logback.core.FileAppender">
     <file>@TRAIL@</file>
     <append>false</append>
     <encoder>
-      <pattern>%replace(%t %.-90m){'(?s)^main (?:Digests are (m)a|Message:Digests are not.*(:\d+)|Snapshot (loaded)).*|.+', '$1$2$3'}%nopex</pattern>
+      <pattern>%replace(%t %.-90m){'(?s)^main (?:Digests are (m)a|Message:Digests are not.*(:\d+)|Digest in log:( -?\d+), actual tree:( -?\d+)|Snapshot (loaded)).*|.+', '$1$2$3$4$5'}%nopex</pattern>
     </encoder>
   </appender>
   <appender name="zkboot-tree" class="ch.qos.logback.core.ConsoleAppender">
@@ -48,10 +56,11 @@ LOGBACK = r"""
 
 
 def with_trail(logback: str, data_dir: str, server_id: int) -> str:
-    """That configuration of logback, with what writes the trail."""
+    """That configuration of logback, with what writes the trail. A scratch server has the id 0, and no `myid` in any thread."""
     before, end, after = logback.rpartition(END)
     path = f"{data_dir}/{TRAIL}".replace("&", "&amp;").replace("<", "&lt;")
-    return before + LOGBACK.replace("@MYID@", str(server_id)).replace("@TRAIL@", path) + end + after if end else logback
+    added = LOGBACK.replace("@MYID@", str(server_id)).replace("@OTHERS@", "${log.level:-INFO}" if server_id else "DEBUG")
+    return before + added.replace("@TRAIL@", path) + end + after if end else logback
 
 
 def is_over(data_dir: str) -> bool:
@@ -59,43 +68,65 @@ def is_over(data_dir: str) -> bool:
     return _trail(data_dir).endswith(LOADED)
 
 
-def mismatch(data_dir: str) -> int:
-    """The transaction from which the loaded tree is wrong; 0 if none is known, or an operator has accepted it."""
-    kept = re.fullmatch(rf"(\d+)({ACCEPTED})?\n", files.read_text(f"{data_dir}/{KEPT}") or "")
-    if kept and not kept[2]:
-        return int(kept[1])
-    found = _found(data_dir)
-    return 0 if kept and found == int(kept[1]) else found
+def mismatch(data_dir: str, log_dir: str) -> int:
+    """The transaction from which the tree of the last load did not match; 0 if no mismatch counts."""
+    if not _ends_with_mismatch(end := _trail(data_dir)):
+        return 0
+    zxid, _, judged = (files.read_text(f"{data_dir}/{VERDICT}") or "").partition(" ")
+    if judged != end:
+        zxid = str(_judge(data_dir, log_dir))
+        with suppress(OSError):
+            files.write(f"{data_dir}/{VERDICT}", f"{zxid} {end}")
+    return int(zxid)
+
+
+def is_excused(data_dir: str) -> bool:
+    """Whether the load has ended with mismatches, none of which counts. The logs must be in the same folder."""
+    return _ends_with_mismatch(_trail(data_dir)) and not mismatch(data_dir, data_dir)
+
+
+def mark_restored(data_dir: str) -> None:
+    files.write(f"{data_dir}/{RESTORED}", "")
+
+
+def is_restored(data_dir: str) -> bool:
+    return files.exists(f"{data_dir}/{RESTORED}")
 
 
 def begin(data_dir: str) -> None:
-    """Keep the finding of the last load, before the next one."""
-    if zxid := mismatch(data_dir):
-        files.write(f"{data_dir}/{KEPT}", f"{zxid}\n")
+    """Forget the last load, before the next one."""
+    if is_over(data_dir):
+        forget(data_dir)
     files.remove(f"{data_dir}/{TRAIL}")
 
 
-def accept(data_dir: str) -> None:
-    """From now on this tree counts as right, also if the next load has the same finding."""
-    if zxid := _found(data_dir) or mismatch(data_dir):
-        files.write(f"{data_dir}/{KEPT}", f"{zxid}{ACCEPTED}\n")
-
-
 def forget(data_dir: str) -> None:
-    for name in (TRAIL, KEPT):
+    for name in (RESTORED, TRAIL, VERDICT):
         files.remove(f"{data_dir}/{name}")
 
 
-def _found(data_dir: str) -> int:
-    found = re.search(rf"(\d+){LOADED}", _trail(data_dir))
-    return int(found[1]) if found else 0
+def _ends_with_mismatch(trail: str) -> bool:
+    return bool(re.search(rf"\d{LOADED}$", trail))
 
 
-def _trail(data_dir: str) -> str:
-    """The end of the trail; "" if there is none."""
+def _judge(data_dir: str, log_dir: str) -> int:
+    from zkboot.zookeeper import charsets  # the quick check seldom needs it
+
+    run = _trail(data_dir, WHOLE).rpartition("m")[2]
+    zxid = re.match(r":(\d+)", run)
+    compared = [(int(logged), int(logged) - int(own)) for logged, own in re.findall(r" (-?\d+) (-?\d+)", run)]
+    repeated = [later for earlier, later in pairwise(compared) if earlier[1] == later[1]]
+    if zxid is None or not repeated:
+        return 0
+    digest, difference = repeated[-1]
+    return 0 if charsets.explain(difference, charsets.beyond_ascii(data_dir, log_dir, int(zxid[1]), digest)) else int(zxid[1])
+
+
+def _trail(data_dir: str, most: int = 64) -> str:
+    """The last bytes of the trail; "" if there is none."""
     try:
         with open(os.open(f"{data_dir}/{TRAIL}", os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC), "rb") as file:
-            file.seek(max(file.seek(0, os.SEEK_END) - 64, 0))
+            file.seek(max(file.seek(0, os.SEEK_END) - most, 0))
             return file.read().decode(errors="replace")
     except FileNotFoundError:
         return ""

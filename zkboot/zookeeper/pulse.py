@@ -23,11 +23,23 @@ WRITE = struct.pack(f">iii{len(PATH)}sii", 1, 5, len(PATH), PATH, 0, -1)  # setD
 CLOSE = struct.pack(">ii", 2, -11)
 COUNTERS = "updatelatency", "sync_processor_queue_flush_time_ms"  # summaries in `mntr`
 LONGEST = 5.0  # seconds; after 10, a stuck server closes the connection as if it refused it
+IN_A_ROW = 3  # test writes with a mismatch prove that a tree differs. Some writes of clients have one in equal trees
 LISTENING = "0A"  # a socket's state in /proc/net/tcp
 
 
 def take(settings: Settings, address: str) -> Pulse | None:
     """The pulse of a member; None if it does not say that it serves, or refuses the connection. Raises OSError."""
+    found = _once(settings, address)
+    for _ in range(IN_A_ROW):
+        if found is None or found.seconds is None or not (before := found.mismatches):
+            return found
+        found = _once(settings, address)
+        if found is None or (found.mismatches or 0) <= before:
+            return found
+    return found._replace(differs=True) if found else None
+
+
+def _once(settings: Settings, address: str) -> Pulse | None:
     endpoint = address, settings.zookeeper.client_port
 
     def state() -> Peer:

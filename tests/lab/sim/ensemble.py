@@ -71,7 +71,7 @@ class Process:
         self.state = State.STARTING
         self.alive = True
         self.gray = ""  # "stuck", "unflushed", "deaf", "differs" or "overloaded"; only a stuck leader affects the others
-        self.pulses = self.answered = self.flushed = 0
+        self.answered = self.flushed = 0
         self.pending = files.next if files.next and files.next.version > files.committed.version else None
         self._seen: tuple[Configuration | None, Configuration | None] = (None, None)
         self._electorates: tuple[tuple[frozenset[Key], int], ...] = ()

@@ -258,12 +258,13 @@ class Link:
         found, ensemble = self._serving(address), self._sim.ensemble
         leader = ensemble.leader_of(found)
         works = leader is not None and ensemble.can_acknowledge(leader) and found.gray != "stuck"
-        found.pulses += 1
         found.answered += works
         found.flushed += found.gray != "unflushed"
         zxid = max(found.served, found.files.current_epoch << EPOCH_BITS) + found.answered
-        seconds, mismatches = 0.001 if works and found.gray != "overloaded" else None, found.pulses * (found.gray == "differs")
-        return model.Pulse(seconds, ensemble.mode(found), zxid, found.answered, found.flushed, mismatches, found.gray == "deaf")
+        seconds = 0.001 if works and found.gray != "overloaded" else None
+        differs = leader is not None and (found.gray == "differs") != (leader.gray == "differs")
+        counters = zxid, found.answered, found.flushed
+        return model.Pulse(seconds, ensemble.mode(found), *counters, deaf=found.gray == "deaf", differs=differs)
 
     def view(self, address: str) -> View:
         self.node.point("view")

@@ -107,6 +107,15 @@ def test_an_archive_becomes_a_backup_from_which_a_cluster_goes_on(place: Place, 
 
 
 @pytest.mark.slow
+def test_the_data_of_another_locale_is_imported(place: Place, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Java 17 without a locale, as in most containers."""
+    with monkeypatch.context() as patch:
+        patch.setenv("JAVA_TOOL_OPTIONS", "-Dfile.encoding=US-ASCII")
+        data = older.data_of(zookeeper_home() / "lib", tmp_path / "old", lambda zk: zk.create("/müller") and fill(zk), 40)
+    expect_restored(place, imported(place, data), tmp_path / "other")
+
+
+@pytest.mark.slow
 def test_an_archive_in_s3_is_imported(place: Place, present: Path) -> None:
     key, name = f"{place.settings.backup.prefix}import/$(old) 'data'.tar.gz", place.store.bucket
     place.store.put(key, subprocess.check_output(["tar", "cz", "-C", present.parent, "data"]))

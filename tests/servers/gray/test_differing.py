@@ -2,41 +2,36 @@
 
 import json
 import re
-from collections.abc import Iterator
-from contextlib import contextmanager
+import socket
+import struct
+from contextlib import suppress
 
 import pytest
+from kazoo.exceptions import KazooException
+from kazoo.protocol.serialization import Create
+from kazoo.security import OPEN_ACL_UNSAFE
 
 from tests.lab import ensemble
-from tests.lab.gray import falsify
+from tests.lab.gray import FSYNC, falsify, stuck
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
 from tests.lab.restores import CONFIRM, back_up
-from tests.lab.story import LONG, between_turns, hear, holder, nobody_serves, record, says, serves_again
+from tests.lab.story import LONG, between_turns, holder, nobody_serves, record, says, serves_again
+from tests.lab.stream import records
 from tests.lab.survivors import archived, ensemble_of
 from tests.lab.watched import Watched
 from zkboot.errors import HALTED
-from zkboot.zookeeper import own_load
+from zkboot.zookeeper.pulse import CONNECT
 
 
-@contextmanager
-def falsified(zk: Group, machine: Machine) -> Iterator[None]:
-    """The server is stopped, and one write in its log has other data. No turn runs in the block."""
+def make_wrong(zk: Group, machine: Machine) -> None:
+    """The server starts again, and one write in its log has other data."""
+    server = machine.server_pid
     with between_turns(machine):
         machine.kill_server()
         zk.wait_until(lambda: not machine.server_pid, "its server has ended")
         falsify(machine.root / "vol/data", b"the truth")
-        yield
-
-
-def make_wrong(zk: Group, machine: Machine) -> None:
-    """The server has a wrong tree, which an operator has accepted."""
-    server = machine.server_pid
-    with ensemble.client(machine.address) as client:
-        mzxid = client.exists("/precious").mzxid
-    with falsified(zk, machine):
-        (machine.root / "vol/data" / own_load.KEPT).write_text(f"{mzxid}{own_load.ACCEPTED}\n")
     serves_again(zk, machine, server)
 
 
@@ -50,44 +45,86 @@ def precious(zk: Group) -> list[bytes]:
     return found
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("all_stop", [False, True], ids=["a quorum serves", "all start at once"])
-def test_a_member_that_has_loaded_a_wrong_tree_joins_again(region: Region, all_stop: bool) -> None:
-    zk = ensemble_of(region, 3)
-    wrong, *others = zk.followers()[0], zk.followers()[1], zk.leader()
-    with ensemble.client(wrong.address) as client:
-        client.create("/precious", b"the truth")
-    with falsified(zk, wrong):
-        for machine in others if all_stop else ():
-            machine.kill_server()
-    hear(wrong, "has loaded a wrong tree .* joins again", region, LONG)
-    zk.wait_until(lambda: archived(wrong), "its data is archived", LONG)
+@pytest.mark.slow
+def test_a_broken_request_costs_no_acknowledged_write(region: Region) -> None:
+    """Java's client may greet twice. If a write waits for the disks then, the leader's memory lacks it, and no log does."""
+    zk = ensemble_of(region, 3, settings={"zookeeper": {"tick_time": 1000}})
+    (through, other), leader = zk.followers(), zk.leader()
+    back_up(zk, through)
+    write = struct.pack(">ii", 1, Create.type) + Create("/precious", b"the truth", OPEN_ACL_UNSAFE, 0).serialize()
+    greeting = struct.pack(">iqiqi16s?", 0, 1 << 32, 30_000, 1, 16, b"", False)  # the leader reads the epoch, 1, as `create`
+    with socket.create_connection((through.address, through.client_port), 20) as connection:
+        connection.sendall(len(CONNECT).to_bytes(4) + CONNECT)
+        connection.recv(1024)
+        with stuck(through.server_pid, FSYNC), stuck(other.server_pid, FSYNC):
+            connection.sendall(b"".join(len(request).to_bytes(4) + request for request in (write, greeting)))
+            zk.wait_until(lambda: logged_twice(leader), "the leader has proposed both")
+        assert struct.unpack_from(">4xi8xi", connection.recv(1024)) == (1, 0), "the write is acknowledged"
+
+    def settled() -> bool:
+        """The leader's restart has mended its tree, or it follows, and warns."""
+        with suppress(KazooException, TimeoutError, AssertionError):
+            return has_it(leader) or (zk.leader() is not leader and bool(leader.said("terminate-instances")))
+        return False
+
+    zk.wait_until(settled, "the wrong member does not lead", LONG)
+    assert not any(map(archived, zk.living)) and has_it(through) and has_it(other)
+    if not has_it(leader):
+        assert [wrong_znodes(machine) for machine in (through, other, leader)] == [[], [], ["/precious"]]
+        region.terminate(leader)
     assert precious(zk) == [b"the truth"] * 3 and record(zk)["generation"] == 1
+
+
+def logged_twice(machine: Machine) -> bool:
+    zxids = [one.zxid for one in records(machine.root / "vol/data")]
+    return len(set(zxids)) < len(zxids)
+
+
+def has_it(machine: Machine) -> bool:
+    with ensemble.client(machine.address) as client:
+        client.sync("/")
+        return bool(client.exists("/precious"))
+
+
+@pytest.mark.long
+def test_a_survivor_with_a_mismatch_serves_and_warns_until_it_is_restarted(region: Region) -> None:
+    zk = ensemble_of(region, 3)
+    survivor, *gone = *zk.followers(), zk.leader()
+    with ensemble.client(survivor.address) as client:
+        client.create("/precious", b"the truth")
+    make_wrong(zk, survivor)
+    for machine in gone:
+        region.terminate(machine)
+    zk.wait_until(lambda: record(zk)["created"] == [1, 2] and zk.in_service(3), "the next generation", LONG)
+    assert "WARNING" in survivor.zkboot("plan").stdout
+    zk.wait_until(lambda: survivor.zkboot("restart", *CONFIRM).returncode == 0, "a rolling restart begins")
+    zk.wait_until(lambda: re.search("healthy: (?!.*WARNING)", survivor.zkboot("plan").stdout), "no warning", LONG)
 
 
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("choice", "then"), [(0, b"the truth"), (1, b"before"), (2, b"THE TRUTH")], ids=["another member", "go back", "accept"]
 )
-def test_a_wrong_seed_halts_and_each_of_its_commands_works(region: Region, choice: int, then: bytes) -> None:
+def test_a_wrong_restore_halts_and_each_of_its_commands_works(region: Region, choice: int, then: bytes) -> None:
     zk = ensemble_of(region, 3)
     seed = zk.followers()[0]
     with ensemble.client(seed.address) as client:
         client.create("/precious", b"before")
         back_up(zk, seed)
         client.set("/precious", b"the truth")
-    zk.wait_until(lambda: seed.zkboot("show", "/precious", "--raw").stdout == "the truth", "the stream has the write")
+        client.create("/later")
+    zk.wait_until(lambda: seed.zkboot("show", "/later").returncode == 0, "the stream has the writes")
     seed.stop_at_step("before:build:pause")
-    typed = seed.start_zkboot("reseed", "--replace-live", *CONFIRM)
+    typed = seed.start_zkboot("restore", "--replace-live", *CONFIRM)
     zk.wait_until(lambda: seed.stopped_at_step, "the seed is about to build its disk", LONG)
     falsify(seed.root / "vol/data", b"the truth")
     seed.stop_at_step()
     seed.thaw_zkboot()
     said = typed.communicate(timeout=LONG)[0]
-    assert typed.returncode == HALTED and "has loaded a wrong tree" in said, said
+    assert typed.returncode == HALTED and "does not match its digests" in said, said
     seed.reboot()
-    with says(region, "halted: .* has loaded a wrong tree", seed):
-        assert nobody_serves(zk) and not any(map(archived, zk.living))
+    with says(region, "halted: .* does not match its digests", seed):
+        assert nobody_serves(zk) and not any(archived(machine) for machine in zk.living if machine is not seed)
     command, place = re.findall(r"- `zkboot ([^`]+)`(?: on (\S+))?", seed.zkboot("plan").stdout)[choice]
     done = region.machine(place or seed.instance_id).zkboot(*command.split(), *CONFIRM, timeout=LONG)
     assert done.returncode == 0, done.stdout
@@ -97,7 +134,7 @@ def test_a_wrong_seed_halts_and_each_of_its_commands_works(region: Region, choic
 def wrong_znodes(machine: Machine) -> list[str]:
     done = machine.zkboot("restore", "--path", "/", "--before", "1s ago", "--dry-run", "--json")
     assert done.returncode == 0, done.stdout
-    return list(json.loads(done.stdout)["change"])
+    return [path for kind in ("create", "change", "delete") for path in json.loads(done.stdout)[kind]]
 
 
 @pytest.mark.long
@@ -111,9 +148,7 @@ def test_the_member_that_differs_is_the_last_right_one(watched: Watched) -> None
     watched.wait_alarm("impaired", fires=False)
     for machine in wrong:
         make_wrong(zk, machine)
-    with between_turns(right):
-        right.kill_server()
-        zk.wait_until(lambda: zk.leader() in wrong, "a wrong member leads")
+    zk.wait_until(lambda: zk.leader() in wrong, "the leader has given way to the majority", LONG)
     zk.wait_serving(3)
     watched.wait_alarm("impaired")
     assert re.findall(r"the tree of server (\d+)", wrong[0].zkboot("status").stdout) == [str(holder(zk, right))]
