@@ -19,7 +19,7 @@ from zkboot.errors import ZkbootError
 from zkboot.host.clock import NodeClock
 from zkboot.loop.lock import Busy, node_lock
 from zkboot.loop.memory import Noted, last_pulse
-from zkboot.model import SERVING, Configuration, Mode, Role
+from zkboot.model import SERVING, Configuration, Mode, Pulse, Role
 from zkboot.monitoring import figures
 from zkboot.settings.keys import Settings
 from zkboot.settings.loading import load
@@ -160,19 +160,23 @@ def _gather(settings: Settings) -> Facts:
     )
 
 
-def _writes_come_back(settings: Settings, facts: Facts) -> bool:
-    """Take this server's pulse, and note it for the next check. The leader also tries the other members."""
+def pulses(facts: Facts, take: Callable[[str], Pulse | None]) -> Noted:
+    """What to note for the next check, after this server's pulse is taken. The leader also tries the other members."""
     address = facts.state["address"]
-    own = pulse.take(settings, address)
+    own = take(address)
     if own is None or facts.configuration is None:
-        return True  # it refuses this client, and a full turn would learn no more
+        return {}  # it refuses this client, and a full turn would learn no more
     members = facts.configuration.servers if own.mode is Mode.LEADER else ()
-    others = (pulse.take(settings, member.address) for member in members if member.address != address)
-    well = not own.symptom(last_pulse(facts.state)) and not any(other and other.symptom(None) for other in others)
-    with suppress(Busy, OSError), node_lock(settings.node.state_dir, 0.0, print, NodeClock()):
-        noted = state_file.read(settings.node) | {"pulse": own._asdict()} | ({} if well else {"healthy": False})
-        state_file.write(settings.node, noted)
-    return well
+    others = (take(member.address) for member in members if member.address != address)
+    ailing = own.symptom(last_pulse(facts.state)) or any(other and other.symptom(None) for other in others)
+    return {"pulse": own._asdict(), "healthy": False} if ailing else {"pulse": own._asdict()}
+
+
+def _writes_come_back(settings: Settings, facts: Facts) -> bool:
+    if found := pulses(facts, lambda address: pulse.take(settings, address)):
+        with suppress(Busy, OSError), node_lock(settings.node.state_dir, 0.0, print, NodeClock()):
+            state_file.write(settings.node, state_file.read(settings.node) | found)
+    return found.get("healthy", True)
 
 
 def _settled(ask: Callable[[], Peer | None]) -> Peer | None:

@@ -96,10 +96,10 @@ BAD: tuple[Bad, ...] = (
 
 
 def first_loss(bad: Bad, begin: int = 0) -> Loss | None:
-    """Play schedules from the seed `begin` on, and return the first loss."""
+    """Play schedules with full turns only, from the seed `begin` on, and return the first loss."""
     with switches.off(bad.switch):
         for seed in range(begin, begin + MOST):
-            if found := schedule.run(seed, loss=bad.loss).shown(bad.loss):
+            if found := schedule.run(seed, frozenset({"quick checks"}), bad.loss).shown(bad.loss):
                 return Loss(seed + 1, found.splitlines()[0])
     return None
 

@@ -7,7 +7,8 @@ may still arrive after its process was killed.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from functools import partial
+from typing import TYPE_CHECKING, Any, cast
 
 from tests.lab.sim.aws import Machine
 from tests.lab.sim.backups import NodeBackups
@@ -17,7 +18,10 @@ from tests.lab.sim.files import Files, NodeDisk
 from tests.lab.sim.tls import NodeTls
 from zkboot import model
 from zkboot.errors import Stale, UnknownFact
+from zkboot.loop import quick_check
+from zkboot.loop.memory import Noted
 from zkboot.loop.turn import Turn
+from zkboot.loop.vitals import pulse_of
 from zkboot.model import Change, Comparison, Configuration, Identity, Me, Mode, Scope
 from zkboot.record import documents
 from zkboot.world import Listed, Peer, Stored, View, World
@@ -88,6 +92,28 @@ class Node:
 
     def tell(self, text: str) -> None:
         self.sim.tell(f"{self.id}: {text}")
+
+    def passes_quick_check(self) -> bool:
+        """Run zkboot's quick check on the facts of this node. It reads no log, so it does not see damage in one."""
+        files, link, state = self.files, self.link, cast(Noted, dict(self.files.notes))
+        if not files.mounted or files.generation is None or "address" not in state:
+            return False
+        facts = quick_check.Facts(
+            terminating=link.terminating(),
+            state=state,
+            generation={"generation": files.generation.identity.generation, "server_id": files.generation.server_id},
+            configuration=files.committed,
+            answer=link.ask(frozenset({self.address}))[self.address],
+            boot_id=link.boot_id(),
+            uptime=link.monotonic(),
+            audit_interval=self.settings.timing.audit_interval,
+            stored=files.log is not None,
+        )
+        if quick_check.doubt(facts):
+            return False
+        found = quick_check.pulses(facts, partial(pulse_of, self.world))
+        files.notes = files.notes | found
+        return found.get("healthy", True)
 
     # --- its data volume
 
@@ -241,7 +267,9 @@ class Link:
             return Peer(mode, found.files.zxid if mode is not Mode.NONE else 0)
         followers = len(self._sim.ensemble.voting_followers(found))
         begun = found.files.current_epoch << EPOCH_BITS  # a leader reports the start of its epoch before its first transaction
-        return Peer(mode, max(found.files.zxid, begun), followers, len(found.committed.voters))
+        servers = (self._sim.ensemble.processes.get(observer.address) for observer in found.committed.observers)
+        observers = sum(one is not None and self._sim.ensemble.leader_of(one) is found for one in servers)
+        return Peer(mode, max(found.files.zxid, begun), followers, len(found.committed.voters), observers)
 
     def _serving(self, address: str) -> Process:
         found = self._sim.ensemble.processes.get(address)

@@ -35,6 +35,7 @@ ORDERLY = 5  # in one of so many schedules, EC2 shuts instances down in order be
 GRAY = 11  # in one of so many schedules, servers get half dead, and members soon ask for their replacement
 RESTARTS = 13  # in one of so many schedules, a rolling restart begins before each fault
 FORGETFUL = 0.3  # the share of schedules in which EC2 soon forgets terminated instances
+QUICK = 0.5  # the share of schedules with quick checks; the others have more full turns, and so more races
 PARTS = (
     *(f"fault {number}" for number in range(MOST_FAULTS)),
     *ODDS,
@@ -53,6 +54,7 @@ PARTS = (
     "new images",
     "orderly ends",
     "gray",
+    "quick checks",
 )
 
 
@@ -115,6 +117,7 @@ class Schedule:
         if self.seed % GRAY == 2 and "gray" not in self.left_out:
             self.faults.gray = True
             sim.settings = sim.settings._replace(ensemble=sim.settings.ensemble._replace(replace_after=15.0))
+        sim.quick_checks = random.Random(f"quick {self.seed}").random() < QUICK and "quick checks" not in self.left_out
         begun = choice(("nothing", "created", "whole", "whole"))
         if begun == "created":
             sim.run(BEGUN, sim.created)

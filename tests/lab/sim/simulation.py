@@ -30,6 +30,7 @@ SPEED = {
     "timing.report_interval": "5",
     "timing.turn_pause": "1",
     "timing.canary": "5",
+    "timing.audit_interval": "50",
 }
 REST = 6.0  # seconds between two turns of a healthy node
 SHUTDOWN = 3.0
@@ -57,6 +58,7 @@ class Simulation(Scheduler):
         super().__init__(seed)
         patches.lay_on()
         self.odds: Odds | None = None  # chances of events at a call
+        self.quick_checks = False  # as on a real node, a healthy member seldom makes a full turn
         self.tick = 0.25  # seconds between two updates of all servers and the group
         names = {"cluster": "c", "aws.bucket": "bucket", "aws.group": "group", "ensemble.max_voters": str(max_voters)}
         names["ensemble.auto_restore"] = "0"  # see `backups.allow`
@@ -186,6 +188,10 @@ class Simulation(Scheduler):
     def _turn(self, node: Node, boots: int) -> None:
         began, node.planned, node.calls = self.now, None, []
         try:
+            if self.quick_checks and node.passes_quick_check():
+                node.last_at = began
+                self.wake_again(node, boots, REST)
+                return
             made = turn.turn(node.world, node.settings)
             for difference in planned.differences(node, made):
                 self.ledger.broken(f"{node.id}: {difference}, but the plan was {node.planned and node.planned.decision}")
