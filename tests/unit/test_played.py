@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from tests.tools.chaos.cells import MOMENTS, every_cell
 from tests.tools.crash.play import Case, Outcome
 from tests.tools.crash.scene import Order
 from tests.tools.report import played
 from tests.tools.report.code import digest
+from tests.tools.sequences.chaos import CASES, MOMENTS
 
 JOIN, REPLACE = (Case(story, (Order("before", "claim", "kill"),)) for story in ("join", "replace"))
 OF_EARLIER_CODE = "results of earlier code, whose cases are played again: {}\n"
@@ -70,15 +70,15 @@ def test_the_code_is_statements_and_templates(tmp_path: Path) -> None:
 
 
 def choose(only: str) -> list[str]:
-    cells = every_cell()
+    cells = CASES.values()
     return [cell.name for cell in played.chosen(argparse.ArgumentParser(), [*cells, *cells], only)]
 
 
 def test_cases_are_chosen_by_how_their_names_begin() -> None:
-    of_idle = [cell.name for cell in every_cell() if cell.moment == "idle"]
+    of_idle = [name for name in CASES if name.startswith("idle/")]
     assert choose("idle") == choose(" idle , idle/power,") == of_idle
     assert choose("idle, backup/power/all") == [*of_idle, "backup/power/all"]
-    assert choose("") == [cell.name for cell in every_cell()]
+    assert choose("") == list(CASES)
 
 
 @pytest.mark.parametrize("only", ["bakcup", "idle,bakcup"])

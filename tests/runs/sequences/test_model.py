@@ -3,8 +3,8 @@
 import pytest
 
 from tests.tools.sequences import draw
-from tests.tools.sequences.events import EVENTS
-from tests.tools.sequences.model import Excuse, Generation, History, Order, Sight, Write, of_status, wrongs
+from tests.tools.sequences.events import COPY, EVENTS
+from tests.tools.sequences.model import BUSY, Excuse, Generation, History, Order, Sight, Write, of_status, wrongs
 
 FIRST = Generation(1, 0)
 WHOLE = Generation(2, 10)
@@ -17,8 +17,8 @@ ALLOWED = [Excuse(1)]
 
 
 def history(names: str, session_ended: bool, generations: list[Generation], excuses: list[Excuse]) -> History:
-    """The client writes a, b, c and d, 40 s apart, and gets no answer for u. In the last generation it sees `names`."""
-    writes = [Write(name, zxid, 40.0 * zxid) for zxid, name in enumerate("abcd", 1)]
+    """The client writes a, b, c and d, 3 s apart, and gets no answer for u. In the last generation it sees `names`."""
+    writes = [Write(name, zxid, 3.0 * zxid) for zxid, name in enumerate("abcd", 1)]
     last = Sight([FIRST, *generations][-1].epoch + 2, frozenset(names), session_ended, [])
     return History([Sight(1, frozenset(), False, writes), last], [FIRST, *generations], {"u"}, excuses)
 
@@ -45,7 +45,7 @@ def history(names: str, session_ended: bool, generations: list[Generation], excu
         ("ab", True, [AFTER_B], [], "are gone, although"),
         ("ab", True, [AFTER_B], [Excuse(3)], "are gone, although"),
         ("a", True, [AFTER_B], ALLOWED, "only writes after 0x2"),
-        ("a", True, [AFTER_B._replace(zxid=1)], ALLOWED, "the writes of 80 s"),
+        ("a", True, [AFTER_B._replace(zxid=1)], ALLOWED, "the writes of 6.0 s"),
         ("abd", True, [AFTER_B], ALLOWED, "a hole"),
         ("", True, [AFTER_B._replace(zxid=0)], [Excuse(1, 1000)], "the tree is empty"),
         ("abcdx", False, [WHOLE], [], "another history"),
@@ -58,6 +58,13 @@ def test_judgement(names: str, session_ended: bool, generations: list[Generation
     assert wrong in found if wrong else not found
 
 
+def test_a_busy_machine_never_makes_a_longer_loss_right() -> None:
+    lossy = history("a", True, [AFTER_B._replace(zxid=1)], ALLOWED)
+    assert [BUSY in wrong for wrong in wrongs(lossy)] == [False]
+    lossy.writes = {name: write._replace(stalled=write.at / 2) for name, write in lossy.writes.items()}
+    assert [BUSY in wrong for wrong in wrongs(lossy)] == [True]
+
+
 def test_status_must_tell_of_a_loss_also_after_a_later_generation() -> None:
     lossy, whole = history("ab", True, [AFTER_B, THIRD], ALLOWED), history("abcd", False, [WHOLE], [])
     assert list(of_status(lossy, "nothing was lost")) and not list(of_status(lossy, "writes may be missing"))
@@ -66,12 +73,13 @@ def test_status_must_tell_of_a_loss_also_after_a_later_generation() -> None:
 
 def test_the_first_hundred_seeds_draw_each_event_and_can_be_named_by_hand() -> None:
     sequences = [draw.drawn(seed) for seed in range(1, 101)]
-    assert {step.event for one in sequences for step in one.steps} == set(EVENTS)
+    assert {step.event for one in sequences for step in one.steps} == set(EVENTS) - {"wait"}
+    assert sum(COPY in one.needs for one in sequences) == 50 and {one.size for one in sequences} == {1, 3, 4, 5}
     assert {len(one.steps) for one in sequences} == {2, 3, 4}
-    assert [draw.named(one.seed, one.words) for one in sequences] == sequences
+    assert [draw.named(one.seed, str(one)) for one in sequences] == sequences
 
 
-@pytest.mark.parametrize("words", ["late", "improt", "import:soon"])
+@pytest.mark.parametrize("words", ["late", "improt", "import:soon", "import@nobody", "move-back", "move certificates"])
 def test_a_wrong_name_is_refused(words: str) -> None:
     with pytest.raises(ValueError, match="there are: "):
         draw.named(1, words)

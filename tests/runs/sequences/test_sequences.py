@@ -1,19 +1,28 @@
-"""Two sequences for each run of CI. `make sequences` plays random ones."""
+"""Some sequences for each run of CI. `make sequences` plays random ones, and `make chaos` all of its cases."""
 
 import pytest
 
-from tests.tools.sequences import draw
-from tests.tools.sequences.play import RIGHT, play
+from tests.tools.sequences import chaos, draw
+from tests.tools.sequences.play import IMPOSSIBLE, RIGHT, play
+
+SLOW = (
+    "alone import:done all-terminated",  # the imported tree comes back, and status still tells of the restore
+    "late majority-terminated:serving all-terminated",  # a seed that serves alone leaves a last report
+    "alone copy-late:serving region-lost:serving move-back",
+    "joining/process killed/leader",
+)
+LONG = (
+    "backup/AWS out/all",
+    "leaving/partitioned/follower",
+    *(f"under writes/{fault}/leader" for fault in ("stuck", "fsync hangs", "deaf")),
+)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
-    "words",
-    [
-        "alone import:done all-terminated",  # the imported tree comes back, and status still tells of the restore
-        "late majority-terminated:serving all-terminated",  # a seed that serves alone leaves a last report
-    ],
+    "words", [pytest.param(words, marks=pytest.mark.slow if words in SLOW else pytest.mark.long) for words in (*SLOW, *LONG)]
 )
 def test_a_sequence_keeps_the_promises(words: str) -> None:
-    outcome = play(draw.named(1, words))
-    assert outcome.verdict == RIGHT, outcome.line
+    outcome = play(chaos.CASES.get(words) or draw.named(1, words))
+    if outcome.verdict == IMPOSSIBLE:
+        pytest.skip(f"SKIPPED, NOT PROVED: {outcome.why}")
+    assert outcome.verdict == RIGHT and not outcome.missed, outcome.line

@@ -1,4 +1,4 @@
-"""`python -m tests.tools.scale`: measure a turn of 3 to 255 members, and beside up to 1,000 clusters; a table, and a page."""
+"""`python -m tests.tools.scale`: measure a turn of 3 to 255 members, and beside up to 1,000 clusters."""
 
 import argparse
 import sys
@@ -8,13 +8,9 @@ from rich.console import Console
 from rich.table import Table
 
 from tests.lab import interrupts, isolation
-from tests.lab.machines import CHECKOUT
-from tests.tools.bench import machine
-from tests.tools.report import page, plot
 from tests.tools.scale.measure import CLUSTERS, SIZES, Cost, Row, cost, measure
 from tests.tools.scale.world import ensemble, other_clusters
 
-FILE = CHECKOUT / "build/scale.html"
 COLUMNS = (
     "members",
     "record",
@@ -52,8 +48,6 @@ def tell(console: Console) -> None:
     crowded = clusters()
     console.print(table(COLUMNS, [cells(row) for row in rows]))
     console.print(table(("clusters in the bucket", "calls, healthy", "calls, no quorum"), crowded_cells(crowded)))
-    write(rows, crowded)
-    console.print(f"the page: {FILE.relative_to(CHECKOUT)}")
 
 
 def clusters() -> dict[int, tuple[Cost, Cost]]:
@@ -87,34 +81,6 @@ def table(columns: tuple[str, ...], rows: list[list[str]]) -> Table:
     for row in rows:
         found.add_row(*row)
     return found
-
-
-def write(rows: list[Row], crowded: dict[int, tuple[Cost, Cost]]) -> None:
-    def of(value: str, unit: str, points: list[float]) -> tuple[str, plot.Line]:
-        return f"{value}, {unit}", plot.line([(row.members, point) for row, point in zip(rows, points, strict=True)])
-
-    plots = [
-        of("The record", "KiB", [row.record / 1024 for row in rows]),
-        of("The policy, decide()", "ms of CPU", [row.healthy.decide for row in rows]),
-        of("AWS calls of a healthy leader's audit", "calls", [row.healthy.called for row in rows]),
-        of("AWS calls of a turn without a quorum", "calls", [row.alone.called for row in rows]),
-        of("A healthy leader's audit", "ms of CPU", [row.healthy.turn for row in rows]),
-        of("A turn without a quorum", "ms of CPU", [row.alone.turn for row in rows]),
-        of("What a healthy leader's audit reads", "KiB", [row.healthy.bytes / 1024 for row in rows]),
-        of("What a turn without a quorum reads", "KiB", [row.alone.bytes / 1024 for row in rows]),
-    ]
-    calls = [(count, alone.called) for count, (_, alone) in crowded.items()]
-    plots.append(("AWS calls of a turn without a quorum, as other clusters share the bucket", plot.line(calls)))
-    page.write(
-        FILE,
-        "scale.html.j2",
-        title="zkboot: what a turn costs as the ensemble grows",
-        plots=plots,
-        columns=COLUMNS,
-        rows=[cells(row) for row in rows],
-        clusters=crowded_cells(crowded),
-        machine="; ".join(f"{name}: {text}" for name, text in machine.describe().items()),
-    )
 
 
 if __name__ == "__main__":

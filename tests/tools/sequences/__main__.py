@@ -5,16 +5,13 @@ import signal
 import subprocess
 import sys
 import textwrap
-from collections import Counter
 
-from tests.lab.isolation import isolate
 from tests.tools.report import played
-from tests.tools.report.code import digest
 from tests.tools.sequences import draw
 from tests.tools.sequences.events import EVENTS
-from tests.tools.sequences.play import Outcome, play
+from tests.tools.sequences.runs import RESULTS, play_all, report
+from tests.tools.sequences.scene import ROLES
 
-RESULTS = played.Results(played.kept_in("sequences"), lambda fields: Outcome(**fields))
 ABOUT = f"""\
 Play sequences of two to four events on real servers, each begun before the former has settled, and judge
 what became of the data. A seed draws the events; the servers' timing differs from run to run.
@@ -22,10 +19,11 @@ what became of the data. A seed draws the events; the servers' timing differs fr
 {played.GOES_ON}"""
 NAMES = "\n".join(
     [
-        "EVENTS names a sequence by hand, as EVENT:MOMENT. The next event begins at that moment.",
+        "EVENTS names a sequence by hand, as EVENT:MOMENT or EVENT@ROLE:MOMENT. The next event begins at that moment.",
         textwrap.fill(", ".join(EVENTS), 100, initial_indent="  EVENT   ", subsequent_indent=" " * 10),
-        *(f"  :{word:8}{text}" for word, text in draw.MOMENTS.items()),
-        *(f"  {word:9}{text}" for word, text in draw.WORDS.items()),
+        f"  ROLE    {', '.join(ROLES)}",
+        *(f"  :{word:12}{text}" for word, text in draw.MOMENTS.items()),
+        *(f"  {word:13}{text}" for word, text in draw.WORDS.items()),
         "",
         "  make sequences COUNT=20 SEED=500 JOBS=2",
         '  make sequences EVENTS="late import:done all-terminated"',
@@ -62,15 +60,6 @@ def main() -> int:
     return max(report(sequences), stopped)
 
 
-def play_all(sequences: list[draw.Sequence]) -> int:
-    isolate()
-    try:
-        played.play_all(played.console(), RESULTS, sequences, play)
-    except played.Stopped:
-        return 130
-    return 0
-
-
 def side_by_side(jobs: int) -> int:
     """A process can have only one region. Ctrl-C reaches each job by itself."""
     command = [sys.executable, "-m", __package__, *sys.argv[1:]]
@@ -78,17 +67,6 @@ def side_by_side(jobs: int) -> int:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, lambda *_: [job.terminate() for job in running])
     return max(abs(job.wait()) for job in running)
-
-
-def report(sequences: list[draw.Sequence]) -> int:
-    kept, code = RESULTS.kept(), digest()
-    outcomes = [kept[one.name] for one in sequences if one.name in kept and kept[one.name].code == code]
-    verdicts = "".join(f", {count} {verdict}" for verdict, count in Counter(one.verdict for one in outcomes).items())
-    print(f"{len(outcomes)} of {len(sequences)} sequences are played with this code{verdicts}")
-    wrong = [one for one in outcomes if one.bad]
-    for one in wrong:
-        print(f"  {one.again}\n    {one.why.splitlines()[0]}")
-    return 1 if wrong else 0
 
 
 if __name__ == "__main__":

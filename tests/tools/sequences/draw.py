@@ -1,9 +1,12 @@
 """What a sequence is, how a seed draws one, and how it is written."""
 
 import random
+import re
 from typing import NamedTuple
 
+from tests.tools.sequences import copies, events, faults, held, odd  # noqa: F401 (each adds its events)
 from tests.tools.sequences.events import EVENTS
+from tests.tools.sequences.scene import ROLES
 
 MOMENTS = {
     "now": "at once",
@@ -12,77 +15,132 @@ MOMENTS = {
     "joining": "when a new member has started its server",
     "done": "when the operator's command has ended, and writes are acknowledged",
 }
-ALONE, LATE = "alone", "late"
-WORDS = {ALONE: "the ensemble has one member, not three", LATE: "successors are launched only when nothing goes on without them"}
+SIZES = {"alone": 1, "spare": 4, "five": 5}
+WORDS = {
+    "alone": "the ensemble has one member, not three",
+    "spare": "it has three voters and a spare",
+    "five": "it has five voters",
+    "observers": "a second group has an observer",
+    "late": "successors are launched only when nothing goes on without them",
+    "plain": "the copy is a plain bucket, and the other region uses it as its first bucket",
+    "idle": "nothing is written from the first event until the ensemble is whole",
+    "applications": "applications use locks, queues and elections meanwhile; members speak TLS, and die silently",
+}
 TYPED = ("import", "restore")
 # Half of the time, the next event is one that needs what the former has left unsettled.
 AFTER_A_SEED = ("one-dies", "one-terminated", "all-terminated")
 SORE_POINTS = {
+    "one-dies": ("all-die", "region-lost"),
     "one-stopped": ("one-dies", "one-terminated"),
     "disk-full": ("restart", "all-lose-power"),
+    "slow-disk": ("majority-dies", "all-lose-power"),
     "restart": ("server-killed", "all-terminated"),
     "certificates": ("bucket-deleted", "all-terminated"),
     "purge": ("all-terminated", "all-die"),
     "aws-away": ("purge", "server-killed"),
+    "container": ("majority-dies", "all-die", "all-lose-power"),
+    "other-locale": ("one-dies", "all-terminated"),
+    "scaled-to-zero": ("copy-refused",),
+    "copy-refused": ("region-lost", "all-terminated"),
+    "copy-late": ("region-lost", "majority-dies"),
+    "rehearsal": ("region-lost", "move", "all-terminated"),
+    "backups-deleted": ("all-terminated", "all-die"),
+    "move": ("move-back",),
+    "region-lost": ("move-back",),
 }
 
 
 class Step(NamedTuple):
-    """An event, and the moment after it at which the next one begins."""
+    """An event, the moment after it at which the next one begins, and the role of those that it strikes."""
 
     event: str
     until: str = "now"
+    who: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.event}{'@' * bool(self.who)}{self.who}:{self.until}"
 
 
 class Sequence(NamedTuple):
-    """`seed` also draws the members that are struck."""
+    """`seed` also draws the members that are struck. `case` is its name in `make chaos`."""
 
     seed: int
     steps: tuple[Step, ...]
-    size: int = 3
-    late: bool = False
+    words: frozenset[str] = frozenset()
+    case: str = ""
+
+    def __str__(self) -> str:
+        return " ".join([*(word for word in WORDS if word in self.words), *map(str, self.steps)])
 
     @property
-    def words(self) -> str:
-        return " ".join([*[ALONE] * (self.size == 1), *[LATE] * self.late, *(":".join(step) for step in self.steps)])
+    def size(self) -> int:
+        return next((size for word, size in SIZES.items() if word in self.words), 3)
+
+    @property
+    def needs(self) -> set[str]:
+        return {need for step in self.steps for need in EVENTS[step.event].needs}
 
     @property
     def name(self) -> str:
-        return f"{self.seed} {self.words}"
+        return self.case or f"{self.seed} {self}"
 
     @property
     def again(self) -> str:
-        return f'make sequences SEED={self.seed} EVENTS="{self.words}"'
+        return f'make chaos ONLY="{self.case}"' if self.case else f'make sequences SEED={self.seed} EVENTS="{self}"'
+
+    def allows(self, name: str) -> bool:
+        """Whether this event can follow."""
+        event, moves = EVENTS[name], [step.event for step in self.steps if step.event in copies.MOVES]
+        if self.size < event.fewest or {events.COPY, events.NO_COPY} <= self.needs | set(event.needs):
+            return False
+        if name == "move-back":
+            return len(moves) == 1
+        return not moves or events.COPY not in event.needs
 
 
 def drawn(seed: int) -> Sequence:
-    choose = random.Random(seed)
-    size = choose.choice((1, 3, 3, 3))
-    steps: list[Step] = []
-    sore: tuple[str, ...] = ()
-    for _ in range(choose.choice((2, 2, 3, 3, 4))):
-        names = [name for name in (sore if sore and choose.random() < 0.5 else EVENTS) if EVENTS[name].fewest <= size]
-        (name,) = choose.choices(names, [EVENTS[name].weight for name in names])
-        steps.append(Step(name, choose.choice(moments(name))))
-        sore = AFTER_A_SEED if EVENTS[name].replaces else SORE_POINTS.get(name, ())
-    return Sequence(seed, tuple(steps), size, choose.random() < 0.5)
+    """The events take turns, so that a hundred seeds draw each. Those of the copy have the even seeds."""
+    choose, with_copy = random.Random(seed), seed % 2 == 0
+    turns = [name for name, event in EVENTS.items() if event.weight and (events.COPY in event.needs) == with_copy]
+    ensembles = {"": 7, "alone": 10 if with_copy else 3, "five": 3, "spare": 1, "observers": 2}
+    while True:
+        words = {*choose.choices(list(ensembles), list(ensembles.values())), choose.choice(("", "late"))}
+        sequence = Sequence(seed, (), frozenset(words - {""} | ({"plain"} if seed % 6 == 0 else set())))
+        for _ in range(choose.choice((2, 2, 3, 3, 4))):
+            name = following(sequence, choose, with_copy)
+            sequence = sequence._replace(steps=(*sequence.steps, Step(name, choose.choice(moments(name)))))
+        if turns[seed // 2 % len(turns)] in (step.event for step in sequence.steps):
+            return sequence
+
+
+def following(sequence: Sequence, choose: random.Random, with_copy: bool) -> str:
+    possible = [name for name in EVENTS if sequence.allows(name) and (with_copy or events.COPY not in EVENTS[name].needs)]
+    former = sequence.steps[-1].event if sequence.steps else "wait"
+    sore = [name for name in SORE_POINTS.get(former, AFTER_A_SEED * EVENTS[former].replaces) if name in possible]
+    names = sore if sore and choose.random() < 0.5 else possible
+    return choose.choices(names, [EVENTS[name].weight for name in names])[0]
 
 
 def moments(event: str) -> tuple[str, ...]:
     if event in TYPED:
         return "now", "named", "serving", "done", "done"
+    if events.HOLDS in EVENTS[event].needs:
+        return ("now",)
     return ("now", "named", "serving", "serving", "joining") if EVENTS[event].replaces else ("now", "serving", "joining")
 
 
 def named(seed: int, text: str) -> Sequence:
-    """Return the sequence with these `words`. Raises ValueError."""
+    """Return the sequence that is written like this. Raises ValueError."""
     words = text.replace(",", " ").split()
-    steps = tuple(Step(*word.split(":", 1)) for word in words if word not in WORDS)
-    for step in steps:
-        if step.event not in EVENTS:
-            raise ValueError(f"there is no event {step.event!r}; there are: {', '.join(EVENTS)}")
-        if step.until not in MOMENTS:
-            raise ValueError(f"there is no moment {step.until!r}; there are: {', '.join(MOMENTS)}")
-    if not steps:
+    sequence = Sequence(seed, (), frozenset(words) & frozenset(WORDS))
+    for word in (word for word in words if word not in WORDS):
+        name, who, until = re.findall(r"([^@:]*)@?([^:]*):?(.*)", word)[0]
+        for kind, value, known in (("event", name, EVENTS), ("role", who or "all", ROLES), ("moment", until or "now", MOMENTS)):
+            if value not in known:
+                raise ValueError(f"there is no {kind} {value!r}; there are: {', '.join(known)}")
+        if not sequence.allows(name):
+            raise ValueError(f"{name} cannot follow here; there are: {', '.join(filter(sequence.allows, EVENTS))}")
+        sequence = sequence._replace(steps=(*sequence.steps, Step(name, until or "now", who)))
+    if not sequence.steps:
         raise ValueError(f"{text!r} names no event; there are: {', '.join(EVENTS)}")
-    return Sequence(seed, steps, 1 if ALONE in words else 3, LATE in words)
+    return sequence

@@ -5,107 +5,127 @@ An event strikes, and returns at once. If it lasts, it returns the function that
 
 import os
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple
 
-from moto.s3.models import s3_backends
-
+from tests.lab import faults
 from tests.lab.autoscaling import LONGEST_WAIT, set_state
-from tests.lab.errors import LabError
-from tests.lab.group import BUCKET
-from tests.lab.iam import ACCOUNT, PARTITION
+from tests.lab.group import Group
 from tests.lab.laptop import CLUSTER, zkboot
 from tests.lab.machines import Machine
 from tests.lab.region import REGION
-from tests.tools.sequences import foreign, other_region
+from tests.tools.sequences import foreign
 from tests.tools.sequences.client import PAUSE
-from tests.tools.sequences.scene import CONFIRM, Command, Scene
+from tests.tools.sequences.scene import CONFIRM, LONG, Command, Scene, Wrong
 
-End = Callable[[], None] | None
-Strike = Callable[[Scene], End]
+End = Callable[[], object] | None
+Struck = Sequence[Machine]
+Strike = Callable[[Scene, Struck], End]
 SOON = 30.0  # seconds for what an event waits for; it goes on without it
+# What an event needs
+SMALL_DISKS, APART = "a volume for each machine", "a network for each machine"  # both need root
+COPY, NO_COPY = "a copy", "no copy"
+HOLDS = "the next event at once"
 
 
 class Event(NamedTuple):
     strike: Strike
-    weight: int  # how often it is drawn
-    replaces: bool  # a new generation follows
-    fewest: int  # members of an ensemble to which it can happen
-    settings: Mapping[str, Any]  # that the ensemble needs for it
-    small_disks: bool  # the machines need volumes of their own, and the lab needs root
+    weight: float = 1  # how often it is drawn
+    who: str = "one"  # is struck: see `Scene.struck`
+    replaces: bool = False  # a new generation follows
+    fewest: int = 1  # members of an ensemble to which it can happen
+    settings: Mapping[str, Any] = {}  # that the ensemble needs for it
+    needs: Sequence[str] = ()
 
 
 EVENTS: dict[str, Event] = {}
 
 
-def event(
-    weight: int = 1, replaces: bool = False, fewest: int = 1, settings: Mapping[str, Any] = {}, small_disks: bool = False
-) -> Callable[[Strike], Strike]:
+def event(name: str, **fields: Any) -> Callable[[Strike], Strike]:
     def add(strike: Strike) -> Strike:
-        EVENTS[strike.__name__.strip("_").replace("_", "-")] = Event(strike, weight, replaces, fewest, settings, small_disks)
+        EVENTS[name] = Event(strike, **fields)
         return strike
 
     return add
 
 
-# The rows of "What can I lose?"
+def at_once(machines: Iterable[Machine], effect: Callable[[Machine], None]) -> None:
+    with ThreadPoolExecutor(16) as pool:
+        list(pool.map(effect, machines))
 
 
-@event(weight=3)
-def one_dies(scene: Scene) -> End:
-    return lose(scene, scene.some())
-
-
-@event(fewest=3)
-def one_disk_dies(scene: Scene) -> End:
-    for machine in scene.some():
-        machine.power_cut()
-        scene.destroy([machine])
-        machine.wipe_disk()
-        machine.power_on()
+@event("wait", weight=0)
+def wait(scene: Scene, struck: Struck) -> End:
+    """The former event lasts for two turns of the stream."""
+    scene.within(6, lambda: False)
     return None
 
 
-@event(fewest=3)
-def zone_lost(scene: Scene) -> End:
-    zone = scene.some()[0].zone
-    there = [machine for machine in scene.zk.living if machine.zone == zone]
-    fault = scene.region.lose_zone(zone[-1])
+# The rows of "What can I lose?"
+
+
+@event("one-dies", weight=3)
+@event("minority-dies", weight=3, who="minority", fewest=5)
+@event("majority-dies", weight=2, who="majority", replaces=True, fewest=3)
+@event("all-die", weight=2, who="all", replaces=True)
+def lose(scene: Scene, struck: Struck) -> End:
+    at_once(struck, Machine.power_cut)
+    scene.destroy(struck)
+    for machine in struck:
+        scene.region.terminate(machine)
+    return None
+
+
+@event("one-disk-dies", fewest=3)
+def disk_dies(scene: Scene, struck: Struck) -> End:
+    at_once(struck, Machine.power_cut)
+    scene.destroy(struck)
+    at_once(struck, Machine.wipe_disk)
+    power_on(scene, struck)
+    return None
+
+
+@event("zone-lost", weight=3, fewest=3)
+def zone_lost(scene: Scene, struck: Struck) -> End:
+    """EC2 calls its instances running. If the ensemble was whole and this is the last event, the zone never returns."""
+    zone, scaling = struck[0].zone, scene.region.autoscaling
+    there = [machine for machine in scene.living if machine.zone == zone]
+    scaling.lost_zones.add(zone)
+    disruption = faults.disruption({machine.instance_id for machine in there})
+    fault = scene.region.gateway.add(faults.Fault(disruption, (), "ec2:DescribeInstances"))
+    at_once(there, Machine.power_cut)
     scene.destroy(there)
+    scene.unreachable.update(there)
+    for machine in there:
+        with suppress(KeyError):  # it has left its group
+            scaling.fail(machine.instance_id)
 
     def end() -> None:
         fault.end()
-        scene.region.autoscaling.lost_zones.discard(zone)
+        scaling.lost_zones.discard(zone)
         for machine in there:
             scene.region.terminate(machine)
 
-    return end
+    return None if scene.was_whole and scene.is_last and not scene.excuses_now else end
 
 
-@event(weight=2, fewest=3)
-def one_terminated(scene: Scene) -> End:
-    return shut_down(scene, scene.some(), scene.region.terminate)
+@event("one-terminated", weight=2, fewest=3)
+@event("majority-terminated", weight=3, who="majority", replaces=True, fewest=3)
+@event("all-terminated", weight=3, who="all", replaces=True)
+def terminate(scene: Scene, struck: Struck) -> End:
+    return shut_down(scene, struck, scene.region.terminate)
 
 
-@event(weight=3, replaces=True, fewest=3)
-def majority_terminated(scene: Scene) -> End:
-    return shut_down(scene, scene.some(2), scene.region.terminate)
-
-
-@event(weight=3, replaces=True)
-def all_terminated(scene: Scene) -> End:
-    return shut_down(scene, scene.zk.living, scene.region.terminate)
-
-
-@event()
-def all_stopped(scene: Scene) -> End:
+@event("all-stopped", who="all")
+def all_stopped(scene: Scene, struck: Struck) -> End:
     """Auto Scaling terminates them when their termination hook's time is over."""
-    shut_down(scene, machines := scene.zk.living, scene.region.stop)
+    shut_down(scene, struck, scene.region.stop)
 
     def end() -> None:
-        for machine in machines:
+        for machine in struck:
             scene.within(SOON, lambda machine=machine: scene.region.ec2_state(machine) != "stopping")
             scene.within(SOON, lambda machine=machine: scene.region.lifecycle(machine) != "InService")
             with scene.region.autoscaling.lock, suppress(KeyError):  # a node has ended the hook
@@ -114,13 +134,13 @@ def all_stopped(scene: Scene) -> End:
     return end
 
 
-@event(fewest=3)
-def one_stopped(scene: Scene) -> End:
+@event("one-stopped", fewest=3)
+def one_stopped(scene: Scene, struck: Struck) -> End:
     """Auto Scaling leaves it alone. The operator starts it if the ensemble serves, or if zkboot says so."""
-    machines = [machine for machine in scene.some(3) if scene.region.lifecycle(machine) == "InService"][:1]
-    scene.parked.update(machines)
-    for machine in machines:
-        scene.region.stop(machine)
+    for machine in struck:
+        if scene.region.lifecycle(machine) == "InService":
+            scene.parked.add(machine)
+            scene.region.stop(machine)
     return None
 
 
@@ -133,76 +153,54 @@ def start(scene: Scene, machine: Machine) -> None:
         scene.parked.discard(machine)
 
 
-@event()
-def all_reboot(scene: Scene) -> End:
-    for machine in scene.zk.living:
-        machine.reboot()
+@event("all-reboot", who="all")
+def reboot(scene: Scene, struck: Struck) -> End:
+    at_once(struck, Machine.reboot)
     return None
 
 
-@event(weight=2)
-def all_lose_power(scene: Scene) -> End:
-    machines = [machine for machine in scene.zk.living if machine.on]
+@event("all-lose-power", weight=2, who="all")
+def all_lose_power(scene: Scene, struck: Struck) -> End:
+    at_once(struck, Machine.power_cut)
+    power_on(scene, struck)
+    return None
+
+
+@event("one-loses-power", fewest=3)
+def loses_power(scene: Scene, struck: Struck) -> End:
+    at_once(struck, Machine.power_cut)
+    return partial(power_on, scene, struck)
+
+
+def power_on(scene: Scene, machines: Struck) -> None:
     for machine in machines:
-        machine.power_cut()
-    for machine in machines:
-        machine.power_on()
-    return None
+        if machine in scene.living and not machine.on:
+            machine.power_on()
 
 
-@event(weight=2, replaces=True, fewest=3)
-def majority_dies(scene: Scene) -> End:
-    return lose(scene, scene.some(2))
-
-
-@event(weight=2, replaces=True, fewest=3)
-def all_die(scene: Scene) -> End:
-    return lose(scene, scene.zk.living)
-
-
-@event()
-def server_killed(scene: Scene) -> End:
-    with suppress(LabError, ProcessLookupError):  # no server runs there
-        scene.some()[0].kill_server()
-    return None
-
-
-@event()
-def server_stuck(scene: Scene) -> End:
-    with suppress(LabError):  # no server runs there
-        scene.some()[0].freeze_server()
-    return None
-
-
-@event(weight=2, small_disks=True)
-def disk_full(scene: Scene) -> End:
-    (machine,) = scene.some()
-    machine.fill_disk()
-    return machine.free_disk
-
-
-@event(weight=2, settings={"timing": {"audit_interval": 15}})
-def bucket_deleted(scene: Scene) -> End:
+@event("bucket-deleted", weight=2, settings={"timing": {"audit_interval": 15}})
+def bucket_deleted(scene: Scene, struck: Struck) -> End:
     """`terraform apply` makes a new one at once."""
-    s3, _ = s3_backends[ACCOUNT][PARTITION], scene.record  # the last look at the records in it
-    scene.bucket.keys.clear()
-    s3.put_bucket_versioning(BUCKET, "Enabled")
-    scene.stream_was_interrupted = scene.bucket_was_deleted = True
+    empty_bucket(scene)
     scene.excuse()  # without the record, last reports and members prove nothing
     return None
 
 
-def lose(scene: Scene, machines: Sequence[Machine]) -> None:
-    for machine in machines:
-        machine.power_cut()
-    scene.destroy(machines)
-    for machine in machines:
-        scene.region.terminate(machine)
+def empty_bucket(scene: Scene, *prefixes: str) -> None:
+    """Delete all versions of the first bucket's objects, or of those with these prefixes."""
+    scene.read_records()
+    for key in [key for key in list(scene.bucket.keys) if key.startswith(prefixes or "")]:
+        scene.bucket.keys.pop(key)
+    scene.bucket_was_deleted = True
+    if not scene.copy or scene.bucket.name == scene.copy:
+        scene.stream.interrupt("deleted")
+        scene.copy_stream.interrupt("deleted")
 
 
-def shut_down(scene: Scene, machines: Sequence[Machine], how: Callable[[Machine], None]) -> None:
+def shut_down(scene: Scene, machines: Struck, how: Callable[[Machine], None]) -> None:
     """A shutdown saves nothing if the machine is off, cannot reach AWS, or finds a bucket that has lost its backups."""
-    scene.destroy(one for one in machines if not one.on or one in scene.without_aws or scene.bucket_was_deleted)
+    scene.destroy([one for one in machines if not one.on or one in scene.without_aws or scene.bucket_was_deleted])
+    scene.note_gone(machines)
     for machine in machines:
         how(machine)
 
@@ -210,10 +208,42 @@ def shut_down(scene: Scene, machines: Sequence[Machine], how: Callable[[Machine]
 # What operators do
 
 
-@event(weight=3, replaces=True)
-def import_(scene: Scene) -> End:
+@event("scaled", fewest=3)
+def scaled(scene: Scene, struck: Struck) -> End:
+    scene.scale(3 if scene.size > 3 else 5)
+    return None
+
+
+@event("scaled-to-zero", weight=2, replaces=True)
+def scaled_to_zero(scene: Scene, struck: Struck) -> End:
+    """The steps of "Stop the ensemble, and start it again" in docs/operations.md."""
+    to_zero(scene, scene.zk)
+    scene.zk.scale(scene.size)
+    return None
+
+
+def to_zero(scene: Scene, *groups: Group) -> None:
+    """Return when all instances are terminated. One that is off cannot end its termination hook, whose time then runs out."""
+    machines = [machine for group in groups for machine in list(group.machines.values())]
+    shut_down(scene, [machine for machine in scene.living if machine in machines], lambda machine: None)
+    scene.parked.difference_update(machines)
+    for group in groups:
+        group.scale(0)
+
+    def gone() -> bool:
+        for machine in machines:
+            if not machine.on and scene.region.ec2_state(machine) in ("running", "stopped"):
+                scene.region.terminate(machine)
+        return not any(one.on for group in groups for one in list(group.machines.values()))
+
+    if not scene.within(LONG, gone):
+        raise Wrong("the group is scaled to zero, and its instances stay")
+
+
+@event("import", weight=3, replaces=True)
+def import_(scene: Scene, struck: Struck) -> End:
     """The steps of "Import the data" in docs/coming-from.md. In epoch 1, the old ensemble has zxids that this one has had too."""
-    (machine,), old = scene.some(), foreign.data(scene.choose.choice((1, 7)))
+    machine, old = struck[0], foreign.data(scene.choose.choice((1, 7)))
     typed = scene.type(machine, "import", str(old.folder))
     scene.within(4 * SOON, lambda: typed not in scene.running())
     if printed := re.search(r"zkboot (restore \w+ --adopt-cluster-id)", typed.output or ""):
@@ -221,13 +251,15 @@ def import_(scene: Scene) -> End:
     return None
 
 
-@event(weight=3, replaces=True)
-def restore(scene: Scene) -> End:
+@event("restore", weight=3, replaces=True)
+def restore(scene: Scene, struck: Struck) -> End:
     """Go back to the moment before one of the writes, which may be of a history that was given up."""
+    if not scene.within(SOON, lambda: scene.writer.acknowledged > scene.backed_up):
+        return scene.missed("nothing was written in this region")
     places = [(sight, place) for sight in scene.writer.sights for place in range(len(sight.writes))]
     sight, place = places[scene.backed_up + int(scene.choose.random() ** 2 * (len(places) - scene.backed_up))]
     tree = sight.names | {write.name for write in sight.writes[:place]}
-    replace(scene, scene.some()[0], ["restore", "--before", f"{sight.writes[place].zxid:#x}"], tree)
+    replace(scene, struck[0], ["restore", "--before", f"{sight.writes[place].zxid:#x}"], tree)
     return None
 
 
@@ -246,21 +278,15 @@ def has_begun_or_ended(scene: Scene, typed: Command) -> bool:
     return intent.get("instance_id") == typed.machine.instance_id or typed not in scene.running()
 
 
-@event()
-def restored_elsewhere(scene: Scene) -> End:
-    """Another region goes on from this cluster's backups, and writes its own history under the same prefix."""
-    return other_region.take_over(scene)
-
-
-@event(weight=2)
-def restart(scene: Scene) -> End:
-    typed = scene.type(scene.some()[0], "restart", *CONFIRM)
+@event("restart", weight=2)
+def restart(scene: Scene, struck: Struck) -> End:
+    typed = scene.type(struck[0], "restart", *CONFIRM)
     scene.within(SOON, lambda: typed not in scene.running())
     return None
 
 
-@event(weight=2, settings={"zookeeper": {"tls": "required"}})
-def certificates(scene: Scene) -> End:
+@event("certificates", weight=2, settings={"zookeeper": {"tls": "required"}}, needs=[NO_COPY])
+def certificates(scene: Scene, struck: Struck) -> End:
     """The application gets a new certificate, and its former one is revoked."""
     former, name = scene.writer.certificates[-1], f"app{len(scene.writer.certificates)}"
     if on_laptop(scene, "client", "issue", name):
@@ -285,10 +311,10 @@ def fetch(scene: Scene, name: str, parameter: str) -> None:
 # What else happens to a member
 
 
-@event(weight=2, settings={"zookeeper": {"snap_count": 60}}, small_disks=True)
-def purge(scene: Scene) -> End:
+@event("purge", weight=2, settings={"zookeeper": {"snap_count": 60}}, needs=[SMALL_DISKS])
+def purge(scene: Scene, struck: Struck) -> End:
     """Clients write until a member has three new snapshots. Then its disk is 75 % full, and zkboot deletes old logs."""
-    machine = next(iter(scene.without_aws.intersection(scene.zk.living)), None) or scene.some()[0]
+    machine = next(iter(scene.without_aws.intersection(scene.living)), struck[0])
     snapshots = partial((machine.root / "vol/data/version-2").glob, "snapshot.*")
     before, purges = set(snapshots()), machine.log().count("old snapshots and logs")
     scene.writer.pause = 0.01
@@ -299,17 +325,3 @@ def purge(scene: Scene) -> End:
         os.posix_fallocate(filler.fileno(), 0, max(1, int((disk.f_bfree - 0.25 * disk.f_blocks) * disk.f_frsize)))
     scene.within(SOON / 2, lambda: machine.log().count("old snapshots and logs") > purges)
     return machine.free_disk
-
-
-@event(weight=3)
-def aws_away(scene: Scene) -> End:
-    (machine,) = scene.some()
-    fault = scene.region.aws_outage(machine)
-    scene.without_aws.add(machine)
-    scene.stream_was_interrupted = True
-
-    def end() -> None:
-        fault.end()
-        scene.without_aws.discard(machine)
-
-    return end

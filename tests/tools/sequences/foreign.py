@@ -36,7 +36,7 @@ class Foreign(NamedTuple):
 
 @cache
 def data(epoch: int) -> Foreign:
-    """Return the dataDir of a server that has led in this epoch."""
+    """Return the dataDir of a server that has led in this epoch. After epoch 1, it is one of Java 17 without a locale."""
     folder, address = Path(tempfile.mkdtemp(prefix="zkboot-foreign-")), new_address()
     atexit.register(shutil.rmtree, folder)
     (folder / "data/version-2").mkdir(parents=True)
@@ -44,11 +44,12 @@ def data(epoch: int) -> Foreign:
     for name in ("acceptedEpoch", "currentEpoch"):
         (folder / "data/version-2" / name).write_text(str(epoch - 1))
     (folder / "zoo.cfg").write_text(ZOO_CFG.format(data=folder / "data", address=address))
-    java = ["java", *SMALL_JVM, "-Dzookeeper.preAllocSize=64", "-cp", f"{zookeeper_home()}/lib/*"]
+    charset, prefix = ("UTF-8", "old") if epoch == 1 else ("US-ASCII", "früher")
+    java = ["java", *SMALL_JVM, f"-Dfile.encoding={charset}", "-Dzookeeper.preAllocSize=64", "-cp", f"{zookeeper_home()}/lib/*"]
     command = [*java, "org.apache.zookeeper.server.quorum.QuorumPeerMain", str(folder / "zoo.cfg")]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
         try:
-            return Foreign(folder / "data", fill(address, f"old{epoch}"))
+            return Foreign(folder / "data", fill(address, prefix))
         finally:
             server.kill()
 

@@ -9,15 +9,17 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import NamedTuple
 
-LAST_SECONDS = 60.0  # the README's "last seconds" are 4 on an idle machine
+LAST_SECONDS = 4.0  # the README's figure
+BUSY = "but the machine was too busy to tell whose fault that is"
 
 
 class Write(NamedTuple):
-    """An acknowledged write, which has made the znode `name`. `at` is in seconds."""
+    """An acknowledged write, which has made the znode `name`. `at` is in seconds, of which the machine had `stalled`."""
 
     name: str
     zxid: int
     at: float = 0.0
+    stalled: float = 0.0
 
 
 class Sight(NamedTuple):
@@ -135,7 +137,9 @@ def _of_step(history: History, tree: Set[str], sight: Sight, begun: Sequence[Gen
     elif not allowed:
         yield f"{_some(gone)} are gone, although the README says that nothing is lost"
     elif (seconds := max(write.at for write in lost) - min(write.at for write in lost)) > allowed:
-        yield f"the writes of {seconds:.0f} s are gone, not only those of the last seconds"
+        stalled = max(write.stalled for write in lost) - min(write.stalled for write in lost)
+        doubt = f", {BUSY}" * (seconds - stalled <= allowed)
+        yield f"the writes of {seconds:.1f} s are gone, {_some(gone)}, not only those of the last {allowed:g} s{doubt}"
     if lost and (after := {write.name for write in kept if write.zxid > min(write.zxid for write in lost)}):
         yield f"the history has a hole: {_some(after)} came after writes that are gone"
 

@@ -42,7 +42,7 @@ def settle(scene: Scene) -> list[Advice]:
         seen.add(now)
         if not glances:
             continue
-        plans = {machine: machine.zkboot("plan").stdout.strip() for machine in scene.zk.living}
+        plans = {machine: machine.zkboot("plan").stdout.strip() for machine in scene.living}
         if is_nothing_left(scene, plans):
             raise NothingIsLeft
         advice = next((one for one in advised(scene, plans) if one.halted or glances >= PATIENCE), None)
@@ -60,6 +60,8 @@ def serves_whole(scene: Scene) -> bool:
     before = scene.writer.acknowledged
 
     def there() -> bool:
+        if scene.writer.resting and scene.is_whole():
+            scene.writer.go_on()
         if scene.writer.acknowledged <= before + 1:
             return False
         for machine in list(scene.parked):
@@ -75,17 +77,20 @@ def serves_whole(scene: Scene) -> bool:
 def progress(scene: Scene) -> object:
     """Return a value that is new if the ensemble has come further."""
     members = ((one, mode, frozenset(voters_of(one)), scene.region.lifecycle(one)) for one, mode in scene.modes().items())
-    return scene.record["generation"], scene.record["state"], str(scene.record.get("restart")), frozenset(members)
+    return scene.generation, scene.record["state"], str(scene.record.get("restart")), frozenset(members)
 
 
 def is_nothing_left(scene: Scene, plans: dict[Machine, str]) -> bool:
     holders = [one for one in [*plans, *scene.parked] if any((one.root / "vol").rglob("snapshot.*"))]
     backups = [key for key in scene.bucket.keys if key.endswith(".manifest.json")]
-    return scene.bucket_was_deleted and not holders and not backups and any("halted:" in plan for plan in plans.values())
+    deleted = scene.bucket_was_deleted and scene.copy in ("", scene.bucket.name)
+    return deleted and not holders and not backups and any("halted:" in plan for plan in plans.values())
 
 
 def advised(scene: Scene, plans: dict[Machine, str]) -> Iterator[Advice]:
     for machine, plan in plans.items():
+        if f"add `--from {scene.copy_url}`" in plan and not any(scene.modes().values()):
+            yield Advice(machine, ["zkboot", "restore", "--from", scene.copy_url, "--of", scene.record["cluster_id"]], plan)
         for command, where in PRINTED.findall(plan):
             yield Advice(scene.region.machine(where) if where else machine, shlex.split(command), plan)
 
@@ -103,4 +108,4 @@ def follow(scene: Scene, advice: Advice) -> None:
         if words[1] == "start-instances":
             events.start(scene, machine)
         else:
-            events.shut_down(scene, [machine], scene.region.terminate)
+            events.terminate(scene, [machine])

@@ -29,7 +29,8 @@ class Remembered:
             with self._s3:
                 answer = self._of_s3(environ)
         elif (body := gateway.read_body(environ)).startswith(DESCRIBE):
-            answer = self._again(environ, body, self._instances())
+            aws_region = environ["HTTP_AUTHORIZATION"].split("/")[2]
+            answer = self._again(environ, (aws_region, body), self._instances())
         else:
             answer = gateway.run(self._moto, environ)
         start_response(answer.status, [header for header in answer.headers if header[0].lower() != "date"])

@@ -1,1 +1,0 @@
-"""`make chaos`: every fault of the lab at every moment, on real servers, with one report."""

@@ -1,0 +1,104 @@
+"""What is checked on the servers when a sequence has settled. Each check yields the broken promises, as sentences."""
+
+import re
+from collections.abc import Iterator
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import Any
+
+from tests.lab.machines import Machine
+from tests.tools.sequences import model
+from tests.tools.sequences.client import Connection
+from tests.tools.sequences.events import SOON, at_once
+from tests.tools.sequences.operator import Advice
+from tests.tools.sequences.scene import Scene, voters_of
+
+# The halts that the manual allows while the bucket is whole
+HALTS = ("data was restored", "is stuck, and no other voter")
+
+
+def of_strength(scene: Scene) -> Iterator[str]:
+    """As many voters fail as docs/operations.md allows. Nobody replaces them, and writes must go on."""
+    if not (failing := scene.struck("minority")):
+        return
+    voters = len(voters_of(failing[0]))
+    scene.tell(f"the last check: {failing} lose their power")
+    at_once(failing, Machine.power_cut)
+    before = scene.writer.acknowledged
+    scene.writer.go_on()
+    if not scene.within(2 * SOON, lambda: scene.writer.acknowledged > before + 2):
+        yield f"after all, {len(failing)} of {scene.size} instances fail, and nobody can write: there are {voters} voters"
+
+
+def of_members(scene: Scene) -> Iterator[str]:
+    """All members must have the tree that the client has seen last."""
+    expected, trees = scene.writer.sights[-1].tree, []
+    for machine in scene.living:
+        if (tree := read(scene, machine)) is None:
+            if scene.region.lifecycle(machine) == "InService":  # else it is just being replaced, to spread the voters
+                yield f"{machine.instance_id} does not let the application read"
+            continue
+        trees.append({name: znode for name, znode in tree.items() if name not in scene.writer.unanswered})
+        if differing := (expected ^ tree.keys()) - scene.writer.unanswered:
+            yield f"the tree of {machine.instance_id} differs in {len(differing)} znodes, such as {min(differing)}"
+        elif trees[-1] != trees[0] or any(data != name.encode() for name, (data, _) in tree.items()):
+            yield f"the znodes of {machine.instance_id} have other data or stats"
+
+
+def read(scene: Scene, machine: Machine) -> dict[str, Any] | None:
+    trees = []
+
+    def attempt() -> bool:
+        for certificate in scene.writer.certificates[::-1] or [None]:
+            with suppress(OSError), closing(Connection(machine.address, certificate)) as connection:
+                connection.attach()
+                trees.append(connection.tree())
+                return True
+        return False
+
+    scene.within(2 * SOON, lambda: attempt() or not machine.on)
+    return trees[0] if trees else None
+
+
+def of_certificates(scene: Scene) -> Iterator[str]:
+    """After `zkboot reload`, each member must accept the newest certificate, and refuse the revoked ones."""
+    if not scene.writer.certificates:
+        return
+    scene.within(SOON, lambda: scene.living[0].zkboot("reload").returncode == 0)
+    newest = scene.writer.certificates[-1]
+    for machine in scene.living:
+        machine.zkboot("recover")
+        if not scene.within(SOON, lambda machine=machine: gets_in(machine, newest)):
+            yield f"{machine.instance_id} refuses the valid certificate {newest.stem}"
+        for revoked in scene.revoked:
+            if not scene.within(SOON, lambda machine=machine, revoked=revoked: not gets_in(machine, revoked)):
+                yield f"{machine.instance_id} accepts the revoked certificate {revoked.stem}"
+                return
+
+
+def gets_in(machine: Machine, certificate: Path) -> bool:
+    with suppress(OSError), closing(Connection(machine.address, certificate)) as connection:
+        connection.attach()
+        return bool(connection.touch())
+    return False
+
+
+def of_words(scene: Scene, history: model.History, typed: list[Advice]) -> Iterator[str]:
+    """What zkboot has said must be true, and it may halt only if the README does not promise that it goes on by itself."""
+    if not scene.bucket_was_deleted:  # with the record that told of the loss
+        yield from model.of_status(
+            history, " ".join(re.findall(r"(?m)^.*generation.*$", scene.living[0].zkboot("status").stdout))
+        )
+    if scene.generation > 1 and not (scene.majority_has_gone or scene.commands or scene.bucket_was_deleted):
+        yield "a new generation has begun, although enough voters remained"
+    for advice in typed:
+        allowed = scene.bucket_was_deleted or "--abort" in advice.words or any(halt in advice.message for halt in HALTS)
+        if advice.halted and not allowed:
+            yield f"it does not go on by itself: {advice.message}"
+    yield from (f"the role lacks a right: {refusal}" for refusal in scene.region.gateway.refused[:1])
+    for command in scene.commands:
+        if "Traceback" in (command.output or ""):
+            yield f"`zkboot {command.words[0]}` has crashed: {command.output}"
+    for machine in scene.region.machines.values():
+        if "Traceback" in machine.log():
+            yield f"zkboot has crashed on {machine.instance_id}"

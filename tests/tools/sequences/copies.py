@@ -1,0 +1,200 @@
+"""The events of the copy, with the steps of docs/disaster-recovery.md."""
+
+from collections.abc import Callable
+from functools import partial
+
+from moto.sts.models import sts_backends
+
+from tests.lab import faults, vault
+from tests.lab.faults import Fault
+from tests.lab.group import BUCKET, Group
+from tests.lab.iam import ACCOUNT, ADMIN_KEY, OTHER_ACCOUNT, OTHER_ADMIN_KEY, PARTITION
+from tests.lab.laptop import CLUSTER
+from tests.lab.machines import Machine
+from tests.lab.region import REGION
+from tests.lab.settings import merged
+from tests.lab.vault import THERE, VAULT
+from tests.tools.sequences import foreign
+from tests.tools.sequences.events import COPY, NO_COPY, End, Struck, at_once, empty_bucket, event, lose, to_zero
+from tests.tools.sequences.scene import CONFIRM, LONG, Scene, Wrong
+
+MOVES = ("move", "region-lost", "move-back")
+OWN, PLAIN = "zkboot-lab-there", "zkboot-lab-copies"  # buckets in the other region
+
+
+def settings(plain: bool) -> dict[str, dict[str, str]]:
+    return {"backup": {"copy_bucket": PLAIN if plain else VAULT, "copy_region": THERE}}
+
+
+def prepare(scene: Scene) -> None:
+    """The steps of "Prepare a copy"."""
+    make_bucket(scene, PLAIN) if scene.copy == PLAIN else vault.make(scene.region)
+    admit(scene)
+
+
+def make_bucket(scene: Scene, name: str) -> None:
+    s3 = scene.region.client("s3", THERE)
+    s3.create_bucket(Bucket=name, CreateBucketConfiguration={"LocationConstraint": THERE})
+    s3.put_bucket_versioning(Bucket=name, VersioningConfiguration={"Status": "Enabled"})
+
+
+def admit(scene: Scene) -> None:
+    """Let each group write to the copy."""
+    roles = [vault.role(group.plan.aws_region, group.plan.name) for group in scene.region.groups.values()]
+    rights = vault.writing(scene.copy or BUCKET, CLUSTER)
+    if scene.copy == VAULT:
+        vault.admit(scene.region, roles, cluster=CLUSTER)
+        rights += vault.statements("policies/owner", bucket=VAULT, owner=OTHER_ACCOUNT)
+    for role in roles:
+        vault.grant(scene.region, role, rights)
+
+
+@event("copy-refused", weight=4, needs=[COPY])
+def copy_refused(scene: Scene, struck: Struck) -> End:
+    """It lasts until the events are over, or the cluster moves back."""
+    scene.endings.append(disturb(scene, faults.deny))
+    return None
+
+
+@event("copy-late", weight=4, needs=[COPY])
+def copy_late(scene: Scene, struck: Struck) -> End:
+    return disturb(scene, faults.hang)
+
+
+def disturb(scene: Scene, effect: faults.Effect) -> Callable[[], None]:
+    def from_home(environ: faults.Environ) -> bool:
+        """The lab's requests carry the key of the instance's role."""
+        keys = (one.access_key_id for one in sts_backends[ACCOUNT][PARTITION].assumed_roles if f"-{REGION}-" in one.role_arn)
+        return scene.copy in environ["PATH_INFO"] and any(key in environ["HTTP_AUTHORIZATION"] for key in keys)
+
+    fault = scene.region.gateway.add(Fault(effect, (), "s3:*", 0, from_home))
+    scene.copy_stream.interrupt(fault)
+
+    def end() -> None:
+        fault.end()
+        scene.copy_stream.resume(fault)
+
+    return end
+
+
+@event("backups-deleted", weight=3, needs=[COPY])
+def backups_deleted(scene: Scene, struck: Struck) -> End:
+    """The first bucket keeps only the record and the reports."""
+    empty_bucket(scene, "backups/", "streams/")
+    return None
+
+
+@event("all-deleted", weight=4, who="all", replaces=True, needs=[COPY])
+def all_deleted(scene: Scene, struck: Struck) -> End:
+    """The first bucket and the instances are deleted, and the module is applied again."""
+    at_once(struck, Machine.power_cut)
+    empty_bucket(scene)
+    return lose(scene, struck)
+
+
+@event("rehearsal", weight=6, needs=[COPY])
+def rehearsal(scene: Scene, struck: Struck) -> End:
+    """The other region restores the copy, writes, and is taken down. Its buckets and parameters stay.
+
+    Only if production sends nothing meanwhile, zkboot takes that for a move, and the operator must delete the mark.
+    """
+    there = applied(scene, 1)
+    restore(scene, there)
+    foreign.fill(there.living[0].address, "rehearsal")
+    to_zero(scene, there)
+    if not scene.was_whole or scene.copy_stream.interrupted or scene.writer.resting:
+        owner = scene.region.client("s3", THERE, OTHER_ADMIN_KEY if scene.copy == VAULT else ADMIN_KEY)
+        owner.delete_object(Bucket=scene.copy, Key=f"backups/{CLUSTER}/{scene.record['cluster_id']}.moved.json")
+    return None
+
+
+@event("move", weight=4, needs=[COPY])
+def move(scene: Scene, struck: Struck) -> End:
+    """The steps of "A planned move"."""
+    scene.writer.rest()
+    planned = scene.was_whole and not scene.copy_stream.interrupted and not scene.bucket_was_deleted
+    if not planned or f"{THERE}-{CLUSTER}" in scene.region.groups:  # over a rehearsal's record, the sessions end
+        scene.excuse(0.0 if planned else scene.copy_stream.may_lack())
+    to_zero(scene, *scene.groups)
+    return go_there(scene, *["--planned-move"] * planned)
+
+
+@event("region-lost", weight=6, who="all", needs=[COPY])
+def region_lost(scene: Scene, struck: Struck) -> End:
+    scene.launches(False)
+    at_once(scene.living, Machine.power_cut)
+    scene.excuse(scene.copy_stream.may_lack())
+    return go_there(scene)
+
+
+def go_there(scene: Scene, *more: str) -> End:
+    there = applied(scene, scene.size)
+    restore(scene, there, *more)
+    scene.move_to(there)
+    return None
+
+
+@event("move-back", weight=6, needs=[COPY])
+def move_back(scene: Scene, struck: Struck) -> End:
+    """The old region returns, and takes the data of the new one, whose instances are shut down."""
+    home = scene.region.groups[f"{REGION}-{CLUSTER}"]
+    scene.writer.rest()
+    scene.excuse(0.0 if scene.was_whole else scene.copy_stream.may_lack())
+    to_zero(scene, scene.zk)
+    scene.end_all()
+    scene.region.no_capacity()
+    home.scale(scene.size)
+    for machine in home.living:
+        if not machine.on:
+            machine.power_on()
+    if not scene.within(LONG, lambda: any(one.answer() or one.said("halted:") for one in home.living)):
+        raise Wrong("the old region neither serves nor halts")
+    restore(scene, home, "--of", scene.record["cluster_id"], "--replace-live")
+    scene.move_to(home)
+    return None
+
+
+@event("restored-elsewhere", needs=[NO_COPY])
+def restored_elsewhere(scene: Scene, struck: Struck) -> End:
+    """Another region goes on from this cluster's backups, and writes its own history under the same prefix."""
+    if scene.bucket_was_deleted or f"{THERE}-{CLUSTER}" in scene.region.groups:
+        return None
+    there = applied(scene, 1)
+    restore(scene, there, "--of", scene.record["cluster_id"])
+    foreign.fill(there.living[0].address, "there")
+    there.living[0].zkboot("backup", timeout=LONG)
+    return partial(to_zero, scene, there)
+
+
+def applied(scene: Scene, size: int) -> Group:
+    """Apply the module in the other region. Its instances must halt."""
+    if (there := scene.region.groups.get(f"{THERE}-{CLUSTER}")) is None:
+        backup = {VAULT: settings(plain=False), PLAIN: {}, "": {"backup": {"bucket": BUCKET}}}[scene.copy]
+        own = merged({**scene.zk.plan.settings, "backup": {}}, backup)
+        if scene.copy != PLAIN:
+            make_bucket(scene, OWN)
+        plan = scene.zk.plan._replace(aws_region=THERE, bucket=PLAIN if scene.copy == PLAIN else OWN, settings=own)
+        there = scene.region.group(0, **plan._asdict())
+        admit(scene)
+    there.scale(size)
+    scene.within(LONG, lambda: len(there.living) == size and any(one.said("halted:") or one.answer() for one in there.living))
+    if not any(one.said("halted:") for one in there.living) or any(one.answer() for one in there.living):
+        raise Wrong(f"the instances in {THERE} do not halt, although the bucket has production's backups")
+    return there
+
+
+def restore(scene: Scene, group: Group, *more: str) -> None:
+    """Type the page's restore, and wait for its end. Add what it asks for: which cluster is meant, and consent."""
+    shares_the_bucket = group.plan.aws_region == THERE and scene.copy != VAULT
+    words = ["restore", *(["--adopt-cluster-id"] if shares_the_bucket else ["--from", scene.copy_url]), *more]
+    machine = next(one for one in group.living if one.answer() or one.said("halted:"))
+    while True:
+        typed = scene.type(machine, *words, *CONFIRM)
+        scene.within(LONG, lambda typed=typed: typed not in scene.running())
+        if typed.process.returncode == 0:
+            return
+        answers = {"--of": ["--of", scene.record["cluster_id"]], "--replace-live": ["--replace-live"]}
+        if not (asked := [flag for flag in answers if flag in (typed.output or "") and flag not in words]):
+            break
+        words += answers[asked[0]]
+    raise Wrong(f"`zkboot {' '.join(words)}` in {group.plan.aws_region} ends with {typed.process.returncode}: {typed.output}")
