@@ -81,7 +81,7 @@ def test_a_region_is_lost_and_its_cluster_goes_on_in_another(region: Region) -> 
     assert "--adopt-cluster-id" in refused.stdout and record(there) == {}
     done = typing.zkboot("restore", *ADOPTED, timeout=LONG)
     assert done.returncode == 0 and begun_from(name, done.stdout), done.stdout
-    again = other.zkboot("restore", *ADOPTED)
+    again = other.zkboot("restore", "--of", before["cluster_id"], *ADOPTED)
     assert again.returncode == 1 and "To replace it anyway, add --replace-live" in again.stdout, again.stdout
     there.wait_serving(3, LONG)
     created_once(there, before["generation"] + 1)
@@ -190,7 +190,7 @@ def test_a_beginning_is_killed_and_typed_again(region: Region, step: str, when: 
     killed = typing.zkboot("restore", *ADOPTED, timeout=LONG)
     assert killed.returncode == -signal.SIGKILL, killed.stdout
     typing.set_environment(ZKBOOT_LAB_STEP=None)
-    again = typing.zkboot("restore", *ADOPTED, timeout=LONG)
+    again = typing.zkboot("restore", "--of", record(zk)["cluster_id"], *ADOPTED, timeout=LONG)
     # If the command was killed right after it had written the record, the timer finishes the restore, and may have done so
     # already.
     finished = again.returncode == 1 and "an ensemble of generation 2 serves" in again.stdout

@@ -89,9 +89,9 @@ def _with_stream(repository: Repository, settings: Settings, manifest: Manifest,
 def _after(repository: Repository, manifest: Manifest) -> Moment | None:
     """The end of the stream, if a restore to it begins with this backup."""
     with suppress(moment.TooEarly):
-        found = moment.find(repository, moment.END, manifest.cluster_id)
-        if found.manifest.name == manifest.name and found.parts:
-            return found
+        end = moment.find(repository, moment.END, manifest.cluster_id)
+        if end.manifest.name == manifest.name and end.parts:
+            return end
     return None
 
 

@@ -26,8 +26,8 @@ BUFFER = 0xFFFFF  # bytes: ZooKeeper's default for jute.maxbuffer
 def write(repository: Repository, cluster_id: str, name: str | None, point: Point | None, folder: str, tell: Tell) -> int:
     """Write the backup `name`, or else that moment. Returns the last transaction. After an error the folder is empty again."""
     folder = os.path.abspath(folder)
-    found = None if name else moment.find(repository, point or moment.END, cluster_id)
-    manifest = found.manifest if found else repository.manifest(repository.catalogue().named(name or "").name)
+    state = None if name else moment.find(repository, point or moment.END, cluster_id)
+    manifest = state.manifest if state else repository.manifest(repository.catalogue().named(name or "").name)
     new = f"{folder}/unfinished"  # a server must not start from half of the files
     largest = manifest.largest
 
@@ -43,15 +43,15 @@ def write(repository: Repository, cluster_id: str, name: str | None, point: Poin
         try:
             with Files(Folders(new, new)) as written:
                 written.unpack(manifest, repository.archive(manifest.name), "unpacking")
-                written.add(measured(found.stream.blocks(found.parts, "adding") if found else ()))
+                written.add(measured(state.stream.blocks(state.parts, "adding") if state else ()))
             files.write(f"{new}/version-2/{EXPORTED}", _inventory(f"{new}/version-2"))
             files.rename(f"{new}/version-2", f"{folder}/version-2")
         finally:
             shutil.rmtree(new, ignore_errors=True)
     except OSError as error:
         raise ZkbootError(f"{folder} cannot be written: {error.strerror}", "name another folder") from error
-    last = found.last if found else manifest.last
-    gap = f". Nothing later is there, because {found.gap}" if found and found.gap else ""
+    last = state.last if state else manifest.last
+    gap = f". Nothing later is there, because {state.gap}" if state and state.gap else ""
     tell(f"{folder} is a dataDir up to transaction 0x{last:x}, from backup {manifest.name}{gap}")
     if largest > BUFFER:
         tell(
@@ -68,5 +68,5 @@ def is_untouched(folder: str) -> bool:
 
 
 def _inventory(folder: str) -> str:
-    found = (file.path for kind in (formats.SNAPSHOT, formats.LOG) for file in formats.named(folder, kind))
-    return "".join(f"{os.path.basename(path)} {os.path.getsize(path)}\n" for path in found)
+    paths = (file.path for kind in (formats.SNAPSHOT, formats.LOG) for file in formats.named(folder, kind))
+    return "".join(f"{os.path.basename(path)} {os.path.getsize(path)}\n" for path in paths)

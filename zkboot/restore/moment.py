@@ -363,13 +363,13 @@ def znodes_at(repository: Repository, found: Moment, path: str, depth: Depth = D
     return tree.znodes
 
 
-def counted_on(found: Moment, tree: dict[str, Znode], path: str) -> dict[str, Znode]:
+def counted_on(state: Moment, tree: dict[str, Znode], path: str) -> dict[str, Znode]:
     """The same znodes from `path` on, each with the highest counter of children that the stream shows after that moment."""
     tree = dict(tree)
-    ends = {segment.generation: segment.last for segment in found.stream.segments}
-    ways = (found.stream.way(found.last, end) for end in reversed(ends.values()))
+    ends = {segment.generation: segment.last for segment in state.stream.segments}
+    ways = (state.stream.way(state.last, end) for end in reversed(ends.values()))
     with suppress(Damaged):
-        for block in found.stream.blocks(next(filter(None, ways), ())):
+        for block in state.stream.blocks(next(filter(None, ways), ())):
             for change in (one for record in block.having([path.encode()]) for one in effect_of(record, "the stream").changes):
                 above = parent_of(change.path)
                 if change.creates and above in tree and change.version > tree[above].stat.created:

@@ -73,10 +73,10 @@ def _after(repository: Repository, ensemble: Identity, begin: int) -> tuple[list
     folder = segments.key_of(prefix, ensemble, 0, 0, 0).rpartition("/")[0] + "/"
     for start in (max(begin - segments.MOST, begin >> 32 << 32), 0):
         listing = repository.store.list(folder, segments.key_of(prefix, ensemble, start, 0, 0))
-        found = list(segments.listed(listing.objects.items(), prefix, ensemble.cluster_id))
-        if any(segment.after <= begin <= segment.last for segment in found):
+        nearby = list(segments.listed(listing.objects.items(), prefix, ensemble.cluster_id))
+        if any(segment.after <= begin <= segment.last for segment in nearby):
             break
-    return found, listing.date
+    return nearby, listing.date
 
 
 def reach(found: Sequence[Segment], begin: int, now: float) -> Reach:

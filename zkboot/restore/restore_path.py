@@ -34,12 +34,12 @@ SPARE = 1024  # bytes of a request that are not its operations
 
 def checked(path: str) -> str:
     """The path as the ensemble names the znode. Raises UsageError."""
-    found = path_of(path)
-    top = "/".join(found.split("/")[:2])
+    whole = path_of(path)
+    top = "/".join(whole.split("/")[:2])
     if top in PROTECTED:
         whose = "zkboot's" if top == IDENTITY_NODE else "ZooKeeper's"
         raise UsageError(f"--path {path}: {top} holds {whose} own data, which only a restore of the whole cluster brings back")
-    return found
+    return whole
 
 
 class Living(NamedTuple):
@@ -79,10 +79,10 @@ class Past(NamedTuple):
 def past_of(world: World, repository: Repository, settings: Settings, before: str) -> Callable[[str], Past]:
     """How to read the former znodes: as they were before the typed time or zxid. Raises UsageError, ZkbootError."""
     point = moment.point_of(before)
-    found = records.read(world.store, settings.cluster)
-    if found is None:
+    recorded = records.read(world.store, settings.cluster)
+    if recorded is None:
         raise UnknownFact(f"cluster {settings.cluster} has no record: zkboot writes it again as soon as the ensemble serves")
-    asked = moment.find(repository, point, found[0].cluster_id)
+    asked = moment.find(repository, point, recorded[0].cluster_id)
     when, backup = (asked.entry.began, asked.manifest.name) if asked.instant is None else (asked.instant, "")
 
     def past(top: str) -> Past:

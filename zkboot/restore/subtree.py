@@ -55,7 +55,7 @@ class OverQuota(ZkbootError):
 
 def read(session: Session, top: str, without: Sequence[str] = ()) -> dict[str, Znode]:
     """The znode `top` and everything below it, as they are now; {} if it does not exist. `without` is left out."""
-    found: dict[str, Znode] = {}
+    znodes: dict[str, Znode] = {}
     level = deque([top])
     while level:
         some = [level.popleft() for _ in range(min(AT_ONCE, len(level)))]
@@ -68,10 +68,10 @@ def read(session: Session, top: str, without: Sequence[str] = ()) -> dict[str, Z
             except exceptions.NoNodeError:  # deleted this moment
                 continue
             own = tuple(Acl(acl.perms, acl.id.scheme, acl.id.id) for acl in acls)
-            found[path] = Znode(data or b"", own, _stat(stat, acl_stat.aversion), data is None)
+            znodes[path] = Znode(data or b"", own, _stat(stat, acl_stat.aversion), data is None)
             below = (f"{path.rstrip('/')}/{child}" for child in children)
             level += [child for child in below if child not in without]
-    return found
+    return znodes
 
 
 def _stat(stat: Any, aversion: int) -> Stat:

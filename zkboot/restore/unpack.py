@@ -141,15 +141,15 @@ def room_for_stream(manifest: Manifest, settings: Settings) -> int:
 
 def needs(manifest: Manifest, settings: Settings, stream: int = 0) -> dict[str, int]:
     """How many bytes are needed on each disk. A disk is named by a folder on it. Raises OSError."""
-    node, found = settings.node, dict[int, tuple[str, int]]()
+    node, by_device = settings.node, dict[int, tuple[str, int]]()
     snapshot = manifest.files[0].size  # the server writes a second one before it serves
     for folder, size in ((node.data_dir, 2 * snapshot), (node.log_dir, manifest.bytes - snapshot + stream)):
         above = os.path.dirname(folder)
         files.make_folder(above)
         device = os.stat(above).st_dev
-        first, sum_so_far = found.get(device, (above, SPARE))
-        found[device] = first, sum_so_far + size
-    return dict(found.values())
+        first, sum_so_far = by_device.get(device, (above, SPARE))
+        by_device[device] = first, sum_so_far + size
+    return dict(by_device.values())
 
 
 def full(manifest: Manifest, settings: Settings, stream: int = 0) -> str:

@@ -24,17 +24,17 @@ class When(NamedTuple):
 
 def read(text: str, now: float | None = None) -> When:
     """A time (UTC if it has no time zone) or a zxid, such as 0x100000a31 or 4294969905. Raises UsageError."""
-    if found := _read(text, now):
-        return found
+    if moment := _read(text, now):
+        return moment
     raise UsageError(f"{text!r} is no time and no transaction", f"write {TIMES}, or a zxid such as 0x100000a31")
 
 
 def read_time(text: str, now: float | None = None) -> float:
     """The same, for a command that takes no zxid: seconds since 1970. Raises UsageError."""
-    found = _read(text, now)
-    if found is None or found.instant is None:
-        raise UsageError(f"{text!r} is {'a transaction, not a' if found else 'no'} time", f"write {TIMES}")
-    return found.instant
+    moment = _read(text, now)
+    if moment is None or moment.instant is None:
+        raise UsageError(f"{text!r} is {'a transaction, not a' if moment else 'no'} time", f"write {TIMES}")
+    return moment.instant
 
 
 def _read(text: str, now: float | None) -> When | None:

@@ -39,17 +39,17 @@ def key_of(prefix: str, cluster_id: str, began: Beginning) -> str:
 
 def listed(keys: Iterable[str], prefix: str, cluster_id: str) -> dict[int, Beginning]:
     """The beginnings in a listing, by generation. A generation with two has no known past."""
-    folder, found = folder_of(prefix, cluster_id), dict[int, Beginning]()
+    folder, began = folder_of(prefix, cluster_id), dict[int, Beginning]()
     for key in keys:
         if key.startswith(folder) and (name := NAME.fullmatch(key, len(folder))):
             generation, zxid, source = int(name["generation"]), int(name["zxid"], 16), name["source"]
-            if generation in found or source == NOTHING:
-                found[generation] = Beginning(generation, zxid)
+            if generation in began or source == NOTHING:
+                began[generation] = Beginning(generation, zxid)
             elif source.isdecimal():
-                found[generation] = Beginning(generation, zxid, parent=min(int(source), generation - 1))
+                began[generation] = Beginning(generation, zxid, parent=min(int(source), generation - 1))
             else:
-                found[generation] = Beginning(generation, zxid, backup=source)
-    return found
+                began[generation] = Beginning(generation, zxid, backup=source)
+    return began
 
 
 def history_of(generation: int, known: Mapping[int, Beginning]) -> int:

@@ -33,7 +33,7 @@ def outdated(
     none so old, all after the oldest one. Without a verified backup, nothing of the cluster `own` is deleted.
     """
     limit = listing.date - days * DAY
-    found: list[str] = []
+    keys: list[str] = []
     for cluster_id in {key.removeprefix(prefix).partition("/")[0] for key in listing.objects if key.startswith(prefix)}:
         verified = [(e, m) for e, m in backups if m.cluster_id == cluster_id and e.good and has_all(e, m)]
         if not verified and own in (None, cluster_id):
@@ -42,8 +42,8 @@ def outdated(
         base = max(older) if older else min(((m.generation, m.last) for _, m in verified), default=None)
         for segment in segments.listed(listing.objects.items(), prefix, cluster_id, rests=True):
             if segment.written <= limit and (base is None or (segment.generation, segment.last) <= base):
-                found += _objects(segment, listing)
-    return tuple(found)
+                keys += _objects(segment, listing)
+    return tuple(keys)
 
 
 def _objects(segment: Segment, listing: Listing) -> list[str]:
@@ -59,8 +59,8 @@ def merge_small(repository: Repository, cluster_id: str, confirm: Callable[[], N
     """
     store, prefix = repository.store, repository.streams
     listing = store.list(f"{prefix}{cluster_id}/")
-    found = list(segments.listed(listing.objects.items(), prefix, cluster_id))
-    small = sorted(s for s in found if s.server_id != MERGED and is_within_epoch(s) and listing.date - s.written > SETTLED)
+    listed = list(segments.listed(listing.objects.items(), prefix, cluster_id))
+    small = sorted(s for s in listed if s.server_id != MERGED and is_within_epoch(s) and listing.date - s.written > SETTLED)
     merged = 0
     for generation, some in groupby(small, lambda segment: segment.generation):
         of_generation = list(some)

@@ -66,9 +66,9 @@ def _sends(settings: "Settings") -> bool:
 def used(folder: str) -> float:
     """How full the disk of a folder is, as in df(1); 0 if there is no such folder."""
     with suppress(FileNotFoundError, ZeroDivisionError):
-        found = os.statvfs(folder)
-        taken = found.f_blocks - found.f_bfree
-        return taken / (taken + found.f_bavail)
+        blocks = os.statvfs(folder)
+        taken = blocks.f_blocks - blocks.f_bfree
+        return taken / (taken + blocks.f_bavail)
     return 0.0
 
 

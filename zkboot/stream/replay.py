@@ -101,10 +101,10 @@ class Stream:
     def histories(self, base: Manifest) -> dict[int, "Stream"]:
         """The segments that may continue a backup, by history, the newest first. Another cluster's backup may begin several."""
         if base.cluster_id == self.whose.cluster_id:
-            found = [self.history_of(base.generation)]
+            firsts = [self.history_of(base.generation)]
         else:
-            found = [began.generation for began in self.whose.began.values() if began.backup == base.name]
-        return {history: self._of(history) for history in sorted(found, reverse=True)}
+            firsts = [began.generation for began in self.whose.began.values() if began.backup == base.name]
+        return {history: self._of(history) for history in sorted(firsts, reverse=True)}
 
     def _of(self, history: int) -> "Stream":
         of_generation = cache(self.history_of)
@@ -214,15 +214,15 @@ class Stream:
 
     def reachable(self, parts: Iterable[Span]) -> list[Span]:
         """The parts up to the first gap, as the listing shows it."""
-        found: list[Span] = []
+        whole: list[Span] = []
         for part in parts:
             chosen = [] if part.is_gap else segments.chain(self.segments, part.after, part.last)
             reached = min(chosen[-1].last, part.last) if chosen else part.after
             if reached > part.after:
-                found.append(Span(part.after, reached))
+                whole.append(Span(part.after, reached))
             if reached < part.last:
                 break
-        return found
+        return whole
 
     def generation_of(self, zxid: int) -> int:
         """The generation that made a transaction."""
@@ -273,8 +273,8 @@ class Stream:
             yield from zip(some, parallel.read(self._content, some, AT_ONCE), strict=True)
 
 
-def _in_order(found: Iterable[Segment]) -> list[Segment]:
-    return sorted(found, key=lambda segment: (segment.generation, segment.last, segment.after))
+def _in_order(listed: Iterable[Segment]) -> list[Segment]:
+    return sorted(listed, key=lambda segment: (segment.generation, segment.last, segment.after))
 
 
 def records_of(segment: Segment, content: bytes | None) -> Iterator[formats.Record]:
@@ -296,7 +296,7 @@ def stream_of(repository: Repository, cluster_id: str, since: Manifest | None = 
     def listing() -> Mapping[str, float]:
         return store.list(f"{prefix}{cluster_id}/", after).objects
 
-    def found(objects: Mapping[str, float]) -> Iterator[Segment]:
+    def undamaged(objects: Mapping[str, float]) -> Iterator[Segment]:
         whole = [(key, written) for key, written in objects.items() if key + DAMAGED not in objects]
         return segments.listed(whole, prefix, cluster_id, rests)
 
@@ -305,7 +305,7 @@ def stream_of(repository: Repository, cluster_id: str, since: Manifest | None = 
     except Denied as refusal:
         return Stream(store, (), whose=Whose(cluster_id, refused=refusal.problem))
     whose = Whose(cluster_id, beginnings.listed(objects, prefix, cluster_id))
-    return Stream(store, found(objects), lambda: found(listing()), whose)
+    return Stream(store, undamaged(objects), lambda: undamaged(listing()), whose)
 
 
 def leading(repository: Repository, begin: Manifest, last: int, cluster_id: str = "") -> Stream:
@@ -317,6 +317,6 @@ def leading(repository: Repository, begin: Manifest, last: int, cluster_id: str 
         stream = stream_of(repository, cluster_id or begin.cluster_id, since, rests=True)
         if stream.whose.refused:
             raise Denied(stream.whose.refused)
-        if found := stream.leading(begin, last):
-            return found
+        if history := stream.leading(begin, last):
+            return history
     raise DamagedStream(f"the stream does not lead from the backup {begin.name} to 0x{last:x}")

@@ -120,10 +120,10 @@ def unpack(content: bytes, key: str, largest: int = formats.LONGEST) -> Iterator
 def blocks_of(content: bytes, key: str) -> list[blocks.Block]:
     """The same, in blocks."""
     plain = inflated(content, key)
-    found, end = blocks.split(plain, formats.LOG_HEADER.size)
+    split, end = blocks.split(plain, formats.LOG_HEADER.size)
     if end != len(plain) or not plain.startswith(formats.LOG_BEGIN):
         raise Damaged(f"{key}, offset {end}: a record is incomplete or damaged")
-    return found
+    return split
 
 
 def inflated(content: bytes, key: str) -> bytes:

@@ -37,8 +37,8 @@ def missing(listed: Catalogue, copied: Catalogue) -> tuple[Entry, ...]:
     names = {entry.name for entry in listed.entries}
     whole = [entry.name for entry in copied.entries if entry.verified is not None and entry.name in names]
     damaged = {entry.name for entry in copied.entries if entry.damaged is not None}
-    found = (entry for entry in verified if entry.name > max(whole)) if whole else verified[-1:]
-    return tuple(entry for entry in found if entry.name not in damaged)
+    later = (entry for entry in verified if entry.name > max(whole)) if whole else verified[-1:]
+    return tuple(entry for entry in later if entry.name not in damaged)
 
 
 def unmarked(listed: Catalogue, copied: Catalogue) -> dict[str, str]:

@@ -42,8 +42,8 @@ def read_node(world: World, settings: Settings) -> Node:
         committed = configuration.committed(settings.node.conf_dir)
     if generation is None:
         raise UnknownFact(f"{settings.node.data_dir} holds no data of a cluster: there is nothing to back up")
-    found = records.read(world.store, settings.cluster)
-    record = found[0] if found else None
+    recorded = records.read(world.store, settings.cluster)
+    record = recorded[0] if recorded else None
     disk = Disk(
         DiskState.DATA, identity=generation.identity, server_id=generation.server_id, data=Data(0, 0, contents.NOTHING, committed)
     )

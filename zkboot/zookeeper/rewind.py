@@ -124,9 +124,10 @@ def write(node: Node, largest: int, epoch: int, now: float, skip: bool, found: c
         log.write(formats.LOG_BEGIN + bytes(8))
         for zxid, (session, (kind, body)) in enumerate(_transactions(held, counters, epoch, min(largest, TOGETHER)), first):
             log.write(formats.pack_record(HEAD.pack(session, 0, zxid, int(now * 1000), kind) + body))
-    said = f"history may have gone back: ended {len(held.sessions)} sessions with {len(held.owners)} ephemeral znodes"
+    sessions, ephemerals = _some(len(held.sessions), "session"), _some(len(held.owners), "ephemeral znode")
+    said = f"history may have gone back: ended {sessions} with {ephemerals}"
     if skip:
-        said += f", and skipped at least {SKIPPED:,} sequence numbers below {len(counters)} parents"
+        said += f", and skipped at least {SKIPPED:,} sequence numbers below {_some(len(counters), 'parent')}"
     if full:
         example = readable(full[0].decode() or "/")
         said += f". WARNING: {len(full)} counters are at the end of their 32 bits and may repeat, first {example}"
@@ -182,3 +183,7 @@ def _multis(groups: Iterable[list[Operation]], limit: int) -> Iterator[bytes]:
 
 def _string(text: bytes) -> bytes:
     return INT.pack(len(text)) + text
+
+
+def _some(number: int, noun: str) -> str:
+    return f"{number} {noun}{'s' * (number != 1)}"
