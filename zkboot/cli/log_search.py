@@ -29,9 +29,9 @@ OF_ELECTIONS = re.compile(
     r"|Clobbering already-set|\*+ GOODBYE|Peer type from servers list|Unable to find proposals from txnlog|maxCnxns is not"
     r"|No server failure will be tolerated|Non-optimal configuration|Unexpected empty data tree)"
 )
-# A server that starts or changes its role refuses connections for a moment. Another cause, such as a timeout, is a problem.
+# A server that starts or changes its role drops connections for a moment. Another cause, such as a timeout, is a problem.
 NO_CHANNEL = re.compile(r"\S+ \S+ \[myid:\S*\] WARN +\[.*?\] Cannot open (secure )?channel to ")
-NOT_LISTENING = "java.net.ConnectException: Connection refused"
+NOT_LISTENING = ("java.net.ConnectException: Connection refused", "java.net.SocketException: Connection reset")
 CAUSE = re.compile(r"(Caused by: )?([a-z]\w*\.)+[\w$]*(Exception|Error)\b")  # the line after a warning
 OWN_TIME = re.compile(r"^[-\d]{10}(T[:\d]{8}Z| [:\d]{8},\d{3}( \[myid:\S*\])?) ")
 # Of cloud-init's units only these lines matter: zkboot's own, its problems with the settings, and what sounds like trouble.

@@ -69,7 +69,11 @@ def health_of(metrics: Mapping[str, Any], desired: int, serving: int) -> Health:
 
 
 def health(facts: Facts) -> Health:
-    return health_of(of_ensemble(facts), facts.desired, sum(member.serves for member in facts.members))
+    return health_of(of_ensemble(facts), facts.desired, sum(one.serves and not _differs(one) for one in facts.members))
+
+
+def _differs(member: Member) -> bool:
+    return bool(member.metrics.get("Code") == Code.OTHER_TREE)
 
 
 def of_ensemble(facts: Facts) -> dict[str, Any]:
@@ -120,7 +124,8 @@ def awaited(facts: Facts) -> list[str]:
         return under_way
     if (found := health(facts)) is Health.DEGRADED:  # after each change, until the next metrics have come
         silent = [f"{member.id} has not reported yet that it serves" for member in facts.members if not member.serves]
-        return silent or ["the leader has not reported yet that all voters serve"]
+        wrong = [f"the tree of {member.id} differs from the others'" for member in facts.members if _differs(member)]
+        return silent + wrong or ["the leader has not reported yet that all voters serve"]
     if found is not Health.HEALTHY:
         return [f"the health is {found}"]
     leader = of_ensemble(facts)

@@ -57,6 +57,7 @@ CASES = {
     "no fresh metrics": (cluster({}, {}, {}), "unknown", "unknown", ""),
     "none of the leader": (cluster({}, FOLLOWS, FOLLOWS), "unknown", "unknown", ""),
     "none of a follower": (cluster(LEADS, FOLLOWS, {}), "degraded", "i-3 has not reported", ""),
+    "a tree differs": (cluster(LEADS, FOLLOWS, FOLLOWS | {"Code": "other_tree"}), "degraded", "the tree of i-3 differs", ""),
     "the leader misses one": (cluster(LEADS | {"Tolerance": 0}, FOLLOWS, FOLLOWS), "degraded", "the leader has not", ""),
     "one is cut off": (cluster(LEADS, FOLLOWS, ALONE), "degraded", "i-3", ""),
     "one is cut off, as the leader knows": (cluster(LEADS | {"Tolerance": 0}, FOLLOWS, ALONE), "degraded", "i-3", ""),
