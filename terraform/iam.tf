@@ -140,6 +140,14 @@ resource "aws_iam_role_policy" "node" {
   name   = each.key
   role   = aws_iam_role.node[0].id
   policy = each.value
+
+  lifecycle {
+    # IAM takes 10,240 characters in all policies of a role. The rest is for `names` and `session-manager`, which may be unknown in a plan.
+    precondition {
+      condition     = each.key != "node" || length(each.value) <= 9200
+      error_message = "The instances' policy has ${length(each.value)} characters, and IAM leaves room for 9200: name fewer places in read_backups, or one that covers several, such as s3://BUCKET/backups/."
+    }
+  }
 }
 
 resource "aws_iam_instance_profile" "node" {

@@ -29,6 +29,14 @@ resource "aws_route53_zone" "own" {
   lifecycle {
     ignore_changes = [name, vpc] # see fixed.tf; and operators associate their clients' VPCs
 
+    precondition {
+      condition = length(local.other_owners) == 0
+      error_message = join("", [
+        "dns.create_zone: the account ${join(", ", local.other_owners)} shares these subnets with you, and AWS creates a private zone only in a VPC of ",
+        "your own. Give dns.zone_id, of a zone in your account that is associated with ${local.vpc_id}, or use load_balancer without dns.",
+      ])
+    }
+
     postcondition {
       condition     = endswith(module.objects.dns.name, ".${self.name}")
       error_message = "dns.name is ${module.objects.dns.name}, but clients find the members in the zone ${self.name}: set the name back. If no client uses it, replace aws_route53_zone.own[0] in the same apply (-replace)."
@@ -49,6 +57,8 @@ resource "aws_route53_record" "soa" {
 }
 
 locals {
+  other_owners = setsubtract(flatten([for subnet in data.aws_subnet.given : regexall("^[0-9]{12}$", subnet.owner_id)]), [local.account])
+
   own_zone         = module.objects.dns == null ? false : module.objects.dns.create_zone
   zone_id          = one(concat(aws_route53_zone.own[*].zone_id, data.aws_route53_zone.names[*].zone_id))
   route53_endpoint = module.objects.vpc_endpoints == null ? false : coalesce(module.objects.vpc_endpoints.route53, local.own_zone)

@@ -66,7 +66,7 @@ variable "vpc_endpoints" {
 }
 
 variable "observers" {
-  description = "More members that serve clients and never vote, in an Auto Scaling group of their own: for clients far from the voters, or for very many that read. `size` is how many; each apply sets it again. `subnet_ids` are in the same VPC, in any zones; null takes those of the voters, and null as `instance_type` takes theirs. With `spot`, all of them run on spot instances. If all of them are lost, the ensemble goes on. null makes none."
+  description = "More members that serve clients and never vote, in an Auto Scaling group of their own: for clients far from the voters, or for very many that read. `size` is how many; each apply sets it again. `subnet_ids` are in the same VPC, in any zones; null takes those of the voters, and null as `instance_type` takes theirs. With `spot`, all of them run on spot instances. null makes none."
   type        = any
   default     = null
 

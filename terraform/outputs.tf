@@ -62,24 +62,24 @@ locals {
 }
 
 output "connect_string" {
-  description = "One name and port, for a tool that takes only one: the load balancer's, or else that of `dns`. null without both: `commands.addresses` then prints the members' current addresses, which change."
+  description = "For a tool that takes only one address: the load balancer's name, or else that of `dns`. null without both: use `commands.addresses`."
   value       = var.load_balancer ? local.balancer_entry : module.objects.dns != null ? "${module.objects.dns.name}:${local.ports.client}" : null
 }
 
 output "java_connect_string" {
-  description = "The connect string for applications, in any language: the load balancer's name three times, or else `dns_connect_string`. Clients divide the session timeout among the entries: with one entry, a dead host can cost the session."
+  description = "The connect string for applications, in any language: the load balancer's name three times, or else `dns_connect_string`. With one entry, a dead host can use up the session timeout."
   value       = local.client_entries
 }
 
 output "dns_connect_string" {
-  description = "The numbered names of `dns`, also with a load balancer: for clients that are set up to leave a dead host quickly. null without `dns`."
+  description = "The numbered names of `dns`, for clients that are set up to leave a dead host quickly."
   value       = local.dns_entries
 }
 
 # Terraform prints the outputs by the alphabet, so this name puts it after the long ones. They cannot be hidden as `sensitive`:
 # that would spread to each configuration that uses them.
 output "what_next" {
-  description = "What to type after the apply, and what to give to applications."
+  description = "What to type after the apply."
   value = join("", concat(
     ["The instances may still be booting. Wait until they serve:\n  zkboot status --cluster ${local.cluster} --region ${local.region} --wait\n"],
     var.load_balancer ? ["Give your applications this connect string. It repeats the name, so that a client tries three times:\n  ${local.client_entries}\n"] :

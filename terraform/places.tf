@@ -2,11 +2,20 @@
 
 locals {
   read_places = [for url in var.read_backups : regex("^s3://(?P<bucket>[^/]+)/(?P<backups>.+)$", url)]
+
+  # By bucket: the backups, and the places of their stream. In a folder, the stream of zk/backups/orders/ can be zk/streams/orders/.
+  read_prefixes = {
+    for place in local.read_places : place.bucket => [
+      place.backups, "streams/${trimprefix(place.backups, "backups/")}", replace(place.backups, "/^(.*)/backups//", "$1/streams/"),
+    ]...
+  }
   read_statements = flatten([
-    for place in local.read_places : jsondecode(templatefile("${path.module}/policies/read.json.tftpl", merge(place, {
+    for bucket, prefixes in local.read_prefixes : jsondecode(templatefile("${path.module}/policies/read.json.tftpl", {
       partition = local.partition
-      streams   = "streams/${trimprefix(place.backups, "backups/")}"
-    }))).Statement
+      bucket    = bucket
+      prefixes  = jsonencode(formatlist("%s*", distinct(flatten(prefixes))))
+      objects   = jsonencode(formatlist("arn:${local.partition}:s3:::${bucket}/%s*", distinct(flatten(prefixes))))
+    })).Statement
   ])
 
   all_buckets = distinct(concat([local.bucket_name], local.more_backup_buckets, local.read_places[*].bucket))

@@ -140,3 +140,30 @@ resource "aws_s3_bucket_lifecycle_configuration" "this" {
   # Rules for older versions need versioning.
   depends_on = [aws_s3_bucket_versioning.this]
 }
+
+# S3 refuses to delete a bucket that is not empty. But Terraform learns this last, after it has removed all that protects the bucket.
+# This resource is destroyed before these, and its failure keeps them. No resource of AWS can do that, hence the provisioner.
+resource "terraform_data" "keep_backups" {
+  count = local.own_bucket
+
+  input = {
+    # The bucket of a mocked provider, in `terraform test`, has no ARN.
+    keep        = !module.objects.bucket.force_destroy && startswith(aws_s3_bucket.this[0].arn, "arn:")
+    environment = { BUCKET = local.bucket_name, REGION = local.region }
+  }
+
+  provisioner "local-exec" {
+    when        = destroy
+    quiet       = true
+    working_dir = path.module
+    command     = self.input.keep ? "sh keep-backups.sh" : "exit 0"
+    environment = self.input.environment
+  }
+
+  depends_on = [
+    aws_s3_bucket_lifecycle_configuration.this,
+    aws_s3_bucket_ownership_controls.this,
+    aws_s3_bucket_policy.this,
+    aws_s3_bucket_server_side_encryption_configuration.this,
+  ]
+}

@@ -1,7 +1,7 @@
 # The arguments that are objects are in objects/variables.tf. With `nullable = false`, a null means the default.
 
 variable "cluster" {
-  description = "The ensemble's name. It is part of the names of its AWS resources, of its keys in the bucket and of its settings. It cannot be changed later."
+  description = "The ensemble's name, which is part of its resources' names. It cannot be changed later."
   type        = string
   nullable    = false
 
@@ -25,7 +25,7 @@ variable "subnet_ids" {
 }
 
 variable "min_zones" {
-  description = "How many availability zones the subnets must span. With fewer than three, the loss of one zone can take a majority of the voters. For a test ensemble, 1 is enough."
+  description = "How many availability zones the subnets must span. With fewer than three, the loss of one zone can take a majority of the voters."
   type        = number
   default     = 3
   nullable    = false
@@ -37,7 +37,7 @@ variable "min_zones" {
 }
 
 variable "load_balancer" {
-  description = "Whether to create an internal Network Load Balancer. It gives clients one name (the output `connect_string`) whose addresses never change, as clients need that resolve a name only once; without it, each replaced member has a new address. It is in the members' security groups, so it admits the same clients."
+  description = "Whether to create an internal Network Load Balancer. It gives clients one name whose addresses never change. It admits the same clients as the members."
   type        = bool
   default     = false
   nullable    = false
@@ -139,7 +139,7 @@ variable "min_size" {
 }
 
 variable "max_size" {
-  description = "The largest size that the group can be scaled to. At most `settings.ensemble.max_voters` (5) members are voters. The others are observers, ready to take a voter's place."
+  description = "The largest size that the group can be scaled to."
   type        = number
   default     = 9
   nullable    = false
@@ -185,7 +185,7 @@ variable "session_manager" {
 }
 
 variable "spot" {
-  description = "Whether some members run on spot instances. These cost much less, and AWS can end them at any moment. There are only so many of them that the ensemble keeps its quorum if AWS ends them all, at any size up to `max_size`. With five instances and `max_size = 6` there is one. With seven instances, `max_size = 8` and `settings.ensemble.max_voters = 7` there are two. With three instances there can be none."
+  description = "Whether some members run on spot instances. These cost much less, and AWS can end them at any moment. The ensemble keeps its quorum without them, at any size up to `max_size`. So three instances have none, five with `max_size = 6` have one, and seven voters with `max_size = 8` have two."
   type        = bool
   default     = false
   nullable    = false
@@ -199,7 +199,7 @@ variable "spread" {
 }
 
 variable "settings" {
-  description = "Settings of zkboot by section and key, as in /etc/zkboot/zkboot.toml, for example { zookeeper = { snap_count = 50000, extra = { globalOutstandingLimit = 2000 } } }. settings.json beside this file lists them all. This module sets some of them itself and refuses those here."
+  description = "Settings of zkboot by section and key, for example { zookeeper = { snap_count = 50000, extra = { globalOutstandingLimit = 2000 } } }. settings.json lists them. The module refuses those that it sets itself."
   type        = any
   default     = {}
   nullable    = false
@@ -272,7 +272,7 @@ variable "launch_timeout" {
 }
 
 variable "termination_timeout" {
-  description = "How many seconds an instance that Auto Scaling is terminating may be silent before AWS ends it. An instance that cannot leave the ensemble yet asks for more time. AWS grants 100 times this value at most, and never more than 48 hours: 25 hours with the default. A server that hangs keeps its place in the ensemble for this time."
+  description = "How many seconds an instance that Auto Scaling is terminating may be silent before AWS ends it. An instance that cannot leave yet asks for more time: up to 100 times this value, and 48 hours at most. A server that hangs keeps its place in the ensemble for this time."
   type        = number
   default     = 900
   nullable    = false
@@ -346,9 +346,16 @@ variable "dashboard" {
 }
 
 variable "advice" {
-  description = "Whether the plan warns if the ensemble has no clients, no lasting name, no alarm that reaches somebody, no way to answer a halt, or no pinned image. Turn it off for a test ensemble."
+  description = "Whether the plan warns of what production needs, such as a lasting name, alarms and a pinned image. Turn it off for a test ensemble."
   type        = bool
   default     = true
+  nullable    = false
+}
+
+variable "preflight" {
+  description = "Whether the plan warns of too few vCPUs, a VPC whose DNS attributes are off, and a default EBS key of your own. A refused look-up is only a warning. Use it for the first apply: while it is on, no plan is empty."
+  type        = bool
+  default     = false
   nullable    = false
 }
 

@@ -23,6 +23,21 @@ locals {
     ]
   ])
   refusals = jsondecode(templatefile("${path.module}/everybody.json.tftpl", local.words)).Statement
+
+  # S3 limits a policy's size. So grants that differ only in their role become one statement.
+  same_grants = { for grant in local.grants : jsonencode([grant.Action, grant.Resource, try(grant.Condition.StringLikeIfExists, null)]) => grant... }
+  policy = jsonencode({
+    Version = "2012-10-17"
+    Statement = concat(local.refusals, [
+      for same in local.same_grants : merge(same[0], {
+        Principal = { AWS = distinct(same[*].Principal.AWS) }
+        Condition = merge(same[0].Condition, { ArnEquals = { "aws:PrincipalArn" = distinct(same[*].Condition.ArnEquals["aws:PrincipalArn"]) } })
+      })
+    ])
+  })
+
+  # On the day of a move, each cluster needs a second writer. Its role is in three statements, and its region may have a longer name.
+  room_for_a_move = sum(concat([0], [for arns in var.writers : 3 * (length(one(arns)) + 10) if length(arns) == 1]))
 }
 
 resource "aws_s3_bucket" "this" {
@@ -79,7 +94,17 @@ resource "aws_s3_bucket_ownership_controls" "this" {
 
 resource "aws_s3_bucket_policy" "this" {
   bucket = aws_s3_bucket.this.id
-  policy = jsonencode({ Version = "2012-10-17", Statement = concat(local.refusals, local.grants) })
+  policy = local.policy
+
+  lifecycle {
+    precondition {
+      condition = length(local.policy) + local.room_for_a_move <= 20480
+      error_message = join("", [
+        "The bucket's policy needs ${length(local.policy) + local.room_for_a_move} bytes, with room for a second writer of each cluster, and S3 ",
+        "takes 20480. Remove the roles that no longer exist, or give some clusters another bucket.",
+      ])
+    }
+  }
 
   # S3 allows only one change of a bucket's access at a time. And nobody may write before new objects are locked.
   depends_on = [aws_s3_bucket_public_access_block.this, aws_s3_bucket_object_lock_configuration.this]

@@ -257,3 +257,18 @@ run "user_data_too_long" {
 
   expect_failures = [aws_launch_template.this]
 }
+
+run "no_private_zone_in_a_shared_vpc" {
+  command = plan
+
+  variables {
+    dns = { name = "zk.orders.internal", create_zone = true }
+  }
+
+  override_data {
+    target = data.aws_subnet.given[0]
+    values = { vpc_id = "vpc-1", availability_zone = "eu-west-1a", owner_id = "999999999999" }
+  }
+
+  expect_failures = [aws_route53_zone.own]
+}

@@ -78,7 +78,7 @@ run "with_nothing_said" {
 
   assert {
     condition = (
-      length(aws_s3_bucket.this) * length(aws_s3_bucket_policy.this) * length(aws_s3_bucket_lifecycle_configuration.this) *
+      length(terraform_data.keep_backups) * length(aws_s3_bucket.this) * length(aws_s3_bucket_policy.this) * length(aws_s3_bucket_lifecycle_configuration.this) *
       length(aws_s3_bucket_server_side_encryption_configuration.this) * length(aws_s3_bucket_public_access_block.this) *
       length(aws_s3_bucket_ownership_controls.this) * length(aws_iam_role.node) == 1
     )
@@ -377,7 +377,7 @@ run "with_what_is_there_already" {
 
   assert {
     condition = (
-      length(aws_s3_bucket.this) + length(aws_s3_bucket_versioning.this) + length(aws_s3_bucket_server_side_encryption_configuration.this) +
+      length(terraform_data.keep_backups) + length(aws_s3_bucket.this) + length(aws_s3_bucket_versioning.this) + length(aws_s3_bucket_server_side_encryption_configuration.this) +
       length(aws_s3_bucket_public_access_block.this) + length(aws_s3_bucket_ownership_controls.this) + length(aws_s3_bucket_policy.this) +
       length(aws_s3_bucket_lifecycle_configuration.this) == 0
     )

@@ -12,7 +12,7 @@ run "production_is_only_read" {
   command = plan
 
   variables {
-    read_backups  = ["s3://production/backups/orders/"]
+    read_backups  = concat(["s3://production/backups/orders/", "s3://production/zk/backups/billing/"], formatlist("s3://production/backups/orders-%d/", range(20)))
     bucket_owners = { production = "111111111111" }
   }
 
@@ -31,11 +31,31 @@ run "production_is_only_read" {
   }
 
   assert {
+    condition     = length(aws_iam_role_policy.node["node"].policy) < 9200
+    error_message = "Many places in one bucket fit into the role."
+  }
+
+  assert {
+    condition     = strcontains(output.node_policies.node, ":::production/zk/streams/billing/*")
+    error_message = "In a folder, the stream is beside the backups."
+  }
+
+  assert {
     condition = toset(compact([
       for one in jsondecode(output.node_policies.node).Statement : try(one.Condition.StringNotEquals["s3:ResourceAccount"], "")
     ])) == toset(["111111111111", data.aws_caller_identity.current.account_id])
     error_message = "Each bucket must have its expected owner."
   }
+}
+
+run "too_many_for_iam" {
+  command = plan
+
+  variables {
+    read_backups = [for n in range(20) : "s3://acme-zookeeper-${n}/backups/orders/"]
+  }
+
+  expect_failures = [aws_iam_role_policy.node]
 }
 
 run "refused" {

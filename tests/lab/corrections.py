@@ -3,6 +3,7 @@
 Each correction follows the API reference of its service. The test of the plan lists the differences that are not corrected.
 """
 
+import json
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from typing import Any
@@ -10,15 +11,18 @@ from unittest.mock import patch
 
 import xmltodict
 from moto.autoscaling.models import FakeAutoScalingGroup, LifecycleHook
+from moto.core.responses import ActionResult
 from moto.core.types import Base64EncodedString
 from moto.ec2.models.launch_templates import LaunchTemplate
 from moto.ec2.models.security_groups import SecurityGroupRule
+from moto.ec2.responses.elastic_block_store import ElasticBlockStore
 from moto.iam.access_control import PermissionResult
 from moto.iam.exceptions import NotFoundException
 from moto.iam.models import IAMBackend
 from moto.route53 import models as route53
 from moto.s3.models import FakeBucket, FakeDeleteMarker
 from moto.s3.responses import S3Response
+from moto.servicequotas.responses import ServiceQuotasResponse
 
 
 @contextmanager
@@ -75,8 +79,17 @@ def corrected() -> Iterator[None]:
         except ValueError:
             raise NotFoundException(f"Role {role_name} is not in the instance profile {profile_name}") from None
 
+    def default_key(response: ElasticBlockStore) -> ActionResult:
+        return ActionResult({"KmsKeyId": response.ec2_backend.default_kms_key_id or "alias/aws/ebs"})
+
+    def default_quota(response: ServiceQuotasResponse) -> str:
+        """Answer as for the vCPUs of a new account."""
+        return json.dumps({"Quota": {**json.loads(response.body), "QuotaArn": "default", "Value": 5}})
+
     zone_id = route53.create_route53_zone_id
     replaced: list[tuple[Any, str, Any]] = [
+        (ElasticBlockStore, "get_ebs_default_kms_key_id", default_key),
+        (ServiceQuotasResponse, "get_aws_default_service_quota", default_quota),
         (IAMBackend, "remove_role_from_instance_profile", removed),
         (route53, "create_route53_zone_id", lambda **told: f"Z{zone_id(**told)}"),  # as in AWS
         (LifecycleHook, "__init__", without_target),

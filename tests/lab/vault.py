@@ -44,7 +44,9 @@ def admit(region: Region, writers: Iterable[str], readers: Iterable[str] = (), c
 
 def reading(bucket: str, cluster: str = "zk") -> list[Any]:
     """Return the statements of `read_backups`."""
-    return statements("policies/read", bucket=bucket, backups=f"backups/{cluster}/", streams=f"streams/{cluster}/")
+    prefixes = [f"backups/{cluster}/*", f"streams/{cluster}/*"]
+    objects = [f"arn:{PARTITION}:s3:::{bucket}/{prefix}" for prefix in prefixes]
+    return statements("policies/read", bucket=bucket, prefixes=json.dumps(prefixes), objects=json.dumps(objects))
 
 
 def writing(bucket: str, cluster: str = "zk") -> list[Any]:

@@ -159,9 +159,21 @@ class TestOneStack:
 
         account.destroys("destroy", "-auto-approve", "-target=module.zookeeper.terraform_data.cluster")
         left = [one for one in account.output("state", "list").split() if one.startswith("module.") and ".data." not in one]
-        assert [address for address in left if "bucket" not in address] == []
+        assert [address for address in left if "bucket" not in address and "keep_backups" not in address] == []
         assert "TlsOnly" in s3.get_bucket_policy(Bucket=bucket)["Policy"]
         assert s3.get_bucket_versioning(Bucket=bucket)["Status"] == "Enabled"
 
-        assert "BucketNotEmpty" in account.run("destroy", "-auto-approve").stderr
-        assert all(s3.get_public_access_block(Bucket=bucket)["PublicAccessBlockConfiguration"].values())
+        protected = protection(s3, bucket)
+        assert "To keep the backups" in account.run("destroy", "-auto-approve").stderr
+        assert protection(s3, bucket) == protected
+
+        for version in s3.list_object_versions(Bucket=bucket)["Versions"]:
+            s3.delete_object(Bucket=bucket, Key=version["Key"], VersionId=version["VersionId"])
+        account.destroys("destroy", "-auto-approve")
+        assert s3.list_buckets()["Buckets"] == []
+
+
+def protection(s3: Any, bucket: str) -> list[Any]:
+    parts = ("policy", "versioning", "lifecycle_configuration", "encryption", "ownership_controls")
+    calls = [*(getattr(s3, f"get_bucket_{part}") for part in parts), s3.get_public_access_block]
+    return [call(Bucket=bucket) | {"ResponseMetadata": None} for call in calls]

@@ -10,7 +10,7 @@ import pytest
 from tests.lab.terraform import EXAMPLES, MODULE, OBJECTS, Stack, as_text, blocks, local_values, read, resources
 
 TESTS = sorted(path.name for path in MODULE.glob("tests/*.tftest.hcl"))
-APPLIED = "new-vpc"  # tests/image/full/test_apply.py applies this example
+APPLIED = ("new-vpc", "small")  # tests/image/full/ applies these examples
 BESIDE = [path for path in EXAMPLES if path.name != "pipeline"]  # test_pipeline.py has the example with a git URL
 
 
@@ -36,7 +36,7 @@ def test_terraform_test(stack: Stack, name: str) -> None:
 
 @pytest.mark.parametrize(
     "example",
-    [pytest.param(path.name, marks=pytest.mark.long if path.name == APPLIED else ()) for path in BESIDE],
+    [pytest.param(path.name, marks=pytest.mark.long if path.name in APPLIED else ()) for path in BESIDE],
 )
 def test_the_example_is_valid_and_plans(stack: Stack, example: str) -> None:
     folder = f"examples/{example}"
@@ -97,7 +97,7 @@ def test_each_check_and_condition_has_a_run_that_breaks_it() -> None:
 
 def test_the_module_has_no_provider_block_and_downloads_no_module() -> None:
     assert list(blocks("provider")) == []
-    assert [body["source"] for _, body in blocks("module")] == ["./objects"]
+    assert [body["source"] for _, body in blocks("module")] == ["./objects", "./preflight"]
 
 
 @pytest.mark.parametrize("folder", [MODULE, *EXAMPLES], ids=lambda path: path.name)

@@ -47,6 +47,12 @@ variable "desired_capacity" {
   default     = null
 }
 
+variable "preflight" {
+  description = "Whether the plan warns of what the account will refuse, such as too few vCPUs. While it is on, no plan is empty."
+  type        = bool
+  default     = true
+}
+
 data "aws_availability_zones" "available" {
   # checkov:skip=CKV_AWS_394:existing subnets stay in their zone (ignore_changes below)
   state = "available"
@@ -145,6 +151,7 @@ module "zookeeper" {
   bucket           = { force_destroy = true }
   session_manager  = true
   advice           = false
+  preflight        = var.preflight
 }
 
 output "what_next" {

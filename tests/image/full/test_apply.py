@@ -59,6 +59,8 @@ def test_apply_serve_scale_plan_and_destroy(full_region: FullRegion, stack: Call
     before, told = record(zk), len(full_region.story)
     assert applied.destroyed() == [applied.BUCKET]
     assert not zk.living and record(zk) == before
+    s3, bucket = full_region.client("s3"), {"Bucket": zk.plan.bucket}
+    assert s3.get_bucket_versioning(**bucket)["Status"] == "Enabled" and "TlsOnly" in s3.get_bucket_policy(**bucket)["Policy"]
     assert all(sentence.startswith(lost.instance_id) for sentence in waited_for(full_region.story[told:]))
 
 

@@ -87,14 +87,14 @@ class Applied:
         return self._well("apply", "-auto-approve", "-input=false", *arguments)
 
     def destroyed(self) -> list[str]:
-        """Run `terraform destroy` and return the addresses that it left.
+        """Run `terraform destroy` and return the addresses that it left, without those of the bucket's configuration.
 
         Raises LabError if it fails for another reason than a bucket that is not empty.
         """
         done = self._terraform("destroy", "-auto-approve", "-input=false")
-        if done.stderr.count("Error: ") != done.stderr.count("BucketNotEmpty"):
+        if done.stderr.count("Error: ") != done.stderr.count("Error: local-exec provisioner error"):
             raise LabError(f"terraform destroy failed ({done.returncode}):\n{done.stderr}")
-        return self.resources()
+        return [address for address in self.resources() if not address.startswith("module.zookeeper.aws_s3_bucket_")]
 
     def uninstall(self) -> None:
         """Destroy all of the module but its bucket, as docs/operations.md says."""

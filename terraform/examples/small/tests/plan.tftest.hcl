@@ -3,7 +3,8 @@ mock_provider "aws" {
 }
 
 variables {
-  manifest = "../../tests/mocks/ami.json"
+  manifest  = "../../tests/mocks/ami.json"
+  preflight = false # its VPC is unknown in a plan
 }
 
 run "plans_in_three_zones" {
