@@ -59,9 +59,15 @@ class Stack(NamedTuple):
                 process.kill()
 
     def init(self, folder: str = ".") -> subprocess.CompletedProcess[str]:
-        """Run `terraform init`, which may download the provider."""
+        """Run `terraform init`, which may download the provider.
+
+        The lock then loses its checksums. Otherwise each later command would read the provider's whole gigabyte, to check it again.
+        """
         command = ["terraform", "init", "-backend=false", "-input=false"]
-        return isolation.download(command, cwd=self.folder / folder, env=dict(self.environment))
+        done = isolation.download(command, cwd=self.folder / folder, env=dict(self.environment))
+        if (lock := self.folder / folder / ".terraform.lock.hcl").exists():
+            lock.write_text(re.sub(r"hashes = \[[^]]*\]", "", lock.read_text()))
+        return done
 
     def run(self, *arguments: str, folder: str = ".") -> subprocess.CompletedProcess[str]:
         """Run Terraform in this folder of the module."""

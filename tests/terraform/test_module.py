@@ -3,6 +3,7 @@
 import re
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -52,6 +53,19 @@ def test_the_module_for_copies(stack: Stack) -> None:
     assert stack.init("copy").returncode == 0
     done = stack.run("test", folder="copy")
     assert done.returncode == 0 and "Warning" not in done.stdout, done.stdout + done.stderr
+
+
+@pytest.mark.slow
+def test_the_archive_of_a_release_plans_by_itself(stack: Stack, tmp_path: Path) -> None:
+    archive, folder = tmp_path / "module.tar.gz", tmp_path / "alone"
+    subprocess.run([sys.executable, MODULE / "archive.py", archive], check=True)
+    folder.mkdir()
+    subprocess.run(["tar", "-xf", archive, "-C", folder], check=True)
+    shutil.copytree(MODULE / "tests", folder / "tests")
+    unpacked = stack._replace(folder=folder)
+    assert unpacked.init().returncode == 0
+    done = unpacked.run("test", "-filter=tests/made_together.tftest.hcl")
+    assert "1 passed" in done.stdout, done.stdout + done.stderr
 
 
 # --- every validation and condition is tested
