@@ -23,6 +23,7 @@ TYPED: dict[str, tuple[str, ...]] = {
     "ec2 describe-instance-status": ("viewer", "*"),
     "ec2 describe-instances": ("viewer", "*"),
     "ec2 describe-network-interfaces": ("viewer", "*"),
+    "ec2 get-ebs-default-kms-key-id": ("viewer", "*"),
     "logs tail": ("viewer", f"logs:{HERE}:log-group:/zkboot/CLUSTER:*", "logs:FilterLogEvents"),
     "s3api get-object": ("viewer", f"{BUCKET}/control/CLUSTER/record.json", "s3:GetObjectVersion"),
     "s3api list-object-versions": ("viewer", BUCKET, "s3:ListBucketVersions"),
@@ -61,6 +62,7 @@ TYPED: dict[str, tuple[str, ...]] = {
     "ssm delete-parameters": ("administrator", f"{PARAMETERS}/super"),
     "ssm get-parameter .*/super": ("administrator", f"{PARAMETERS}/super"),
     "ssm get-parameters-by-path": ("administrator", PARAMETERS),
+    "ssm put-parameter .*/sasl": ("administrator", f"{PARAMETERS}/sasl"),
     "ssm start-session": ("administrator", INSTANCE),
 }
 
