@@ -56,7 +56,7 @@ wheel: venv ## Build what the image needs into build/ami: zkboot's wheel and its
 	@packer/prepare
 
 .PHONY: release
-release: venv ## Build wheel, source archive and bill of materials into dist/
+release: venv ## Build wheel, source archive, Terraform module and bill of materials into dist/
 	@packer/release
 
 .PHONY: ami
@@ -105,8 +105,8 @@ crash: venv zookeeper ## Kill zkboot and cut the power at every step (hours; con
 	@$(RUN) tests.tools.crash $(if $(call on,ONCE),--once) $(if $(call on,STORIES),--stories) $(if $(call on,AGAIN),--again) $(call option,--only,ONLY)
 
 .PHONY: chaos
-chaos: venv zookeeper ## Play every fault at every moment (hours; continues after a stop); report in build/chaos.html; ONLY="idle,backup/power" AGAIN=1
-	@$(RUN) tests.tools.chaos $(if $(call on,AGAIN),--again) $(call option,--only,ONLY)
+chaos: venv zookeeper ## Play every fault of the sequences at every moment (hours; continues after a stop); ONLY="idle,backup/power" AGAIN=1
+	@$(RUN) tests.tools.sequences.chaos $(if $(call on,AGAIN),--again) $(call option,--only,ONLY)
 
 .PHONY: sequences
 sequences: venv zookeeper ## Play random sequences of overlapping events on real servers (an hour; continues after a stop); COUNT=100 SEED=500 JOBS=2 EVENTS="import:done all-terminated"
@@ -117,7 +117,7 @@ apps: venv zookeeper ## Run Kafka, Solr, HBase, ClickHouse and the client librar
 	@$(RUN) tests.tools.apps $(call option,--only,ONLY)
 
 .PHONY: scale
-scale: venv ## Measure zkboot with 3 to 255 members, and a bucket with up to 1,000 clusters; report in build/scale.html
+scale: venv ## Measure zkboot with 3 to 255 members, and a bucket with up to 1,000 clusters
 	@$(RUN) tests.tools.scale
 
 .PHONY: soak

@@ -57,7 +57,7 @@ groups:
       - alert: moved
         expr: max by (cluster) (zkboot_moved) > 0
         for: 2m
-        annotations: {summary: "the data of {{ $labels.cluster }} goes on in another region"}
+        annotations: {summary: "the data of {{ $labels.cluster }} goes on in another region, or it is a rehearsal"}
       - alert: heap-filling
         expr: zkboot_heap_used_percent > 60
         for: 5m

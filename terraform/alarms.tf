@@ -72,7 +72,7 @@ locals {
         threshold  = 0
         minutes    = 2
         missing    = "notBreaching"
-        meaning    = "This cluster's data was restored in another region, and goes on there. Keep clients away from this ensemble. `zkboot logs --unit zkboot-backup --cluster ${var.cluster}` says what to type."
+        meaning    = "This cluster's data was restored in another region, and goes on there, or this cluster is a rehearsal. Keep clients away from this ensemble. `zkboot logs --unit zkboot-backup --cluster ${var.cluster}` says what to type."
       }
       heap-filling = {
         metric     = "HeapUsed"

@@ -16,7 +16,7 @@ from zkboot.text import readable, span, table
 WARNINGS = {  # by the metric that is above 0
     "Impaired": "a server is stuck, was just restarted for that, or its tree differs",
     "DrillFailed": "the last test restore failed",
-    "Moved": "this cluster's data goes on in another region; see docs/disaster-recovery.md#the-old-region-returns",
+    "Moved": "this cluster's data goes on elsewhere, or it is a rehearsal; see docs/disaster-recovery.md#the-old-region-returns",
     "ZoneMajority": "the loss of one zone would end the quorum",
     "StreamStalled": "a voter does not send its transactions to the bucket",
     "SlowFailover": "a member cannot set timing.silence_limit, so it notices a dead host late",

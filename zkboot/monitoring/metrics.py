@@ -28,7 +28,9 @@ METRICS: Mapping[str, Metric] = {
         "Seconds", "age of the last verified backup, or of its copy if there is a second bucket; not sent if it is unknown"
     ),
     "DrillFailed": Metric("None", "1 if the last drill failed or could not run, else 0; not sent if it is unknown"),
-    "Moved": Metric("None", "1 if this cluster's data goes on in another region, else 0; only with a second bucket"),
+    "Moved": Metric(
+        "None", "1 if this cluster's data goes on elsewhere, or it is a rehearsal, else 0; only with a second bucket"
+    ),
     "StreamAge": Metric(
         "Seconds",
         "since this member last sent all its transactions to the bucket; only if the stream is on and the server serves",
