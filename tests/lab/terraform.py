@@ -61,7 +61,7 @@ class Stack(NamedTuple):
     def init(self, folder: str = ".") -> subprocess.CompletedProcess[str]:
         """Run `terraform init`, which may download the provider.
 
-        The lock then loses its checksums. Otherwise each later command would read the provider's whole gigabyte, to check it again.
+        The lock then loses its checksums. Otherwise each later command would check the provider's whole gigabyte again.
         """
         command = ["terraform", "init", "-backend=false", "-input=false"]
         done = isolation.download(command, cwd=self.folder / folder, env=dict(self.environment))
