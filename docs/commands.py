@@ -10,10 +10,11 @@ HEAD = """\
 
 Run them on an instance, with `sudo`. Those with `--cluster` also run [on your own machine](remote.md), and take `--region`.
 All take `--help`, `--debug`, [`--json`](json.md), and [`--config FILE` and `--set KEY=VALUE`](settings.md)."""
+COMMON = ("--cluster NAME", "--instance ID", "--confirm CLUSTER", "--from s3://BUCKET/PREFIX", "--as-of TIME", "--of CLUSTER_ID")
 
 
 def page() -> str:
-    lines = [HEAD]
+    lines = [HEAD, f"These take a value wherever they stand: {', '.join(f'`{usage}`' for usage in COMMON)}."]
     for group in Group:
         lines += ["", f"## {group.capitalize()}", "", "| command | what it does | arguments |", "|---|---|---|"]
         lines += [f"| `{one.name}` | {one.what} | {arguments(one)} |" for one in COMMANDS.values() if one.group is group]
@@ -29,4 +30,4 @@ def arguments(command: Command) -> str:
     for action in (one for one in parser._actions if one.dest != "region" or command.name == "clusters"):
         value = f"[{action.metavar}]" if action.nargs == "?" else str(action.metavar or "")
         words.append(" ".join([*action.option_strings, value]).strip())
-    return ", ".join(f"`{word}`" for word in words).replace("|", "\\|")
+    return ", ".join(f"`{word.split()[0] if word in COMMON else word}`" for word in words).replace("|", "\\|")
