@@ -22,7 +22,6 @@ from tests.lab import region
 from tests.lab.alarms import alarms
 from tests.lab.full.apply import SCALE
 from tests.lab.iam import ACCOUNT, PARTITION
-from tests.lab.region import REGION
 from tests.lab.terraform import CHECKOUT, MODULE, OBJECTS, as_text, blocks, local_values, read, resources
 from zkboot.aws.imds import GROUP_TAG, OBSERVERS
 from zkboot.monitoring import metrics
@@ -237,7 +236,7 @@ def test_the_output_and_the_documentation_scale_by_the_same_command() -> None:
     page = (CHECKOUT / "docs/operations.md").read_text()
     (typed,) = re.findall(r"^    aws (.*) zkboot-orders --desired-capacity 5$", page, re.MULTILINE)
     printed = dict(blocks("output"))["commands"]["value"]["scale"]
-    assert printed.replace("${local.region}", REGION) == f"aws {typed} ${{local.name}} --desired-capacity 5"
+    assert printed.replace(" --region ${local.region}", "") == f"aws {typed} ${{local.name}} --desired-capacity 5"
     assert typed == SCALE
 
 
