@@ -9,7 +9,7 @@ import pytest
 from tests.lab.full.ec2 import Image
 from tests.lab.programs import PACKER, need, run
 
-# The checks end at the package archive, to which this network has no route. The base gets this machine's nft with its libraries.
+# The checks end at the package archive, which apt cannot ask here. The base gets this machine's nft with its libraries.
 IN_THE_BASE = """
 mount -t tmpfs tmpfs "$1"; cd "$1"; mkdir upper work root
 mount -t overlay -o "lowerdir=$0,upperdir=upper,workdir=work" base root
@@ -17,10 +17,10 @@ mount -t proc proc root/proc; mount --rbind /dev root/dev
 cp -r "$2" root/image; nft=$(command -v nft); mkdir root/nft; cp "$nft" $(ldd "$nft" | grep -o '/[^ ]*') root/nft
 printf '#!/bin/sh\\nexec /nft/ld-* --library-path /nft /nft/nft "$@"\\n' >root/usr/sbin/nft; chmod +x root/usr/sbin/nft
 ip link set lo up; ip link add ens5 up type veth; ip route add default dev ens5
-echo "$4" | nft -f -; nft list ruleset >before
-echo 'Acquire::Retries 0;' >root/etc/apt/apt.conf.d/once
+echo "$4" | nft -f -; nft --stateless list ruleset >before
+echo 'Dir::Bin::Methods "/none";' >root/etc/apt/apt.conf.d/offline
 chroot root bash -ec "$3; IMAGE=/image bash /image/provision/05-check-base.sh" || code=$?
-nft list ruleset | cmp before - && exit $code
+nft --stateless list ruleset | cmp before - && exit $code
 """
 PASSED = "the builder cannot read its package archive"
 RULES = "table inet filter {{ chain input {{ type filter hook input priority 0; ct state established accept; {} }}; }}"

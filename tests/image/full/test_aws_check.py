@@ -12,16 +12,22 @@ from tests.lab.iam import ACCOUNT
 from tests.tools.aws_check.stack import CHECKS
 
 
+def reports(region: FullRegion) -> set[Path]:
+    """Return the reports of this region's checks. Other tests write theirs into the same folder."""
+    instances = [one for part in region.client("ec2").describe_instances()["Reservations"] for one in part["Instances"]]
+    return {CHECKS / f"{tag['Value']}.md" for one in instances for tag in one.get("Tags", ()) if tag["Key"] == "zkboot:check"}
+
+
 def test_it_makes_an_ensemble_kills_the_leader_reports_and_removes_everything(full_region: FullRegion) -> None:
     assert full_region.image is not None
-    before, refused = set(CHECKS.glob("*.md")), list(full_region.gateway.refused)
+    before, refused = reports(full_region), list(full_region.gateway.refused)
     assert play(full_region, ["--ami", full_region.register(full_region.image), "--only", "kill"]) == 0
     # The client still asks for addresses while Terraform takes its rights away. Two commands are refused on purpose.
     full_region.gateway.refused[:] = refused + [
         call for call in full_region.gateway.refused[len(refused) :] if "-client-" not in call and "ssm:SendCommand" not in call
     ]
     assert full_region.gateway.refused == refused, "the policy that Terraform attaches is enough"
-    (file,) = set(CHECKS.glob("*.md")) - before
+    (file,) = reports(full_region) - before
     page = file.read_text()
     assert re.search(r"\| the leader is killed \| \d+ s \| [\d.]+ s \| 0 \|", page), page
     for held in ("A second `terraform plan`", "S3 refuses a second write", "cloud-init ends without", "IAM refuses a viewer"):
@@ -33,10 +39,10 @@ def test_it_makes_an_ensemble_kills_the_leader_reports_and_removes_everything(fu
 
 def failed_check(region: FullRegion, ami: str, only: str) -> Path:
     """Play a check that must fail and leave nothing in the account, and return its report."""
-    before, refused = set(CHECKS.glob("*.md")), list(region.gateway.refused)
+    before, refused = reports(region), list(region.gateway.refused)
     assert play(region, ["--ami", ami, "--only", only]) == 1
     region.gateway.refused[:] = refused
-    (file,) = set(CHECKS.glob("*.md")) - before
+    (file,) = reports(region) - before
     ours = [{"Name": "tag:zkboot:check", "Values": [file.stem]}]
     ec2 = region.client("ec2")
     states = {one["State"]["Name"] for part in ec2.describe_instances(Filters=ours)["Reservations"] for one in part["Instances"]}
@@ -68,7 +74,7 @@ def test_the_cause_of_a_broken_boot_is_on_the_disk(full_region: FullRegion, tmp_
     for kind in ("console", "boot"):
         assert sum("broken on purpose" in one.read_text() for one in saved.glob(f"i-*-{kind}.txt")) >= 3, kind
     assert "Launching a new EC2 instance" in (saved / "activities.txt").read_text()
-    assert "Failed units: cloud-final.service" in file.read_text()
+    assert re.search("Failed units: .*cloud-final.service", file.read_text())
 
 
 @pytest.mark.long

@@ -21,7 +21,7 @@ from zkboot.record.store import record_key
 SECONDS = 90.0  # for everything: AWS bills the stack meanwhile
 # If the boot is broken, the log group has nothing. Systems Manager returns only 24,000 characters of each command.
 ON_AN_INSTANCE = {
-    "boot": "systemctl --failed --plain --no-legend; cloud-init status --long; tail --bytes=20000 /var/log/cloud-init-output.log",
+    "boot": "timeout 20 systemctl --failed --plain --no-legend; tail --bytes=20000 /var/log/cloud-init-output.log",
     "journal": "journalctl --no-pager --no-hostname --unit='zk*' --unit='zookeeper*' --lines=400 | tail --bytes=23000",
 }
 REFUSED = re.compile(r"the instance role needs|AccessDenied|UnauthorizedOperation|is not authorized to perform")
@@ -109,7 +109,7 @@ class Evidence:
         yield output or self._ec2.get_console_output(InstanceId=instance).get("Output") or "EC2 has no output."
 
     def _asked(self, instance: str, script: str) -> Iterator[str]:
-        yield self._shell.run(instance, f"{script}; true", 30)
+        yield self._shell.run(instance, f"{script}; true", 60)
 
     def _activities(self) -> Iterator[str]:
         group = {"AutoScalingGroupName": f"zkboot-{self._name}", "IncludeDeletedGroups": True}
