@@ -19,7 +19,8 @@ CROWDED = "most voters are in one zone, until Auto Scaling has moved one"
 IN_A_ROW = 3  # metrics in which a canary must be worse; an election or a burst of writes can spoil one comparison
 CURES = {  # for a launch that has failed, by the words of AWS's message
     "vCPU limit|VcpuLimitExceeded": (
-        "raise the region's quota of vCPUs, and AWS tries again by itself; or run fewer instances. See docs/sizing-and-cost.md#quotas"
+        "raise the region's quota of vCPUs, and AWS tries again by itself; or run fewer instances. "
+        "See docs/sizing-and-cost.md#quotas"
     ),
     "Free Tier": (
         "the account is on AWS's Free plan: upgrade the plan, or apply an instance_type that it allows, "
