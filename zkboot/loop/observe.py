@@ -200,7 +200,12 @@ def with_backup(world: World, seen: Observation) -> Observation:
     if seen.backup is not None or not isinstance(record, Record) or not backup_decides(seen):
         return seen
     seen = seen._replace(moved=world.backups.moved(record.cluster_id))
-    return seen._replace(backup=learn(lambda: best_backup(world, ClusterView(reported(seen)[1]), record)))
+    seen = seen._replace(backup=learn(lambda: best_backup(world, ClusterView(reported(seen)[1]), record)))
+    if seen.moved or plan(seen).name != "operator_chooses":
+        return seen
+    view = ClusterView(reported(seen)[1])
+    at_hand = [view.backup.zxid if view.backup else 0, *(held.rank[1] for held in view.holdings)]
+    return seen._replace(copy=world.backups.better_copy(record.cluster_id, max(at_hand)))
 
 
 def best_backup(world: World, view: ClusterView, record: Record) -> Backup | None:

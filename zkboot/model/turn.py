@@ -63,6 +63,7 @@ class Observation(NamedTuple):
     named: bool | Unknown = False  # a DNS record leads to this node; read only while it is terminating
     parameter: str = ""  # that one of the witnesses which is in SSM
     asked_to_leave: bool = False  # it counts as terminating because of `zkboot leave`
+    copy: str = ""  # how to restore the second bucket, if that has the newest data; read only for a halt
 
 
 class Action(StrEnum):

@@ -169,7 +169,7 @@ def halt_with_choices(w: ClusterView) -> Decision:
         [last_known_data(w, v) for v in w.voters if w.lost(v)] or ["every disk of the generation"]
     ) + reports_of_others(w)
     cluster, backup = w.seen.cluster, w.backup
-    ways = [way] if (way := adopting(w, "if ")) else []
+    ways = [way for way in (w.seen.copy, adopting(w, "if ")) if way]
     if w.holdings:
         (epoch, zxid), best, _ = w.holdings[0]
         ways.append(f"`zkboot reseed` on {best} continues from its data ({zxid:#x} of epoch {epoch})")

@@ -401,7 +401,7 @@ ROWS = named(
 BY_NUMBER = {row.number: row for row in ROWS}
 
 RULES = {
-    rules.stay_behind: "If the second bucket says that the data goes on in another region, halt instead of a reseed or restore.",
+    rules.stay_behind: "If the data goes on in another cluster, or this is a rehearsal, halt instead of a reseed or restore.",
     rules.pause: "During a pause, wait instead of starting a server, changing the members or touching the data.",
     rules.crash_loop: "If the server has ended soon after five starts in a row, wait half of `timing.start_limit` for the next.",
     rules.symptoms: "A server with a bad pulse is not healthy. Overload, a tree that differs and a full heap are warnings.",

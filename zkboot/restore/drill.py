@@ -24,7 +24,7 @@ from zkboot.restore.verify import NO_STREAM, verify_stream
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.text import span
-from zkboot.zookeeper import formats, tree
+from zkboot.zookeeper import formats, own_load, tree
 
 FAILED = "drill-failed"  # a file in node.state_dir: not every failure is the fault of the backup, and gives it a mark
 
@@ -122,6 +122,8 @@ def _drill(
             wanted = expected(server.data)
             with step("start scratch server"):
                 took = Took(unpacking, server.start())
+            if own_load.is_excused(server.data):
+                wanted = wanted._replace(digest=None)
             found = loaded(manifest, server.data, last)
             compare(manifest, wanted, found, last)
         except Damaged as difference:

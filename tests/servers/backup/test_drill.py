@@ -122,6 +122,19 @@ def test_while_it_is_written_to(place: Place, server: Machine) -> None:
     assert sum(sentence.startswith("drilled ") for sentence in place.said) == 3
 
 
+@pytest.mark.long
+def test_a_backup_of_another_locale(aws: Node, tmp_path: Path) -> None:
+    with machines(tmp_path, 1, jvm_flags=(*SMALL_JVM, "-Dfile.encoding=US-ASCII")) as (old,):
+        old.create()
+        prove(old)
+        place = Place(aws, old)
+        with client(old) as zk:
+            zk.create("/müller")
+        place.typed()
+        drilled(place)
+        place.remove_all()
+
+
 def rebuilt(place: Place, folder: Path, largest: int) -> Manifest:
     """Make a backup of the files in this folder. Its manifest and all checksums are right."""
     old = place.newest()

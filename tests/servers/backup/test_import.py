@@ -70,7 +70,7 @@ def fill(zk: KazooClient) -> None:
 
 def imported(place: Place, path: Path, **more: str) -> Manifest:
     before = files(path)
-    made = bring(place.world, place.store, place.settings, Asked(str(path), **more), place.said.append)
+    made = bring(place.world, place.buckets.first, place.settings, Asked(str(path), **more), place.said.append)
     assert files(path) == before, "the given files are only read"
     assert place.keys() == {f"{made.name}{end}" for end in (".tar.gz", ".manifest.json", VERIFIED, DRILLED)}
     return made
@@ -121,8 +121,8 @@ def test_an_archive_in_s3_is_imported(place: Place, present: Path) -> None:
     place.store.put(key, subprocess.check_output(["tar", "cz", "-C", present.parent, "data"]))
     for wrong, said in ((f"{name}/", "names no object"), (f"{name}/{key}x", "there is no"), (f"{name}/other", "copy the object")):
         with pytest.raises(ZkbootError, match=said):
-            bring(place.world, place.store, place.settings, Asked(f"s3://{wrong}"), place.said.append)
-    assert bring(place.world, place.store, place.settings, Asked(f"s3://{name}/{key}"), place.said.append).last > ZNODES
+            bring(place.world, place.buckets.first, place.settings, Asked(f"s3://{wrong}"), place.said.append)
+    assert bring(place.world, place.buckets.first, place.settings, Asked(f"s3://{name}/{key}"), place.said.append).last > ZNODES
 
 
 def test_after_ctrl_c_nothing_is_left(place: Place, present: Path) -> None:

@@ -165,6 +165,7 @@ def test_the_member_that_differs_is_the_last_right_one(watched: Watched) -> None
     back_up(zk, right)
     assert right.zkboot("verify", "--drill").returncode == 0
     right.zkboot("backup", "--scheduled")
+    zk.wait_until(lambda: right.zkboot("restart", *CONFIRM).returncode == 0, "a rolling restart begins")
     for alarm in ("impaired", "drill-failed"):
         watched.wait_alarm(alarm, fires=False)
     assert "the tree of" not in right.zkboot("status").stdout
