@@ -66,6 +66,11 @@ def steered(controller: AutoScaling) -> Iterator[None]:
     def attached(backend: AutoScalingBackend, name: str, instance_ids: list[str]) -> None:
         controller.attach(group_of(backend, name), instance_ids, lambda: attach(backend, name, instance_ids))
 
+    def detached(backend: AutoScalingBackend, name: str, arns: list[str]) -> None:
+        """moto would refuse this after a replacement, because the controller registers no instance as a target."""
+        group = group_of(backend, name)
+        group.target_group_arns = [arn for arn in group.target_group_arns if arn not in arns]
+
     def refresh(response: AutoScalingResponse) -> ActionResult:
         group = group_of(response.autoscaling_backend, response._get_param("AutoScalingGroupName"))
         return ActionResult({"InstanceRefreshId": controller.refresh(group, response._get_params().get("Preferences", {}))})
@@ -96,6 +101,7 @@ def steered(controller: AutoScaling) -> Iterator[None]:
         (AutoScalingResponse, "describe_scaling_activities", activities),
         (AutoScalingBackend, "delete_lifecycle_hook", hook_deleted),
         (AutoScalingBackend, "attach_instances", attached),
+        (AutoScalingBackend, "detach_load_balancer_target_groups", detached),
         (LifecycleHook, "global_timeout", longest),
         (AutoScalingResponse, "start_instance_refresh", refresh),
         (AutoScalingResponse, "cancel_instance_refresh", cancelled),
