@@ -1,5 +1,7 @@
 """The judge of sequences finds each kind of broken promise, and accepts what the README allows."""
 
+from dataclasses import replace
+
 import pytest
 
 from tests.tools.sequences import draw
@@ -63,6 +65,11 @@ def test_a_busy_machine_never_makes_a_longer_loss_right() -> None:
     assert [BUSY in wrong for wrong in wrongs(lossy)] == [False]
     lossy.writes = {name: write._replace(stalled=write.at / 2) for name, write in lossy.writes.items()}
     assert [BUSY in wrong for wrong in wrongs(lossy)] == [True]
+
+
+def test_a_hidden_write_is_expected_as_long_as_its_history_goes_on() -> None:
+    for names, generations, expected in (("acd", [], "abcd"), ("acd", [WHOLE], "abcd"), ("a", [AFTER_B], "a")):
+        assert replace(history(names, False, generations, []), hidden=["b"]).sights[-1].tree == set(expected)
 
 
 def test_status_must_tell_of_a_loss_also_after_a_later_generation() -> None:

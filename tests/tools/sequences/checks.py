@@ -4,13 +4,12 @@ import re
 from collections.abc import Iterator
 from contextlib import closing, suppress
 from pathlib import Path
-from typing import Any
 
 from tests.lab.machines import Machine
 from tests.tools.sequences import model
 from tests.tools.sequences.client import Connection
 from tests.tools.sequences.events import SOON, at_once
-from tests.tools.sequences.operator import Advice
+from tests.tools.sequences.operator import Advice, read
 from tests.tools.sequences.scene import Scene, voters_of
 
 # The halts that the manual allows while the bucket is whole
@@ -32,7 +31,7 @@ def of_strength(scene: Scene) -> Iterator[str]:
 
 def of_members(scene: Scene) -> Iterator[str]:
     """All members must have the tree that the client has seen last."""
-    expected, trees = scene.writer.sights[-1].tree, []
+    expected, trees = scene.history().sights[-1].tree, []
     for machine in scene.living:
         if (tree := read(scene, machine)) is None:
             if scene.region.lifecycle(machine) == "InService":  # else it is just being replaced, to spread the voters
@@ -43,21 +42,6 @@ def of_members(scene: Scene) -> Iterator[str]:
             yield f"the tree of {machine.instance_id} differs in {len(differing)} znodes, such as {min(differing)}"
         elif trees[-1] != trees[0] or any(data != name.encode() for name, (data, _) in tree.items()):
             yield f"the znodes of {machine.instance_id} have other data or stats"
-
-
-def read(scene: Scene, machine: Machine) -> dict[str, Any] | None:
-    trees = []
-
-    def attempt() -> bool:
-        for certificate in scene.writer.certificates[::-1] or [None]:
-            with suppress(OSError), closing(Connection(machine.address, certificate)) as connection:
-                connection.attach()
-                trees.append(connection.tree())
-                return True
-        return False
-
-    scene.within(2 * SOON, lambda: attempt() or not machine.on)
-    return trees[0] if trees else None
 
 
 def of_certificates(scene: Scene) -> Iterator[str]:

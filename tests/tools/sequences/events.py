@@ -248,6 +248,8 @@ def import_(scene: Scene, struck: Struck) -> End:
     scene.within(4 * SOON, lambda: typed not in scene.running())
     if printed := re.search(r"zkboot (restore \w+ --adopt-cluster-id)", typed.output or ""):
         replace(scene, machine, printed[1].split(), old.names)
+    elif scene.was_whole:
+        raise Wrong(f"the import of whole data fails: {typed.output}")
     return None
 
 
@@ -271,6 +273,7 @@ def replace(scene: Scene, machine: Machine, words: Sequence[str], tree: frozense
         if not typed.process.poll():
             return
         scene.within(2, lambda: False)
+    scene.missed("the restore is refused")
 
 
 def has_begun_or_ended(scene: Scene, typed: Command) -> bool:

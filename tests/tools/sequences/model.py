@@ -65,10 +65,22 @@ class History:
     generations: Sequence[Generation]
     unanswered: Set[str] = frozenset()  # these writes may have been carried out, or not
     excuses: Sequence[Excuse] = ()
+    hidden: Sequence[str] = ()  # a member whose tree differs may lack these writes, until the operator has replaced it
     writes: Mapping[str, Write] = field(init=False)
 
     def __post_init__(self) -> None:
         self.writes = {write.name: write for sight in self.sights for write in sight.writes}
+        for name in self.writes.keys() & self.hidden:
+            self.sights = list(self._showing(name))
+
+    def _showing(self, name: str) -> Iterator[Sight]:
+        """Yield the sights, with this write in each that has its generation, or a later write of that generation."""
+        (first,) = (place for place, sight in enumerate(self.sights) if self.writes[name] in sight.writes)
+        same = [sight for sight in self.sights[first:] if self.generation_of(sight) == self.generation_of(self.sights[first])]
+        later = {write.name for sight in same for write in sight.writes if write.zxid > self.writes[name].zxid}
+        for place, sight in enumerate(self.sights):
+            shown = place > first and (sight in same or sight.names & later)
+            yield sight._replace(names=sight.names | {name}) if shown else sight
 
     def generation_of(self, sight: Sight) -> int:
         return max(one.number for one in self.generations if one.epoch < sight.epoch)

@@ -20,6 +20,7 @@ def broken_request(scene: Scene, struck: Struck) -> End:
     """ZooKeeper's Java client 3.9.3 greets again after a request's timeout. Here its write still waits for the followers."""
 
     def write(connection: Connection, name: str) -> int:
+        scene.hidden.append(name)
         with ail(scene, followers, partial(gray.stuck, name=gray.FSYNC)):
             connection.send_create(name, then=GREETING)
             time.sleep(1)

@@ -3,10 +3,12 @@
 import re
 import shlex
 from collections.abc import Iterator
-from typing import NamedTuple
+from contextlib import closing, suppress
+from typing import Any, NamedTuple
 
 from tests.lab.machines import Machine
 from tests.tools.sequences import events
+from tests.tools.sequences.client import Connection
 from tests.tools.sequences.scene import CONFIRM, Scene, Wrong, voters_of
 
 GLANCE = 8.0  # seconds without progress until the operator looks for a halt
@@ -14,6 +16,7 @@ PATIENCE = 5  # glances until the command in a message that only waits is typed
 LIMIT = 14  # glances until a wait counts as one without a limit: longer than two of `timing.start_limit`, and what follows
 MOST_COMMANDS = 4
 PRINTED = re.compile(r"`(?:sudo )?((?:zkboot (?:restore|reseed|create|adopt)|aws ec2 \w+-instances)[^`]*)`(?: on (i-\w+))?")
+COMPARE = r"`zkboot (restore --path [^`]* --dry-run)`"
 
 
 class Advice(NamedTuple):
@@ -54,6 +57,41 @@ def settle(scene: Scene) -> list[Advice]:
             said = "".join(f"\n  {machine.instance_id}: {plan}" for machine, plan in plans.items())
             raise Wrong(f"{'the printed commands do not help' if advice else 'it waits, and names no command'}:{said}")
     return typed
+
+
+def replace_wrong_members(scene: Scene) -> None:
+    """Take the steps of "A drill failed, or a tree differs", if a member lacks a hidden write. zkboot must name it."""
+    hidden = scene.history().sights[-1].tree.intersection(scene.hidden)
+
+    def wrong_members() -> list[Machine]:
+        return [one for one in scene.living if (tree := read(scene, one)) is not None and hidden - tree.keys()]
+
+    def is_named(machine: Machine) -> bool:
+        if scene.modes()[machine] == "leader" or not (printed := re.search(COMPARE, machine.said(COMPARE))):
+            return False
+        listed = machine.zkboot(*shlex.split(printed[1])).stdout
+        return any(name in listed for name in hidden)
+
+    while hidden and wrong_members():
+        if not scene.within(LIMIT * GLANCE, lambda: not (wrong := wrong_members()) or any(map(is_named, wrong))):
+            return
+        events.terminate(scene, list(filter(is_named, wrong_members()))[:1])
+        settle(scene)
+
+
+def read(scene: Scene, machine: Machine) -> dict[str, Any] | None:
+    trees = []
+
+    def attempt() -> bool:
+        for certificate in scene.writer.certificates[::-1] or [None]:
+            with suppress(OSError), closing(Connection(machine.address, certificate)) as connection:
+                connection.attach()
+                trees.append(connection.tree())
+                return True
+        return False
+
+    scene.within(2 * events.SOON, lambda: attempt() or not machine.on)
+    return trees[0] if trees else None
 
 
 def serves_whole(scene: Scene) -> bool:

@@ -22,7 +22,7 @@ from tests.tools.sequences import checks, copies, events, model
 from tests.tools.sequences.client import PAUSE, SESSION
 from tests.tools.sequences.draw import Sequence, Step
 from tests.tools.sequences.events import EVENTS
-from tests.tools.sequences.operator import Advice, NothingIsLeft, settle
+from tests.tools.sequences.operator import Advice, NothingIsLeft, replace_wrong_members, settle
 from tests.tools.sequences.remembered import Remembered
 from tests.tools.sequences.scene import LONG, ROLES, Scene, Wrong
 from zkboot.aws.imds import OBSERVERS
@@ -160,6 +160,7 @@ def settled(scene: Scene, sequence: Sequence) -> tuple[list[Advice], list[str]]:
                 scene.writer.rest()
             strike_all(scene, sequence)
             typed = settle(scene)
+            replace_wrong_members(scene)
     except Wrong as wrong:
         return [], [str(wrong)]
     return typed, [judge.verdict.line()] if judge and judge.verdict.faults else []

@@ -85,6 +85,7 @@ class Scene:
         self.was_whole = self.is_last = False  # at the beginning of the present event
         self.commands: list[Command] = []
         self.excuses: list[Excuse] = []
+        self.hidden: list[str] = []  # see `History`
         self.misses: list[str] = []
         self.stream, self.copy_stream = Stream(), Stream()
         self.without_aws: set[Machine] = set()
@@ -169,7 +170,7 @@ class Scene:
         return all(other == voters for other in others) and all(self.modes().values()) and all(one() for one in self.awaited)
 
     def history(self) -> History:
-        return History(self.writer.sights, list(self._generations()), self.writer.unanswered, self.excuses)
+        return History(self.writer.sights, list(self._generations()), self.writer.unanswered, self.excuses, self.hidden)
 
     def _generations(self) -> Iterator[Generation]:
         former: dict[str, Any] = {"generation": 0}
