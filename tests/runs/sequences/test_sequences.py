@@ -8,10 +8,16 @@ from tests.tools.sequences.play import IMPOSSIBLE, RIGHT, play
 SLOW = (
     "alone import:done all-terminated",  # the imported tree comes back, and status still tells of the restore
     "late majority-terminated:serving all-terminated",  # a seed that serves alone leaves a last report
-    "alone copy-late:serving region-lost:serving move-back",
+    "alone move:serving move-back",
+    "alone rehearsal:serving copy-late:serving region-lost",
+    "zone-lost",  # and then one more instance may fail
     "joining/process killed/leader",
 )
 LONG = (
+    "broken-request:serving",
+    "container majority-dies",
+    "alone backups-deleted all-terminated",
+    "alone scaled-to-zero copy-refused:serving region-lost",
     "backup/AWS out/all",
     "leaving/partitioned/follower",
     *(f"under writes/{fault}/leader" for fault in ("stuck", "fsync hangs", "deaf")),

@@ -16,7 +16,7 @@ from tests.lab.settings import merged
 from tests.lab.vault import THERE, VAULT
 from tests.tools.sequences import foreign
 from tests.tools.sequences.events import COPY, NO_COPY, End, Struck, at_once, empty_bucket, event, lose, to_zero
-from tests.tools.sequences.scene import CONFIRM, LONG, Scene, Wrong
+from tests.tools.sequences.scene import CONFIRM, LONG, Scene, Wrong, has_halted
 
 MOVES = ("move", "region-lost", "move-back")
 OWN, PLAIN = "zkboot-lab-there", "zkboot-lab-copies"  # buckets in the other region
@@ -147,7 +147,7 @@ def move_back(scene: Scene, struck: Struck) -> End:
     for machine in home.living:
         if not machine.on:
             machine.power_on()
-    if not scene.within(LONG, lambda: any(one.answer() or one.said("halted:") for one in home.living)):
+    if not scene.within(LONG, lambda: any(one.answer() or has_halted(one) for one in home.living)):
         raise Wrong("the old region neither serves nor halts")
     restore(scene, home, "--of", scene.record["cluster_id"], "--replace-live")
     scene.move_to(home)
@@ -177,8 +177,8 @@ def applied(scene: Scene, size: int) -> Group:
         there = scene.region.group(0, **plan._asdict())
         admit(scene)
     there.scale(size)
-    scene.within(LONG, lambda: len(there.living) == size and any(one.said("halted:") or one.answer() for one in there.living))
-    if not any(one.said("halted:") for one in there.living) or any(one.answer() for one in there.living):
+    scene.within(LONG, lambda: len(there.living) == size and any(has_halted(one) or one.answer() for one in there.living))
+    if not any(has_halted(one) for one in there.living) or any(one.answer() for one in there.living):
         raise Wrong(f"the instances in {THERE} do not halt, although the bucket has production's backups")
     return there
 
@@ -187,7 +187,7 @@ def restore(scene: Scene, group: Group, *more: str) -> None:
     """Type the page's restore, and wait for its end. Add what it asks for: which cluster is meant, and consent."""
     shares_the_bucket = group.plan.aws_region == THERE and scene.copy != VAULT
     words = ["restore", *(["--adopt-cluster-id"] if shares_the_bucket else ["--from", scene.copy_url]), *more]
-    machine = next(one for one in group.living if one.answer() or one.said("halted:"))
+    machine = next(one for one in group.living if one.answer() or has_halted(one))
     while True:
         typed = scene.type(machine, *words, *CONFIRM)
         scene.within(LONG, lambda typed=typed: typed not in scene.running())

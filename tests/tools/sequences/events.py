@@ -60,7 +60,7 @@ def at_once(machines: Iterable[Machine], effect: Callable[[Machine], None]) -> N
 @event("wait", weight=0)
 def wait(scene: Scene, struck: Struck) -> End:
     """The former event lasts for two turns of the stream."""
-    scene.within(6, lambda: False)
+    scene.within(6, lambda: False, stretched=False)
     return None
 
 
@@ -272,7 +272,7 @@ def replace(scene: Scene, machine: Machine, words: Sequence[str], tree: frozense
         scene.within(SOON, partial(has_begun_or_ended, scene, typed))
         if not typed.process.poll():
             return
-        scene.within(2, lambda: False)
+        scene.within(2, lambda: False, stretched=False)
     scene.missed("the restore is refused")
 
 

@@ -40,7 +40,7 @@ def settle(scene: Scene) -> list[Advice]:
     typed: list[Advice] = []
     seen: set[object] = set()
     glances = 0
-    while not serves_whole(scene):
+    while not serves_whole(scene, until_a_halt=not typed and not glances):
         glances = glances + 1 if (now := progress(scene)) in seen else 0
         seen.add(now)
         if not glances:
@@ -94,7 +94,7 @@ def read(scene: Scene, machine: Machine) -> dict[str, Any] | None:
     return trees[0] if trees else None
 
 
-def serves_whole(scene: Scene) -> bool:
+def serves_whole(scene: Scene, until_a_halt: bool) -> bool:
     before = scene.writer.acknowledged
 
     def there() -> bool:
@@ -106,7 +106,7 @@ def serves_whole(scene: Scene) -> bool:
             events.start(scene, machine)
         return scene.is_whole()
 
-    if not scene.within(GLANCE, there):
+    if not scene.within(GLANCE, lambda: there() or (until_a_halt and scene.is_halted())) or scene.is_halted():
         return False
     before = scene.writer.acknowledged
     return scene.within(GLANCE, there)

@@ -29,12 +29,12 @@ from zkboot.aws.imds import OBSERVERS
 
 SETTINGS = {
     "zookeeper": {"tick_time": 500, "max_session_timeout": SESSION},
-    "timing": {"start_limit": 30, "ask_timeout": 3, "turn_pause": 3, "report_interval": 6, "canary": 0},
+    "timing": {"start_limit": 30, "ask_timeout": 3, "turn_pause": 3, "report_interval": 6, "canary": 0, "audit_interval": 60},
 }
 BACKUPS = (600.0, 1200.0)  # seconds: the longest that the image's timer takes, after a boot and between two checks
 HOOKS = 900  # seconds, as in the stack
 DISK = "192m"  # a restore wants 128 MiB free
-MOMENT = 20.0  # seconds until the next event begins although its moment has not come
+MOMENT = 30.0  # seconds until the next event begins although its moment has not come
 
 MISSED = "; missed: "
 ATTEMPTS = 3  # of a sequence that cannot be judged
@@ -210,7 +210,7 @@ def strike_all(scene: Scene, sequence: Sequence) -> None:
         struck = scene.struck(step.who or event.who)
         scene.tell(f"{step.event} {struck}")
         former, lasting = lasting, event.strike(scene, struck) if struck else scene.missed(f"nobody is there for {step}")
-        came = scene.within(MOMENT * (3 if scene.running() else 1), reached())
+        came = scene.within(MOMENT * (3 if scene.running() else 1), reached(), stretched=False)
         scene.tell(f"{step.event}: {step.until}" + " has not come" * (not came))
         if former:
             former()
@@ -250,7 +250,7 @@ def moment(scene: Scene, step: Step) -> Callable[[], Callable[[], bool]]:
                 "joining": joining,
                 "done": lambda: not scene.running() and serving(),
             }
-            return conditions[step.until]()
+            return conditions[step.until]() or scene.is_halted()
 
         return reached
 

@@ -154,6 +154,9 @@ class Scene:
     def modes(self) -> dict[Machine, str]:
         return {one: answer.mode if one.server_pid and (answer := one.answer()) else "" for one in self.living}
 
+    def is_halted(self) -> bool:
+        return not self.running() and not any(one.server_pid for one in self.living) and any(map(has_halted, self.living))
+
     def is_whole(self) -> bool:
         """Whether all members serve a created generation, the right number of them votes, and nothing is under way."""
         record, living = self.record, self.living
@@ -292,15 +295,15 @@ class Scene:
 
     # Time
 
-    def within(self, seconds: float, condition: Callable[[], object]) -> bool:
-        """Wait for the condition, and return whether it came. The seconds are longer on a machine that is overloaded."""
+    def within(self, seconds: float, condition: Callable[[], object], stretched: bool = True) -> bool:
+        """Wait for the condition, and return whether it came. `stretched` seconds are longer on an overloaded machine."""
         while not condition():
             if seconds <= 0:
                 return False
             began = time.monotonic()
             time.sleep(LOOK_EVERY)
             self._let_hooks_expire()
-            seconds -= (time.monotonic() - began) / overload()
+            seconds -= (time.monotonic() - began) / (overload() if stretched else 1)
         return True
 
     def _let_hooks_expire(self) -> None:
@@ -314,6 +317,10 @@ class Scene:
 def overload() -> float:
     """Return by how much the machine's load may slow the servers down; at least 1."""
     return max(1.0, os.getloadavg()[0] / (os.cpu_count() or 1) / 4)
+
+
+def has_halted(machine: Machine) -> bool:
+    return bool(machine.said("halted:"))
 
 
 def voters_of(machine: Machine) -> set[str]:
