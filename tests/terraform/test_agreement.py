@@ -237,7 +237,7 @@ def test_the_output_and_the_documentation_scale_by_the_same_command() -> None:
     (typed,) = re.findall(r"^    aws (.*) zkboot-orders --desired-capacity 5$", page, re.MULTILINE)
     printed = dict(blocks("output"))["commands"]["value"]["scale"]
     assert printed.replace(" --region ${local.region}", "") == f"aws {typed} ${{local.name}} --desired-capacity 5"
-    assert typed == SCALE
+    assert typed == SCALE.replace(f" --region {region.REGION}", "")
 
 
 # --- metrics
