@@ -517,6 +517,7 @@ def serving_voters(s: Among) -> tuple[int, int]:
 
 
 LIFE = {"serves": "runs", "spare": "runs", "silent": "runs", "dead": "terminated", "terminating": "being terminated"}
+LIFE["given up"] = "being terminated"  # and silent
 
 
 def observe_among(s: Among) -> Observation:

@@ -472,6 +472,12 @@ def sizes(kinds: tuple[str, ...], most: int) -> list[tuple[str, ...]]:
 
 def among_ailing(record: str) -> Iterator[Among]:
     """Yield servers that stay down, and servers with a bad pulse."""
+    for serving, silent, observers, desired in product(
+        (1, 2, 3), sizes(("given up", "silent", "dead"), 2), ((), ("spare",)), (1, 3, 5)
+    ):
+        if "given up" in silent and len(silent) <= serving <= 4 - len(silent):
+            voters = (*["serves"] * serving, *silent)
+            yield Among(record=record, server="leads", voters=voters, observers=observers, desired=desired)
     for ailing, replaced, other, lifecycle in product(
         ("long", "short"), ("never", "lately", "long ago"), ("serves", "silent", "terminating"), ("InService", "Pending:Wait")
     ):
