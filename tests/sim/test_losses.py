@@ -92,6 +92,18 @@ def test_two_survivors_of_four_voters_have_every_write(directed: Director) -> No
     assert ends_whole(directed)
 
 
+def test_a_restored_generation_that_has_sent_nothing_is_restored_again(directed: Director) -> None:
+    (first,) = directed.grow(1)
+    directed.back_up()
+    directed.terminate(first)
+    second = directed.another(1)
+    directed.wait(lambda: directed.record().created == (1, 2), "the second generation")
+    directed.terminate(second)
+    third = directed.another(1)
+    directed.wait(lambda: directed.serves(third), "the third generation")
+    assert not ends_whole(directed)
+
+
 def test_nothing_is_lost_although_aws_does_not_answer_at_first(directed: Director) -> None:
     nodes = directed.grow(3)
     directed.back_up()

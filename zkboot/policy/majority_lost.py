@@ -1,6 +1,6 @@
 """The quorum is lost."""
 
-from zkboot.model import Action, Backup, Data, Decision, DiskState, Holds, Report, Server, State
+from zkboot.model import Action, Backup, Data, Decision, DiskState, Holds, Identity, Report, Server, State
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.creating import adopting
 from zkboot.policy.losses import has_all, loses_nothing
@@ -77,9 +77,19 @@ def who_is_lost(w: ClusterView) -> str:
 
 
 def backup_is_ahead(w: ClusterView) -> bool:
-    if w.backup is None or not w.counts(w.backup.identity):
+    if w.backup is None or not (w.counts(w.backup.identity) or is_the_origin(w, w.backup)):
         return False
     return not w.holdings or (w.backup.epoch, w.backup.zxid) > w.holdings[0].rank
+
+
+def is_the_origin(w: ClusterView, backup: Backup) -> bool:
+    """Whether the record's generation began from exactly this state. It was then lost before it sent anything to the bucket.
+
+    Not if a member still has replaced data: a backup of that looks young, however long the generation has served.
+    """
+    if w.record is None or (origin := w.record.origin) is None or not origin.parent or replaced_data(w):
+        return False
+    return (backup.identity, backup.zxid) == (Identity(w.record.cluster_id, origin.parent), origin.zxid)
 
 
 def stream_may_be_ahead(w: ClusterView) -> bool:
