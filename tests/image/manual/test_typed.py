@@ -1,0 +1,132 @@
+"""The tutorial and the README's four steps, taken from the pages and typed in order, in an empty account."""
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.image.manual.terminal import Terminal, commands
+from tests.lab import ensemble
+from tests.lab.errors import NotPossibleHere
+from tests.lab.full.ec2 import Image
+from tests.lab.full.machine import FullMachine
+from tests.lab.full.region import FullRegion
+from tests.lab.machines import CHECKOUT
+from tests.lab.region import REGION
+
+INSTANCE, ZXID = "i-0123456789abcdef0", "0x100000a31"  # stand for what the reader has just seen
+ANSWERS = {"Enter a value: ": "yes", "to go on: ": "tutorial"}
+READING = ("zkboot status", "zkboot logs", "zkboot history")
+FAULT = re.compile(r"(?im)^.*(?:warn|error|exception|fail(?:ed|ure)|cannot|degraded|unexpected).*$")
+README = (CHECKOUT / "README.md").read_text(encoding="utf-8")
+
+
+@pytest.fixture
+def terminal(golden: Image, tmp_path: Path) -> Iterator[Terminal]:
+    with FullRegion(golden) as region:
+        try:
+            yield Terminal(region, tmp_path, ANSWERS)
+        except NotPossibleHere as error:
+            pytest.skip(f"SKIPPED, NOT PROVED: {error}")
+
+
+class Reader:
+    """Types a page as a person does: with the ids that the screen has shown, and twice if a command changes something."""
+
+    def __init__(self, terminal: Terminal, own: dict[str, str]) -> None:
+        self.terminal, self.own = terminal, own
+
+    def follow(self, text: str) -> str:
+        """Return what the last command has shown."""
+        shown, steps = "", commands(text)
+        for command in steps:
+            for example, value in self.own.items():
+                command = command.replace(example, value)  # noqa: PLW2901
+            if command.startswith("aws ssm start-session"):  # the lab has no Session Manager, but the same shell
+                self._in_a_shell(command.split()[-1], list(iter(steps.__next__, "exit")))
+            elif command.endswith("--follow"):
+                self.terminal.type(command, until=rf"(?!{self.own[INSTANCE]})i-\w+ \S+ serving as leader")
+            else:
+                if not command.startswith(READING):
+                    self.terminal.type(command)
+                shown = self._checked(command)
+        return shown
+
+    def _checked(self, command: str) -> str:
+        """Type the command for the last time, and read what it shows."""
+        if command.startswith("zkboot history"):  # the deletion needs some seconds to reach the bucket
+            hint = self.terminal.region.wait_until(lambda: re.search(r"--before (0x\w+)", self.terminal.type(command)), "a hint")
+            self.own[ZXID] = hint[1]
+            return ""
+        if command.endswith("cloud-init-main"):  # an instance is in service just before its last line
+
+            def ended() -> str:
+                shown = self.terminal.type(command)
+                return shown if shown.count("Z serving as ") == shown.count("sets up this instance") else ""
+
+            return str(self.terminal.region.wait_until(ended, "each boot has ended"))
+        shown = self.terminal.type(command)
+        if command.startswith("zkboot status"):
+            assert not FAULT.findall(shown)
+            self.own[INSTANCE] = re.findall(r"(?m)^  (i-\w+) ", shown)[0]
+        if " apply" in command:
+            assert "0 added, 0 changed, 0 destroyed" in shown and "zkboot status --cluster" in shown[-1000:]
+        return shown
+
+    def _in_a_shell(self, instance: str, lines: list[str]) -> None:
+        machine = self.terminal.region.machine(instance)
+        assert isinstance(machine, FullMachine)
+        done = machine.run("runuser", "--user=nobody", "--", "sh", "-ec", "\n".join(lines))
+        assert done.returncode == 0, done.stdout
+
+
+def boots(shown: str) -> dict[str, list[str]]:
+    """Return each instance's lines. All are zkboot's, and tell one whole boot."""
+    found = {name: lines.splitlines() for name, lines in re.findall(r"(?m)^(i-\w+):\n((?:  20\S+Z .*\n)+)", shown)}
+    assert sum(len(lines) + 1 for lines in found.values()) == len(shown.splitlines())
+    assert all("sets up this instance" in lines[0] and "serving as " in lines[-1] for lines in found.values())
+    return found
+
+
+def form(line: str) -> str:
+    """Return the line without what differs between instances, and between the lab and AWS."""
+    return re.sub(r"i-\w+|\d+(, \d+)*|every [^;]+|follower|observer", "", line.strip())
+
+
+def usual_faults(terminal: Terminal, cluster: str) -> set[str]:
+    """Return what looks like a fault in the logs of both newest instances. On a busy machine, either may have a real one."""
+    shown = FAULT.findall(terminal.type(f"zkboot logs --cluster {cluster}"))
+    one, other = ({form(line) for line in shown if line.split()[1] == name} for name in [*terminal.region.machines][-2:])
+    return {line for line in one & other if "fsync-ing" not in line}
+
+
+def test_the_tutorial(terminal: Terminal) -> None:
+    region, reader = terminal.region, Reader(terminal, {})
+    first, growth, removal = re.split(r"\n## [67]\. ", (CHECKOUT / "docs/tutorial.md").read_text(encoding="utf-8"))
+    reader.follow(first)
+    launched = [one for found in region.client("ec2").describe_instances()["Reservations"] for one in found["Instances"]]
+    assert [one["InstanceType"] for one in launched] == ["t3.small"] * 2, "the Free plan has this type, and 5 vCPUs are enough"
+    assert boots(reader.follow(growth)).keys() == region.machines.keys()
+    with ensemble.client(region.machine(reader.own[INSTANCE]).address) as client:
+        assert client.get("/hello")[0] == b"world"
+    assert usual_faults(terminal, "tutorial") == set()
+    who = terminal.type("zkboot logs --cluster tutorial --unit zkboot-request")
+    sent = re.search(r"confirmed: zkboot restore .* \(the sender says it is arn:\S+; SSM command (\S+)\)", who)
+    assert sent and region.client("ssm").list_commands(CommandId=sent[1])["Commands"]
+    reader.follow(removal)
+    assert region.client("ssm").describe_parameters()["Parameters"] == []
+    assert [one["Name"] for one in region.client("s3").list_buckets()["Buckets"] if "tutorial" in one["Name"]] == []
+
+
+@pytest.mark.long
+def test_the_readme(terminal: Terminal) -> None:
+    region = terminal.region
+    steps, _, sample = README[README.index("    # 1. ") : README.index("**Status")].partition("\nStep 4 prints")
+    subnets = dict(zip(re.findall(r"subnet-\w+", steps), region._subnets(REGION), strict=True))
+    terminal.type(f"export AWS_PROFILE=sandbox AWS_REGION={REGION}")
+    told = boots(Reader(terminal, subnets | {"10.0.0.0/16": "10.77.0.0/16"}).follow(steps))
+    assert told.keys() == region.machines.keys() and len(told) == 5
+    quoted = {form(line) for line in re.findall(r"(?m)^ +20.*", sample)}
+    assert quoted and quoted <= {form(line) for line in [*told.values()][-1]}
+    assert usual_faults(terminal, "orders") == set()
