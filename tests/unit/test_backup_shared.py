@@ -4,7 +4,7 @@ Each region uses only its own.
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -54,6 +54,9 @@ class Shelf:
 
     def get(self, key: str) -> bytes | None:
         return self.objects.get(key)
+
+    def read(self, key: str) -> Iterator[bytes]:
+        yield self.objects[key]
 
 
 @pytest.fixture

@@ -4,6 +4,8 @@ from tests.lab.situation import CONFIGURATION, DATA, IDENTITY, RECORD, SERVING
 from zkboot.model import Configuration, Holds, Identity, Report
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.reports import is_of_no_use
+from zkboot.record import documents, store
+from zkboot.world import Stored
 
 GONE = Report("i-0", "10.0.0.9", Holds.DATA, IDENTITY, 9, 17, DATA, ())
 
@@ -40,3 +42,9 @@ def test_not_who_holds_a_place_that_the_record_names_nobody_for() -> None:
 def test_nothing_where_the_own_disk_tells_less() -> None:
     assert not is_of_no_use(GONE, ClusterView(SERVING._replace(disk=SERVING.disk._replace(promised=True))))
     assert not is_of_no_use(GONE, ClusterView(SERVING._replace(disk=SERVING.disk._replace(data=None))))
+
+
+def test_a_last_report_that_was_copied_back_into_the_bucket_proves_nothing() -> None:
+    body = documents.report_to_json(GONE._replace(holds=Holds.STOPPED, last=True, read=1000.0))
+    stored = (Stored(body=body, etag="e", modified=modified, date=9000.0) for modified in (1040.0, 8000.0))
+    assert [store._report(one, "reports/i-0.json").last for one in stored] == [True, False]

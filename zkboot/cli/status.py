@@ -7,7 +7,8 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from zkboot import files, parallel
-from zkboot.backup import age_file, catalogue
+from zkboot.backup import age_file
+from zkboot.backup.repository import Repository
 from zkboot.backup.store import Store
 from zkboot.errors import DONE, HALTED, WAITING
 from zkboot.host.clock import NodeClock
@@ -178,7 +179,7 @@ def coming(world: World, settings: Settings, store: Store, mode: Mode) -> Next:
     backup: Due = None
     drill: Due = None
     if settings.backup.interval or settings.backup.drill_interval:
-        listed = learn(lambda: catalogue.read(store, settings.backup.prefix))
+        listed = learn(Repository.of(store, settings).catalogue)
         if isinstance(listed, Unknown):
             backup = drill = listed
         else:

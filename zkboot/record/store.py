@@ -14,6 +14,7 @@ from zkboot.record import documents
 from zkboot.world import Listed, Store, Stored
 
 READERS = 8  # reports read at once
+COPIED = 900.0  # seconds between the making of a report and its time in S3: no upload takes that long
 
 
 def record_key(cluster: str) -> str:
@@ -147,4 +148,6 @@ def _report(stored: Stored, key: str) -> Report:
     report = documents.report_of_json(stored.body, key)
     if not key.endswith(f"/{report.instance_id}.json"):
         raise UnknownFact(f"{key} is the report of another instance, {report.instance_id}:", "delete the object")
-    return report._replace(etag=stored.etag, modified=stored.modified)
+    # A bucket that was brought back may be from before a later start. So a last report with a new time proves nothing.
+    copied = 0 < report.read < stored.modified - COPIED
+    return report._replace(etag=stored.etag, modified=stored.modified, last=report.last and not copied)
