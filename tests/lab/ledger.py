@@ -104,11 +104,6 @@ class Ledger:
         return tuple(self._acknowledged)
 
     @property
-    def times(self) -> tuple[float, ...]:
-        """The time of each acknowledged write, in seconds since the beginning."""
-        return tuple(self._times)
-
-    @property
     def seconds(self) -> float:
         """The seconds since the ledger's beginning."""
         return self._now()

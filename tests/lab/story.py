@@ -160,12 +160,6 @@ def have_it_look(machine: Machine) -> None:
             (machine.root / NOTES).write_text(json.dumps(notes | {"healthy": False}))
 
 
-def is_well(machine: Machine) -> bool:
-    """Return whether the machine's last whole turn found nothing left to do, but to watch a server that was stuck."""
-    notes = notes_of(machine)
-    return notes.get("healthy") is True or bool(notes.get("cures") and not notes.get("held") and not notes.get("stalled"))
-
-
 def notes_of(machine: Machine) -> dict[str, Any]:
     """Return the notes that the machine's zkboot keeps between turns, or {} before the first turn."""
     notes = machine.root / NOTES

@@ -22,7 +22,7 @@ SLOW_MIB = 12  # a slow bucket sends an eighth of a MiB a second
 @pytest.mark.parametrize("loss", [pytest.param("disks", marks=pytest.mark.long), "machines"])
 def test_all_is_lost_and_a_backup_is_restored_unasked(zk: Group, loss: str) -> None:
     generation, refused = record(zk)["generation"], list(zk.region.gateway.refused)
-    with applications_stay_correct(zk) if loss == "disks" else nullcontext():  # chaos and the demo judge lost machines
+    with applications_stay_correct(zk) if loss == "disks" else nullcontext():  # the demo judges lost machines
         _, held = backed_up(zk)
         if loss == "disks":
             lose_all_disks(zk)

@@ -1,7 +1,6 @@
 """The events of the copy, with the steps of docs/disaster-recovery.md."""
 
 from collections.abc import Callable
-from functools import partial
 
 from moto.sts.models import sts_backends
 
@@ -163,7 +162,12 @@ def restored_elsewhere(scene: Scene, struck: Struck) -> End:
     restore(scene, there, "--of", scene.record["cluster_id"])
     foreign.fill(there.living[0].address, "there")
     there.living[0].zkboot("backup", timeout=LONG)
-    return partial(to_zero, scene, there)
+
+    def end() -> None:
+        at_once(there.living, Machine.power_cut)
+        to_zero(scene, there)
+
+    return end
 
 
 def applied(scene: Scene, size: int) -> Group:
