@@ -78,7 +78,7 @@ def back_up(bucket: Bucket, data: Path, identity: Identity = IDENTITY) -> Manife
     )
     name, body = next(taken), bytearray()
     folder = str(data / "version-2")
-    with survey.survey(survey.Source(folder, folder, LARGEST), 0) as found:
+    with survey.survey(survey.DataFolders(folder, folder, LARGEST), 0) as found:
         written = archive.write(found, began, LARGEST, body.extend)
     made = Manifest(
         name=name,

@@ -196,7 +196,7 @@ def test_a_snapshot_that_lacks_acls_which_a_transaction_needs_is_out_of_the_way_
         whole, newest = machine.disk.read(), snapshots(folder)[-1]
         lacking = write_snapshot(folder, made.zxid - 3, content=tree(znode("", acls=77), *own(b"")[1:]))
         assert machine.disk.read() == whole
-        with survey.survey(survey.Source(str(folder), str(folder), LARGEST), made.zxid) as found:
+        with survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), made.zxid) as found:
             assert found.parts[0].path.endswith(newest.name)
         machine.start()
         machine.wait_for(Mode.LEADER)

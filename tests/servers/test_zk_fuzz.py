@@ -156,7 +156,7 @@ def test_what_a_backup_makes_of_a_folder(real: Real, tmp_path: Path, steps: list
     if sealed_alike(victim.read_bytes(), good):
         return
     try:
-        with survey.survey(survey.Source(str(folder), str(folder), LARGEST), 0) as found:
+        with survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), 0) as found:
             written: Written = archive.write(found, 1.7e9, LARGEST, lambda data: None)
     except (Damaged, UnknownFact) as error:
         assert AT_AN_OFFSET.search(str(error)) or isinstance(error, UnknownFact), error
@@ -177,10 +177,10 @@ def test_a_log_of_no_bytes(real: Real, tmp_path: Path) -> None:
     """A power cut can leave an empty log that was just created. A server starts with such files."""
     folder = tmp_path / "version-2"
     shutil.copytree(real.folder, folder)
-    with survey.survey(survey.Source(str(folder), str(folder), LARGEST), 0) as found:
+    with survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), 0) as found:
         last = found.last
     (folder / f"log.{last + 1:x}").touch()
-    with survey.survey(survey.Source(str(folder), str(folder), LARGEST), last) as found:
+    with survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), last) as found:
         written = archive.write(found, 1.7e9, LARGEST, lambda data: None)
     assert written.last == last and f"version-2/log.{last + 1:x}" not in [file.path for file in written.files]
 
@@ -190,7 +190,7 @@ def test_no_snapshot_yet(real: Real, tmp_path: Path) -> None:
     shutil.copytree(real.folder, folder, ignore=shutil.ignore_patterns("snapshot.*"))
     with (
         pytest.raises(UnknownFact, match="holds no snapshot yet, without which no server starts"),
-        survey.survey(survey.Source(str(folder), str(folder), LARGEST), 0),
+        survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), 0),
     ):
         pass
 

@@ -43,6 +43,6 @@ def test_no_client_ends_an_ensemble_by_its_own_end(tmp_path: Path) -> None:
             disk = machine.disk.read()
             assert disk.state is DiskState.DATA, disk.why
             folder = str(machine.data / "version-2")
-            with survey.survey(survey.Source(folder, folder, largest(machine.settings)), disk.data.zxid if disk.data else 0):
+            with survey.survey(survey.DataFolders(folder, folder, largest(machine.settings)), disk.data.zxid if disk.data else 0):
                 machine.start()
         assert {machine.wait_for(Mode.LEADER, Mode.FOLLOWER) for machine in (one, two)} == {Mode.LEADER, Mode.FOLLOWER}

@@ -37,8 +37,8 @@ def data(tmp_path: Path) -> Path:
     return folder
 
 
-def source(folder: Path) -> survey.Source:
-    return survey.Source(str(folder), str(folder), LARGEST)
+def source(folder: Path) -> survey.DataFolders:
+    return survey.DataFolders(str(folder), str(folder), LARGEST)
 
 
 def written(folder: Path, wanted: int = 0) -> tuple[Manifest, bytes]:
@@ -88,7 +88,7 @@ def test_split_folders(data: Path, tmp_path: Path) -> None:
     logs.mkdir(parents=True)
     for path in data.glob("log.*"):
         path.rename(logs / path.name)
-    with survey.survey(survey.Source(str(data), str(logs), LARGEST), 11) as found:
+    with survey.survey(survey.DataFolders(str(data), str(logs), LARGEST), 11) as found:
         manifest, body = send(found)
     assert len(check(manifest, body)) == 3
 

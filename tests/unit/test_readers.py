@@ -112,7 +112,10 @@ def test_a_damaged_snapshot_is_read_once(tmp_path: Path, monkeypatch: pytest.Mon
     write_snapshot(tmp_path, 5, content=tree(*own(b""), znode("/a/b")))
     read, verify = list[object](), formats.verify_snapshot
     monkeypatch.setattr(formats, "verify_snapshot", lambda *asked: read.append(asked) or verify(*asked))  # type: ignore[func-returns-value]
-    with pytest.raises(Damaged, match="without its parent"), survey.survey(survey.Source(str(tmp_path), str(tmp_path), 99), -1):
+    with (
+        pytest.raises(Damaged, match="without its parent"),
+        survey.survey(survey.DataFolders(str(tmp_path), str(tmp_path), 99), -1),
+    ):
         pass
     assert len(read) == 1
 

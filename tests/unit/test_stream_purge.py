@@ -64,7 +64,7 @@ def test_unsent_logs_stay_while_there_is_room(disk: Disk) -> None:
 def test_what_a_backup_reads_stays(disk: Disk) -> None:
     disk.others = 0.8
     disk.write(2)
-    with survey.survey(survey.Source(str(disk.folder), str(disk.folder), 1000), 0):
+    with survey.survey(survey.DataFolders(str(disk.folder), str(disk.folder), 1000), 0):
         disk.write(5)
         disk.purge(disk.last)
         assert disk.has("snapshot") == [18, 48, 58, 68] and disk.has("log")[0] == 11

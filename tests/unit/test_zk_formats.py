@@ -257,7 +257,7 @@ def test_a_damaged_newest_snapshot_falls_back_to_an_older_one(tmp_path: Path, co
     folder = made(tmp_path)
     path = write_snapshot(folder, E1 + 7, E1 + 8, content=content)
     path.write_bytes(path.read_bytes().replace(b"data", b"ants"))
-    with survey.survey(survey.Source(str(folder), str(folder), LARGEST), 0) as found:
+    with survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), 0) as found:
         assert (found.sequence.first, found.last) == (0, E2 + 3)
     held = read(tmp_path)
     assert (held.zxid, held.damage, held.snapshot and held.snapshot.zxid) == (E2 + 3, "", 0)
@@ -280,7 +280,7 @@ def test_what_only_a_damaged_snapshot_held_is_missing(tmp_path: Path, later: Ite
     if later:
         write_log(folder, later)
     write_epochs(folder, 2, 2)
-    held, source = read(tmp_path), survey.Source(str(folder), str(folder), LARGEST)
+    held, source = read(tmp_path), survey.DataFolders(str(folder), str(folder), LARGEST)
     if cut:
         with survey.survey(source, 0) as found:
             assert held.damage == "" and held.zxid == found.last == max(later, default=E1 + 4)

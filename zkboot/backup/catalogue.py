@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import ARCHIVE, CURRENT, DAMAGED, DIFFERS, DRILLED, MANIFEST, VERIFIED, Manifest
-from zkboot.backup.store import Listing, Store
+from zkboot.backup.store import Listing, ObjectStore
 from zkboot.errors import Damaged, UsageError
 
 
@@ -74,7 +74,7 @@ class Catalogue(NamedTuple):
         raise UsageError(f"there is no backup {name}{latest}", "zkboot backups lists them")
 
 
-def read(store: Store, prefix: str) -> Catalogue:
+def read(store: ObjectStore, prefix: str) -> Catalogue:
     """The backups that the store has now under a prefix. Raises UnknownFact."""
     return of_listing(store.list(prefix), prefix)
 
@@ -110,7 +110,7 @@ def has_all(entry: Entry, manifest: Manifest) -> bool:
     return manifest.had_quorum or entry.current is not None
 
 
-def load(store: Store, prefix: str, name: str) -> Manifest:
+def load(store: ObjectStore, prefix: str, name: str) -> Manifest:
     """The manifest of a backup from the list. Raises Damaged, UnknownFact, NewerSchema."""
     key = f"{prefix}{name}{MANIFEST}"
     body = store.get(key)

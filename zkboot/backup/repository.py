@@ -11,7 +11,7 @@ from zkboot.backup import catalogue
 from zkboot.backup.catalogue import Catalogue, Entry
 from zkboot.backup.manifest import ARCHIVE, CURRENT, DAMAGED, DIFFERS, DRILLED, MANIFEST, NAME_LENGTH, SCHEMA, VERIFIED, Manifest
 from zkboot.backup.place import Place, stream_prefix, stream_prefixes
-from zkboot.backup.store import Listing, ReadOnly, Store, made_at
+from zkboot.backup.store import Listing, ObjectStore, ReadOnly, made_at
 from zkboot.errors import Damaged, Denied, UnknownFact, ZkbootError
 from zkboot.settings.keys import Settings
 from zkboot.steps import step
@@ -30,14 +30,14 @@ class Repository:
     `streamed` is False if the settings switch the stream off.
     """
 
-    def __init__(self, store: Store, place: Place, streamed: bool = True) -> None:
+    def __init__(self, store: ObjectStore, place: Place, streamed: bool = True) -> None:
         self.store = store
         self.place = place
         self.prefix = place.prefix
         self.streamed = streamed
 
     @classmethod
-    def of(cls, store: Store, settings: Settings) -> "Repository":
+    def of(cls, store: ObjectStore, settings: Settings) -> "Repository":
         """The cluster's first bucket."""
         return cls(store, Place(settings.backup.bucket, settings.backup.prefix), settings.backup.stream != "off")
 

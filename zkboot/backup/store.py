@@ -51,7 +51,7 @@ class Reader(Protocol):
         """Read a large object, in pieces. Raises Damaged if it does not exist."""
 
 
-class Store(Reader, Protocol):
+class ObjectStore(Reader, Protocol):
     """The bucket of backups. Every method may raise `UnknownFact`."""
 
     def put(self, key: str, body: bytes) -> None:

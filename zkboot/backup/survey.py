@@ -26,7 +26,7 @@ AHEAD_SECONDS = 30.0  # how long a server may take to write all acknowledged tra
 Known = dict[tuple[str, int, int], Damaged]  # damaged snapshots, by path, size and time: none is read twice
 
 
-class Source(NamedTuple):
+class DataFolders(NamedTuple):
     """The folders of the snapshots and of the logs. `largest` is the longest payload of a record, in bytes."""
 
     snapshots: str
@@ -55,7 +55,7 @@ class Survey(NamedTuple):
 
 
 @contextmanager
-def survey(source: Source, wanted: int) -> Iterator[Survey]:
+def survey(source: DataFolders, wanted: int) -> Iterator[Survey]:
     """A set of files that reaches at least the zxid `wanted`. The files are open until the context ends.
 
     If `wanted` is below 0, it is unknown which zxid must be reached, and any whole set is enough. Raises Damaged with file and
@@ -72,7 +72,7 @@ def following(snapshot: int, logs: list[formats.Named]) -> list[formats.Named]:
     return [log for log in logs if log.zxid >= max(older, default=0)]
 
 
-def _consistent(source: Source, wanted: int, opened: ExitStack) -> Survey:
+def _consistent(source: DataFolders, wanted: int, opened: ExitStack) -> Survey:
     deadline = time.monotonic() + AHEAD_SECONDS
     attempt = 0
     passed_over, damaged = dict[int, Damaged](), Known()
@@ -103,7 +103,7 @@ def _consistent(source: Source, wanted: int, opened: ExitStack) -> Survey:
         time.sleep(PAUSE)
 
 
-def _attempt(source: Source, wanted: int, passed_over: Mapping[int, Damaged], damaged: Known, opened: ExitStack) -> Survey:
+def _attempt(source: DataFolders, wanted: int, passed_over: Mapping[int, Damaged], damaged: Known, opened: ExitStack) -> Survey:
     """Try once to find a consistent set.
 
     Looks for snapshots first: a server deletes a snapshot before the logs that follow it.
@@ -121,7 +121,7 @@ def _attempt(source: Source, wanted: int, passed_over: Mapping[int, Damaged], da
 
 
 def _newest_snapshot(
-    source: Source, sequence: Sequence, passed_over: Mapping[int, Damaged], damaged: Known, opened: ExitStack
+    source: DataFolders, sequence: Sequence, passed_over: Mapping[int, Damaged], damaged: Known, opened: ExitStack
 ) -> Part:
     damage, lost = None, list[int]()
     for zxid, path in reversed(_named(source.snapshots, formats.SNAPSHOT)):

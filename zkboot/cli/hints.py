@@ -36,7 +36,7 @@ AWS = re.compile(r"\baws (?:ec2|autoscaling|ssm|s3api) [a-z-]+(?![a-z-]| --regio
 SENTENCES = ("message", "error", "next_step")  # keys of JSON; the others are data
 
 
-class Place(NamedTuple):
+class Hints(NamedTuple):
     """Where the operator has said that the cluster is. `region` is "" if the environment names it."""
 
     cluster: str = ""
@@ -106,13 +106,13 @@ class Place(NamedTuple):
             raise
 
 
-AS_SAID = Place()  # on an instance
+AS_SAID = Hints()  # on an instance
 
 
-def place_of(options: Namespace) -> Place:
+def place_of(options: Namespace) -> Hints:
     flags = {"--from": "place", "--as-of": "as_of", "--of": "of"}
     reading = tuple((flag, value) for flag, name in flags.items() if (value := getattr(options, name, None)))
     if not getattr(options, "cluster", None):
-        return Place(reading=reading)
+        return Hints(reading=reading)
     overrides = tuple(secrets.without(f"{key}={value}") for key, value in options.set.items())
-    return Place(options.cluster, options.region or "", overrides, getattr(options, "copies", False), reading)
+    return Hints(options.cluster, options.region or "", overrides, getattr(options, "copies", False), reading)

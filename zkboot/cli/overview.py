@@ -3,7 +3,7 @@
 import json
 from typing import Any
 
-from zkboot.cli.hints import AS_SAID, Place
+from zkboot.cli.hints import AS_SAID, Hints
 from zkboot.cli.schema import plain
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Action
@@ -31,7 +31,7 @@ IN_WORDS: dict[str, str] = {  # the actions of a normal life whose names do not 
 }
 
 
-def status(facts: Facts, place: Place = AS_SAID) -> str:
+def status(facts: Facts, place: Hints = AS_SAID) -> str:
     told = _status(facts, place)
     lines = [
         f"cluster {facts.cluster}: "
@@ -60,7 +60,7 @@ def status(facts: Facts, place: Place = AS_SAID) -> str:
     return readable(place.text("\n".join([*lines, f"{told['health']}: {serving}{more}"])), "\n")
 
 
-def _in_lines(problem: ZkbootError, place: Place) -> str:
+def _in_lines(problem: ZkbootError, place: Hints) -> str:
     """A halt has one choice on each line."""
     if not isinstance(problem, verdict.MemberHalted) or not problem.choices:
         return place.text(readable(str(problem)))
@@ -73,11 +73,11 @@ def _problems(facts: Facts) -> list[ZkbootError]:
     return [*obstacles.values(), *(UnknownFact(f"some facts are missing: {why}") for why in facts.unknown)]
 
 
-def status_json(facts: Facts, place: Place = AS_SAID) -> str:
+def status_json(facts: Facts, place: Hints = AS_SAID) -> str:
     return json.dumps(_status(facts, place))
 
 
-def _status(facts: Facts, place: Place) -> dict[str, Any]:
+def _status(facts: Facts, place: Hints) -> dict[str, Any]:
     ensemble = verdict.of_ensemble(facts)
     return {
         "cluster": facts.cluster,

@@ -7,7 +7,7 @@ import base64
 import json
 from typing import NamedTuple
 
-from zkboot.cli.hints import AS_SAID, Place
+from zkboot.cli.hints import AS_SAID, Hints
 from zkboot.restore.history import Event, History
 from zkboot.restore.moment import Moment
 from zkboot.restore.top import Top
@@ -34,7 +34,7 @@ def seen(path: str, found: Moment, tree: dict[str, Znode]) -> Seen:
     return Seen(path, found, tree.get(path), tuple(sorted(name for name in children if "/" not in name)))
 
 
-def history(told: History, below: bool, place: Place = AS_SAID) -> str:
+def history(told: History, below: bool, place: Hints = AS_SAID) -> str:
     path, backup = readable(told.path), told.whole.manifest.name
     gap = f", because {told.whole.gap}" if told.whole.gap else ""
     until = f"The bucket has all changes up to {span(told.whole.age)} ago{gap}."

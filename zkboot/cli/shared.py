@@ -12,7 +12,7 @@ from threading import Event
 from typing import TYPE_CHECKING, TypeVar
 
 from zkboot import files
-from zkboot.backup.store import Store
+from zkboot.backup.store import ObjectStore
 from zkboot.cli.hints import place_of
 from zkboot.errors import Damaged, Ended, SettingsError, UsageError, ZkbootError, if_ended
 from zkboot.host.clock import NodeClock
@@ -65,7 +65,7 @@ def world(settings: Settings) -> "World":
     )
 
 
-def bucket_of(settings: Settings) -> Store:
+def bucket_of(settings: Settings) -> ObjectStore:
     return buckets_of(settings).first.store
 
 

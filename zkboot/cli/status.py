@@ -9,7 +9,7 @@ from typing import NamedTuple
 from zkboot import files, parallel
 from zkboot.backup import age_file
 from zkboot.backup.repository import Repository
-from zkboot.backup.store import Store
+from zkboot.backup.store import ObjectStore
 from zkboot.errors import DONE, HALTED, WAITING
 from zkboot.host.clock import NodeClock
 from zkboot.loop import pause, quick_check
@@ -101,7 +101,7 @@ class Status(NamedTuple):
         return {server_id: own.refused for server_id, own in self.servers.items() if own.refused}
 
 
-def gather(world: World, settings: Settings, store: Store) -> Status:
+def gather(world: World, settings: Settings, store: ObjectStore) -> Status:
     """Look at everything, and change nothing. `store` has the backups. Raises ZkbootError if this node itself is unknown."""
     turn = plan(world, settings)
     seen = turn.observation
@@ -174,7 +174,7 @@ def ask(servers: Iterable[Server], timeout: float) -> dict[int, Figures]:
     return found
 
 
-def coming(world: World, settings: Settings, store: Store, mode: Mode) -> Next:
+def coming(world: World, settings: Settings, store: ObjectStore, mode: Mode) -> Next:
     """When the timers have work next. `mode` is that of this node's server: the leader checks everything more often."""
     backup: Due = None
     drill: Due = None

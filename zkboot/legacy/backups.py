@@ -9,7 +9,7 @@ from zkboot.backup import verify as verifying
 from zkboot.backup.manifest import MANIFEST, NAME_LENGTH, Manifest
 from zkboot.backup.place import Place
 from zkboot.backup.repository import Repository
-from zkboot.backup.store import Store
+from zkboot.backup.store import ObjectStore
 from zkboot.migrate import importing
 from zkboot.model import Identity
 from zkboot.restore import drill as drills
@@ -46,11 +46,11 @@ def _repositories(given: dict[str, Any], wanted: Container[str]) -> dict[str, An
     return names if "repository" in wanted else names | {"first": buckets.first}
 
 
-def _under(store: Store, prefix: str) -> Repository:
+def _under(store: ObjectStore, prefix: str) -> Repository:
     return Repository(store, Place("", prefix))
 
 
-def _of_stream(store: Store, prefix: str) -> Repository:
+def _of_stream(store: ObjectStore, prefix: str) -> Repository:
     return _under(store, f"backups/{prefix.removeprefix('streams/')}")
 
 
@@ -103,30 +103,30 @@ of_backups = _former(reach.of_backups, "store settings listed")
 read_stream = _former(replay.stream_of, "store backups cluster_id")
 
 
-def mark(store: Store, settings: Settings, name: str, kind: str, **facts: object) -> None:
+def mark(store: ObjectStore, settings: Settings, name: str, kind: str, **facts: object) -> None:
     Repository.of(store, settings).mark(name, kind, **facts)
 
 
-def is_another_backup(second: Store, key: str, manifest: Manifest) -> bool:
+def is_another_backup(second: ObjectStore, key: str, manifest: Manifest) -> bool:
     return copies.is_another_backup(_under(second, key.removesuffix(manifest.name + MANIFEST)), manifest)
 
 
-def delete(store: Store, stem: str) -> None:
+def delete(store: ObjectStore, stem: str) -> None:
     pruning.delete(_under(store, stem[:-NAME_LENGTH]), stem[-NAME_LENGTH:])
 
 
-def look(store: Store, prefix: str, ensemble: Identity, begin: int) -> reach.Reach:
+def look(store: ObjectStore, prefix: str, ensemble: Identity, begin: int) -> reach.Reach:
     return reach.look(_of_stream(store, prefix), ensemble, begin)
 
 
-def merge(store: Store, prefix: str, cluster_id: str, confirm: Callable[[], None], tell: verifying.Tell) -> None:
+def merge(store: ObjectStore, prefix: str, cluster_id: str, confirm: Callable[[], None], tell: verifying.Tell) -> None:
     keep.merge_small(_of_stream(store, prefix), cluster_id, confirm, tell)
 
 
-def mark_segments(store: Store, damage: replay.DamagedStream) -> None:
+def mark_segments(store: ObjectStore, damage: replay.DamagedStream) -> None:
     damage.mark(_under(store, ""))
 
 
 class NodeBackups(node_backups.NodeBackups):
-    def __init__(self, store: Store, settings: Settings, copy: Callable[[verifying.Tell], None]) -> None:
+    def __init__(self, store: ObjectStore, settings: Settings, copy: Callable[[verifying.Tell], None]) -> None:
         super().__init__(Buckets.of(settings, store, S3Backups.of_copies(settings, quick=True)), settings, copy)

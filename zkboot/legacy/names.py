@@ -47,6 +47,8 @@ backup.seen backup.age_file * Seen=NewestBackup
 backup.set_aside legacy.backups give_up=delete_outdated
 backup.set_aside upkeep.old_archives * WHILE=KEPT_FOR
 backup.sizes text *
+backup.store backup.store Store=ObjectStore
+backup.survey backup.survey Source=DataFolders
 backup.table legacy.backups of_catalogue read=read_table
 backup.table upkeep.table *
 backup.tasks legacy.backups copies_of copy_over delete_old drill_scheduled due gap_after gap_in_any make_now merge_stream

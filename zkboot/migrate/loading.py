@@ -14,7 +14,7 @@ from zkboot import files
 from zkboot.backup import progress
 from zkboot.backup.manifest import PIECE
 from zkboot.backup.sequence import largest
-from zkboot.backup.survey import Source, Survey, survey
+from zkboot.backup.survey import DataFolders, Survey, survey
 from zkboot.backup.verify import Tell
 from zkboot.errors import Damaged, NoRoom, UnknownFact, ZkbootError
 from zkboot.migrate import gaps, inputs, needs
@@ -70,7 +70,7 @@ def loaded(settings: Settings, asked: Asked, tell: Tell) -> Iterator[Loaded]:
             raise ZkbootError("\n  ".join([first, *needed.settings]))
         marks = [membership.parse_identity(znode.data or b"") for _, znode in _znodes(new, membership.IDENTITY_NODE.encode())]
         folder = os.path.dirname(new)
-        with survey(Source(folder, folder, largest(settings)), -1) as snapshot:
+        with survey(DataFolders(folder, folder, largest(settings)), -1) as snapshot:
             yield Loaded(snapshot, marks[0] if marks else None)
 
 
@@ -101,7 +101,7 @@ def _rewritten(settings: Settings, path: str, found: Given, place: scratch.Scrat
 
 def _place(settings: Settings, path: str, found: Given) -> tuple[scratch.Scratch, list[str], list[str]]:
     """Copy the snapshot and the logs after it to a scratch server. Returns the server, the copies, and warnings."""
-    with survey(Source(found.snapshots, found.logs, largest(settings)), -1) as whole:
+    with survey(DataFolders(found.snapshots, found.logs, largest(settings)), -1) as whole:
         size = sum(part.size for part in whole.parts)
         warnings = list(gaps.at_the_end(found, whole.last))
         heap = scratch.heap_of(settings, size, [part.path for part in whole.parts], sizing.memory_of_machine())

@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from zkboot.backup import moved
 from zkboot.backup.repository import Repository
-from zkboot.backup.store import Store
+from zkboot.backup.store import ObjectStore
 from zkboot.errors import Denied, UnknownFact
 from zkboot.model import Identity, Report
 from zkboot.settings.keys import Settings
@@ -34,7 +34,7 @@ class Buckets(NamedTuple):
     copy: Repository | None = None
 
     @classmethod
-    def of(cls, settings: Settings, first: Store, copy: Store | None = None) -> "Buckets":
+    def of(cls, settings: Settings, first: ObjectStore, copy: ObjectStore | None = None) -> "Buckets":
         own = Repository.of(first, settings)
         there = own.place._replace(bucket=settings.backup.copy_bucket)
         return cls(own, None if copy is None else Repository(copy, there, own.streamed))

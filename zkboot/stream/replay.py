@@ -16,7 +16,7 @@ from zkboot import parallel
 from zkboot.backup import progress
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import Repository
-from zkboot.backup.store import Store, made_at
+from zkboot.backup.store import ObjectStore, made_at
 from zkboot.errors import Damaged, Denied
 from zkboot.model import Identity
 from zkboot.stream import beginnings, segments
@@ -76,7 +76,11 @@ class Stream:
     """
 
     def __init__(
-        self, store: Store, found: Iterable[Segment], again: Callable[[], Iterable[Segment]] | None = None, whose: Whose = ANYONES
+        self,
+        store: ObjectStore,
+        found: Iterable[Segment],
+        again: Callable[[], Iterable[Segment]] | None = None,
+        whose: Whose = ANYONES,
     ) -> None:
         self._store = store
         self.whose = whose

@@ -17,7 +17,7 @@ from zkboot.backup.catalogue import Catalogue, Entry
 from zkboot.backup.manifest import ARCHIVE, CURRENT, MANIFEST, Manifest
 from zkboot.backup.repository import Repository
 from zkboot.backup.sequence import extended_types, largest
-from zkboot.backup.survey import Source, Survey, survey
+from zkboot.backup.survey import DataFolders, Survey, survey
 from zkboot.backup.verify import Tell, figures, read_back
 from zkboot.errors import Damaged, Stale, UnknownFact
 from zkboot.settings.loading import Settings
@@ -98,10 +98,10 @@ def begin(repository: Repository, settings: Settings) -> Begun:
     return Begun(repository.catalogue(), monotonic, current_epoch(settings))
 
 
-def source(settings: Settings) -> Source:
+def source(settings: Settings) -> DataFolders:
     with files.unknown_on_error():
         zoo_cfg.expect_in_place(settings.node)
-    return Source(f"{settings.node.data_dir}/version-2", f"{settings.node.log_dir}/version-2", largest(settings))
+    return DataFolders(f"{settings.node.data_dir}/version-2", f"{settings.node.log_dir}/version-2", largest(settings))
 
 
 def new_name(listed: Catalogue) -> str:

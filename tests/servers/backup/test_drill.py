@@ -140,7 +140,7 @@ def rebuilt(place: Place, folder: Path, largest: int) -> Manifest:
     old = place.newest()
     name = manifests.name_of(manifests.instant_of(old.name) + 1)
     sent: list[bytes] = []
-    with survey.survey(survey.Source(str(folder), str(folder), largest), 0) as found:
+    with survey.survey(survey.DataFolders(str(folder), str(folder), largest), 0) as found:
         written = archive.write(found, 1.7e9, largest, sent.append)
     made = old._replace(name=name, **written._asdict())
     place.put(name + ARCHIVE, b"".join(sent))

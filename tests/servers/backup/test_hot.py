@@ -23,7 +23,7 @@ from zkboot.backup import age_file
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import name_of
 from zkboot.backup.repository import Repository
-from zkboot.backup.survey import Source, Survey
+from zkboot.backup.survey import DataFolders, Survey
 from zkboot.cli import parser
 from zkboot.errors import Damaged, Stale, UnknownFact
 from zkboot.model import Archive, Configuration, Identity, Mode, Record, Scope, State
@@ -457,7 +457,7 @@ def test_the_time_that_it_took_begins_with_its_name(
     passed = [0.0]
     survey = making.survey
 
-    def slow(source: Source, wanted: int) -> contextlib.AbstractContextManager[Survey]:
+    def slow(source: DataFolders, wanted: int) -> contextlib.AbstractContextManager[Survey]:
         passed[0] += 1000
         return survey(source, wanted)
 

@@ -12,10 +12,10 @@ import pytest
 import zkboot
 from tests.lab import laptop
 from zkboot.cli import hints, parser, sending
-from zkboot.cli.hints import Place
+from zkboot.cli.hints import Hints
 from zkboot.text import for_shell
 
-PLACE = Place("orders", "eu-west-1", ("aws.bucket=old",), copies=True)
+PLACE = Hints("orders", "eu-west-1", ("aws.bucket=old",), copies=True)
 # Words that only name a command. They need more arguments, which only the operator knows.
 NAMED = ("zkboot import", "zkboot history", "zkboot show", "zkboot client")
 
@@ -68,14 +68,14 @@ def test_all_commands_with_a_cluster_are_known() -> None:
     ],
 )
 def test_what_is_added(said: str, shown: str) -> None:
-    place = Place("a", "r")
+    place = Hints("a", "r")
     assert place.text(said) == place.text(place.text(said)) == (shown or said)
     assert json.loads(place.output(json.dumps({"message": said, "path": said}), "")) == {"message": shown or said, "path": said}
 
 
 @pytest.mark.parametrize("path", ["/a", """/it's "a" $(b) `c`; é""", "/no\u00a0break's\\\u200b", "/a\x1b[2J\nb", "/end."])
 def test_a_path_reaches_the_command_as_it_is(path: str) -> None:
-    line = Place("a").text(f"zkboot show {for_shell(path)} --before 0x5")
+    line = Hints("a").text(f"zkboot show {for_shell(path)} --before 0x5")
     words = subprocess.run(["bash", "-c", f"printf '%s\\0' {line}"], capture_output=True, check=True).stdout.decode()
     assert line.isprintable() and words.split("\0")[1:-1] == ["show", path, "--before", "0x5", "--cluster", "a"]
 
@@ -91,7 +91,7 @@ def test_help_is_a_command(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def test_advice_stays_in_the_place_that_was_typed() -> None:
-    place = Place(reading=(("--from", "s3://b/p/"), ("--as-of", "1795344420")))
+    place = Hints(reading=(("--from", "s3://b/p/"), ("--as-of", "1795344420")))
     assert place.text("type zkboot restore and a name") == "type zkboot restore --from s3://b/p/ --as-of 1795344420 and a name"
     for said in ("`zkboot restore --abort`", "`zkboot restore --from s3://c/p/`"):
         assert place.text(said) == said

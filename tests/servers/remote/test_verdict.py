@@ -7,7 +7,7 @@ import pytest
 from tests.lab.schema import checked
 from tests.lab.situation import DATA, IDENTITY, RECORD
 from zkboot.cli import overview
-from zkboot.cli.hints import Place
+from zkboot.cli.hints import Hints
 from zkboot.errors import UnknownFact, UsageError, ZkbootError
 from zkboot.model import Holds, Report, Restart, State
 from zkboot.remote import choice, reasons, verdict, waiting
@@ -151,7 +151,7 @@ CHOICES = ["`zkboot reseed` on i-2 continues (a; b)", "`zkboot adopt` here adopt
 @pytest.mark.parametrize("more", [{"Code": "", "Choices": CHOICES}, {}], ids=["", "an old image"])
 def test_a_halt_is_a_list_of_commands_for_this_machine(more: dict[str, Any]) -> None:
     reason = f"halted: {'one of:' if more else 'an operator must choose:'} {'; '.join(CHOICES)}"
-    shown = overview.status(cluster({}, ALONE, HALTS | {"Reason": reason} | more), Place("orders"))
+    shown = overview.status(cluster({}, ALONE, HALTS | {"Reason": reason} | more), Hints("orders"))
     assert "\n  - `zkboot reseed --cluster orders --instance i-2` on i-2 continues (a; b)\n" in shown
     assert "\n  - `zkboot adopt --cluster orders --instance i-3` here" in shown
 

@@ -91,7 +91,7 @@ def work(job: str, root: Path) -> None:
     machine, bucket, cluster = seed(root), Folder(root / "bucket"), IDENTITY.cluster_id
     settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
     if job == "backup":
-        with survey.survey(survey.Source(*[f"{root}/data/version-2"] * 2, LARGEST), 0) as found:
+        with survey.survey(survey.DataFolders(*[f"{root}/data/version-2"] * 2, LARGEST), 0) as found:
             archive.write(found, time.time(), LARGEST, lambda piece: None)
         verify.read_back(
             Repository.of(bucket, settings), Repository.of(bucket, settings).named_or_latest(None, ""), "", print, known=True
