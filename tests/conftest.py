@@ -14,6 +14,7 @@ from xdist.scheduler import LoadScopeScheduling
 # built before its tests begin. Single files are listed only for their place in the order.
 TOGETHER = (
     "tests/image/full/",
+    "tests/image/manual/",
     "tests/runs/crash/test_ensemble",
     "tests/scenarios/test_re",
     "tests/scenarios/",
