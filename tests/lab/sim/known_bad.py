@@ -80,9 +80,9 @@ def to_the_end_of_an_epoch(self: Stream, parts: Iterable[Span]) -> list[Span]:
 
 
 BAD: tuple[Bad, ...] = (
-    Bad("wipes its disk when it sees no leader", [(turn, "observe", wipes_when_alone), *UNWATCHED], LOST, seen=300),
-    Bad("takes whoever does not answer for dead", switches.SILENT_IS_DEAD, TWO, seen=21),
-    Bad("knows no generation, nor a promise of one", switches.ANY_GENERATION + switches.NO_PROMISE, TWO, seen=44),
+    Bad("wipes its disk when it sees no leader", [(turn, "observe", wipes_when_alone), *UNWATCHED], LOST, seen=364),
+    Bad("takes whoever does not answer for dead", switches.SILENT_IS_DEAD, TWO, seen=23),
+    Bad("knows no generation, nor a promise of one", switches.ANY_GENERATION + switches.NO_PROMISE, TWO, seen=837),
     Bad("counts `empty` reports that are no longer true", switches.JOINED_UNREPORTED + switches.NO_PROMISE, LOST, seen=618),
     Bad(
         "counts the voters from who is present",
