@@ -471,13 +471,7 @@ def sizes(kinds: tuple[str, ...], most: int) -> list[tuple[str, ...]]:
 
 
 def among_ailing(record: str) -> Iterator[Among]:
-    """Yield servers that stay down, and servers with a bad pulse."""
-    for serving, silent, observers, desired in product(
-        (1, 2, 3), sizes(("given up", "silent", "dead"), 2), ((), ("spare",)), (1, 3, 5)
-    ):
-        if "given up" in silent and len(silent) <= serving <= 4 - len(silent):
-            voters = (*["serves"] * serving, *silent)
-            yield Among(record=record, server="leads", voters=voters, observers=observers, desired=desired)
+    """Yield servers that stay down, servers with a bad pulse, and voters that Auto Scaling has given up."""
     for ailing, replaced, other, lifecycle in product(
         ("long", "short"), ("never", "lately", "long ago"), ("serves", "silent", "terminating"), ("InService", "Pending:Wait")
     ):
@@ -489,6 +483,12 @@ def among_ailing(record: str) -> Iterator[Among]:
         ("long", "short"), Symptom, ("leads", "follows"), (True, False), ("no", "yes")
     ):
         yield Among(record=record, server=server, terminating=taken, symptom=symptom, others_write=others, ailing=ailing)
+    for serving, silent, observers, desired in product(
+        (1, 2, 3), sizes(("given up", "silent", "dead"), 2), ((), ("spare",)), (1, 3, 5)
+    ):
+        if "given up" in silent and len(silent) <= serving <= 4 - len(silent):
+            voters = (*["serves"] * serving, *silent)
+            yield Among(record=record, server="leads", voters=voters, observers=observers, desired=desired)
 
 
 def among_restarting(record: str) -> Iterator[Among]:
