@@ -401,7 +401,7 @@ def test_what_was_set_aside_goes_once_a_newer_backup_is_verified(
 ) -> None:
     node, name = place.settings.node, "1-20261122T104700Z"
     archives = Archives(node.data_dir, node.data_log_dir, node.conf_dir)
-    archives.clear(name)
+    os.makedirs(archives.clear(name)[0])
     archives.enter(Archive(name, IDENTITY, 1, 0x100000001))
     os.utime(ensemble[1].data.parent / "archive" / name / "archive.json", (0, 0))
     write(ensemble[0])

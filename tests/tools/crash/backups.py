@@ -139,7 +139,7 @@ def an_archive_is_deleted(scene: Scene) -> None:
     machine, whose = scene.zk.followers()[0], record(scene.zk)
     folder = machine.root / "vol/archive"
     archives = Archives(f"{machine.root}/vol/data", f"{machine.root}/vol/data", f"{machine.root}/etc/zookeeper")
-    archives.clear("long-ago")
+    os.makedirs(archives.clear("long-ago")[0])
     archives.enter(Archive("long-ago", Identity(whose["cluster_id"], whose["generation"]), 0, 0))
     os.utime(folder / "long-ago/archive.json", (0, 0))
     backup(scene, machine)
