@@ -74,7 +74,7 @@ def carry_out(machine: FullMachine, script: str, seconds: float, invocation: dic
     """Run the script and write its end into the invocation."""
     told: dict[str, Any]
     try:
-        shell = machine.inside(f"SSM_COMMAND_ID={invocation['CommandId']}", "sh", "-c", script)
+        shell = machine.inside("env", f"SSM_COMMAND_ID={invocation['CommandId']}", "sh", "-c", script)
         done = subprocess.run(
             shell, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace", timeout=seconds, check=False
         )
