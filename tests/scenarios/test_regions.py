@@ -16,6 +16,7 @@ from tests.lab.group import BUCKET, Group
 from tests.lab.iam import ADMIN
 from tests.lab.region import REGION, Region
 from tests.lab.restores import CONFIRM, back_up, lose_all_disks
+from tests.lab.stage import Stage
 from tests.lab.story import LONG, hear, record
 from tests.lab.streamed import stored
 from tests.lab.vault import THERE, VAULT
@@ -29,7 +30,8 @@ NO_RECORD = "halted: cluster zk has no record"
 
 
 @pytest.fixture
-def region() -> Iterator[Region]:
+def region(stage: Stage) -> Iterator[Region]:
+    stage.close()  # one process can emulate only one region at a time
     with laptop.account() as region, pytest.MonkeyPatch.context() as patch:
         laptop.Agents(region, patch)
         patch.setattr(laptop, "CLUSTER", "zk")
