@@ -8,6 +8,7 @@ from contextlib import suppress
 
 import pytest
 from kazoo.exceptions import KazooException
+from kazoo.handlers.threading import KazooTimeoutError
 from kazoo.protocol.serialization import Create
 from kazoo.security import OPEN_ACL_UNSAFE
 
@@ -63,7 +64,7 @@ def test_a_broken_request_costs_no_acknowledged_write(region: Region) -> None:
 
     def settled() -> bool:
         """The leader's restart has mended its tree, or it follows, and warns."""
-        with suppress(KazooException, TimeoutError, AssertionError):
+        with suppress(KazooException, KazooTimeoutError, TimeoutError, AssertionError):
             return has_it(leader) or (zk.leader() is not leader and bool(leader.said("terminate-instances")))
         return False
 
