@@ -487,8 +487,8 @@ def among_ailing(record: str) -> Iterator[Among]:
         (1, 2, 3), sizes(("given up", "silent", "dead"), 2), ((), ("spare",)), (1, 3, 5)
     ):
         if "given up" in silent and len(silent) <= serving <= 4 - len(silent):
-            voters = (*["serves"] * serving, *silent)
-            yield Among(record=record, server="leads", voters=voters, observers=observers, desired=desired)
+            mixed = (*["serves"] * serving, *silent)
+            yield Among(record=record, server="leads", voters=mixed, observers=observers, desired=desired)
 
 
 def among_restarting(record: str) -> Iterator[Among]:
