@@ -85,7 +85,7 @@ PKCS_7, KEPT = "openssl crl2pkcs7 -nocrl -certfile ca.crt", "-passout env:STORE_
 KEYTOOL = "keytool -importcert -noprompt -file ca.crt -keystore given -storepass:env STORE_PASSWORD -storetype"
 
 
-@pytest.mark.filterwarnings("error")
+@pytest.mark.filterwarnings("error::UserWarning:zkboot")  # not what the garbage of earlier tests causes
 @pytest.mark.parametrize(
     ("making", "form"),
     [
