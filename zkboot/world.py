@@ -123,6 +123,7 @@ class Peer(NamedTuple):
     synced_observers: int | None = None  # from a leader
     late: bool = False  # a leader did not answer `mntr` in time, so its figures are unknown
     znodes: int = 0  # in its tree
+    snapshot_seconds: float | None = None  # from a leader: how long it needs to write a snapshot
 
     @property
     def epoch(self) -> int:

@@ -44,6 +44,14 @@ def own(data: bytes) -> list[bytes]:
     return [znode(""), znode("/zookeeper"), znode("/zookeeper/config", acls=1), znode("/zookeeper/quota"), znode("/made", data)]
 
 
+LARGE_TREE = 15  # znodes
+
+
+def large_tree() -> bytes:
+    """Return a tree whose snapshot zkboot walks only once."""
+    return tree(*own(b""), *(znode(f"/made/{number}", bytes(500_000)) for number in range(LARGE_TREE - 5)))
+
+
 def write_snapshot(
     folder: Path, zxid: int, fuzzy_end: int | None = None, data: bytes = b"data", version: str = "3.9", content: bytes = b""
 ) -> Path:

@@ -17,11 +17,13 @@ from tests.lab.ensemble import client
 from tests.lab.imds import Imds
 from tests.lab.servers import DEADLINE, new_address
 from tests.lab.settings import zookeeper_home
+from tests.lab.zk_data import LARGE_TREE, large_tree, write_snapshot
 from zkboot.host.clock import NodeClock
 from zkboot.model import Mode
 from zkboot.monitoring import figures
 from zkboot.settings import loading
 from zkboot.zookeeper import configuration, fourletter
+from zkboot.zookeeper.walks import Walks
 
 PORTS = (2181, 12888, 3888)  # client, quorum and election; connections of other tests to 2888 would pass for new ones
 DEAR = {
@@ -173,6 +175,13 @@ def test_a_healthy_node_needs_no_aws_and_no_dear_import(node: Node, tree: dict[s
     ended, said, modules = node.recover()
     assert ended and not said
     assert modules & DEAR == set()
+    assert 0 <= node.ask().snapshot_seconds < DEADLINE
+
+    large = write_snapshot(node.root / "data/version-2", 9 << 32, content=large_tree())
+    assert node.recover()[0]
+    walks = Walks(1 << 20, str(node.root / "run"), server_runs=lambda: True)
+    assert walks.verify(str(large)).nodes == LARGE_TREE and walks.on_trust, "it was walked while all was well"
+    large.unlink()
 
     command = [sys.executable, "-m", "zkboot", "recover", "--json", "--config", str(node.config)]
     whole = subprocess.run(command, capture_output=True, text=True, check=False, timeout=DEADLINE)
@@ -264,6 +273,7 @@ def test_a_server_with_prometheus_metrics_is_seen_to_lead_and_tells_the_same_fig
     told = dict(figures.measure(settings, figures.HEALTHY, node.address))
     assert (told["Voters"], told["Tolerance"], told["Spares"]) == (1, 0, 0)
     assert told["Latency"] is not None
+    assert 0 <= node.ask().snapshot_seconds < DEADLINE
 
 
 def test_a_server_that_serves_tells_of_no_quorum_where_the_turn_could_not_learn_of_one(node: Node) -> None:

@@ -360,16 +360,6 @@ def test_damage_that_stays_is_told_however_much_is_written_since(tmp_path: Path,
     assert "log.200000001, offset " in read(tmp_path).damage
 
 
-def test_a_file_is_verified_again_only_when_it_changed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    folder = made(tmp_path)
-    read_snapshot, times = formats.read_snapshot, []
-    monkeypatch.setattr(formats, "read_snapshot", lambda path, *rest: times.append(path) or read_snapshot(path, *rest))
-    reader = contents.Reader(str(tmp_path), str(tmp_path), LARGEST)
-    first = reader.read()
-    write_log(folder, range(E2 + 4, E2 + 6))
-    assert (first.zxid, reader.read().zxid, len(times)) == (E2 + 3, E2 + 5, 1)
-
-
 def test_a_log_that_grows_is_not_read_from_its_beginning_again(tmp_path: Path) -> None:
     log = made(tmp_path) / f"log.{E2 + 1:x}"
     reader = contents.Reader(str(tmp_path), str(tmp_path), LARGEST)

@@ -19,6 +19,7 @@ from zkboot.backup.manifest import ARCHIVE, PIECE, File, Manifest
 from zkboot.backup.sequence import Sequence, Watched
 from zkboot.backup.survey import Survey
 from zkboot.errors import Damaged
+from zkboot.zookeeper.formats import Snapshot
 
 # A level of ISA-L. For the files that servers write, it is 3 times as fast as zlib's level 1, and its result is a tenth smaller.
 # It is 8 times as fast as tar's level 6. Speed matters because a backup shares the machine with a server.
@@ -92,7 +93,7 @@ def check(
     keep: Callable[[str, bytes], None],
     known: bool = False,
     library: Inflater = zlib,
-) -> None:
+) -> Snapshot | None:
     """Verify an archive while it streams in: a server must be able to start from its files.
 
     `keep(path, bytes)` gets the content of the files, in order. `known` means that the files themselves were verified before, so
@@ -100,7 +101,7 @@ def check(
     manifest. The decompressor gets only verified bytes, and `keep` never gets more bytes than the manifest says.
 
     `library` is the decompressor. FAST wrote the archive and needs half the time of the usual one. The usual one proves that
-    `tar xzf` can unpack the archive too.
+    `tar xzf` can unpack the archive too. Returns the snapshot's facts, unless it is `known`.
     """
     sequence = Sequence(manifest.largest)
     for file, stream in opened(manifest, archive, keep, library):
@@ -111,6 +112,7 @@ def check(
             sequence.file(stream, stream.path, file.size)
     if not known:
         _expect_all(sequence, manifest, name_of(manifest))
+    return sequence.snapshot
 
 
 def opened(

@@ -152,8 +152,10 @@ def shutdown(options: Namespace) -> int:
     that nothing was lost. At any other time, also at a reboot, it does nothing.
     """
     from zkboot.loop.shutdown import shut_down
+    from zkboot.zookeeper.disk import NodeDisk
+    from zkboot.zookeeper.walks import BySeal
 
     settings, speak = settings_of(options), speaker(options)
     with node_lock(settings.node.state_dir, 10.0, speak, NodeClock()):
-        speak(shut_down(world(settings), settings))
+        speak(shut_down(world(settings)._replace(disk=NodeDisk(settings, BySeal)), settings))
     return DONE

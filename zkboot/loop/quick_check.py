@@ -1,7 +1,8 @@
 """The quick check: `recover` ends at once if this node is healthy, without asking AWS.
 
 It asks the local server and the instance metadata, and reads the configuration and the notes of earlier turns. Any doubt and any
-error leads to a full turn. It also writes the metrics, notes the pulse, and purges a disk that fills up.
+error leads to a full turn. It also writes the metrics, notes the pulse, purges a disk that fills up, and verifies a
+large snapshot, so that no repair has to wait for that.
 
 A healthy node runs this every minute, so no slow module may be imported here.
 """
@@ -21,12 +22,14 @@ from zkboot.loop.lock import Busy, node_lock
 from zkboot.loop.memory import Noted, last_pulse
 from zkboot.model import SERVING, Configuration, Mode, Pulse, Role
 from zkboot.monitoring import figures
+from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
 from zkboot.settings.loading import load
 from zkboot.stream.purge import purge
 from zkboot.tls.status import is_late
 from zkboot.world import Peer
 from zkboot.zookeeper import configuration, fourletter, own_load, pulse, silence, state_file, tls_folder
+from zkboot.zookeeper.walks import Walks
 
 TIMER = ["recover", "--quiet"]
 OTHERS_AUDIT = 6  # the other members do a full turn this many times less often than the leader
@@ -70,6 +73,8 @@ def healthy(settings: Settings) -> str:
         if doubt(facts) or facts.answer is None or not _writes_come_back(settings, facts):
             return ""
         figures.write(settings, figures.HEALTHY)
+        with suppress(OSError):
+            Walks(sizing.longest_record(settings.zookeeper.jute_maxbuffer), settings.node.run_dir).ahead(settings.node.data_dir)
     except Exception:
         return ""  # the full turn meets the same error and reports it
     return f"healthy: server {facts.state['server_id']} serves as {facts.answer.mode} in generation {facts.state['created']}"

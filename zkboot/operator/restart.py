@@ -1,5 +1,6 @@
 """`zkboot restart`: names all members in the record. They restart by themselves (`zkboot.policy.rolling`)."""
 
+import math
 import secrets
 from collections.abc import Callable, Iterable
 
@@ -15,14 +16,16 @@ from zkboot.policy.cluster_view import ClusterView
 from zkboot.record import store as records
 from zkboot.settings.keys import Settings
 from zkboot.steps import step
-from zkboot.world import Store, World
+from zkboot.world import Peer, Store, World
 
 LATER = "see `zkboot status`, then run the command again"
+ELECTION = 1.0  # seconds
+SHORT_SESSION = 4  # seconds: a server grants no shorter session by default
 
 
 def begin(world: World, settings: Settings, confirm: Callable[[str], None]) -> str:
     """Begin a rolling restart, unless one is under way. Returns what to say. Raises ZkbootError if nothing was done."""
-    seen, etag, _ = observe(world, settings, Notes(world))
+    seen, etag, peers = observe(world, settings, Notes(world))
     view = ClusterView(seen)
     if view.record and view.to_restart.intersection(view.record.restart.waiting):
         said = f"a rolling restart is under way already, with {len(view.to_restart)} to restart"
@@ -33,13 +36,23 @@ def begin(world: World, settings: Settings, confirm: Callable[[str], None]) -> s
         members = sorted(claim.instance_id for claim in view.living_claims.values())
         expect_able(world.store, settings.cluster, members)
         few = len(view.quorum.configuration.voters) < 3
-        felt = "WARNING: nobody is served while a voter restarts" if few else "clients reconnect and keep their sessions"
+        felt = "WARNING: nobody is served while a voter restarts" if few else pause_of_writes(peers.values())
         confirm(f"restarts all servers one after the other, the leader last; {felt}")
         _write(world, settings, view.record._replace(restart=view.record.restart._replace(waiting=tuple(members))), etag)
-        said = f"the rolling restart has begun, with {len(members)} to restart"
+        said = f"the rolling restart has begun, with {len(members)} to restart; {felt}"
     if not wake_members(world, settings, seen):
         said += "; WARNING: the members could not be told, and may need an hour to notice it"
     return f"{said}; `zkboot status --cluster {settings.cluster} --wait` follows it"
+
+
+def pause_of_writes(peers: Iterable[Peer | None]) -> str:
+    """What clients feel of the change of leader. A new leader writes a snapshot before it serves, as the present one did."""
+    snapshot = max((peer.snapshot_seconds for peer in peers if peer and peer.snapshot_seconds is not None), default=None)
+    if snapshot is None:
+        return "clients reconnect, and wait for one election and one snapshot"
+    seconds = math.ceil(ELECTION + snapshot)
+    waits = f"clients reconnect, and wait about {seconds} s for a new leader (a snapshot takes {snapshot:.1f} s)"
+    return waits if seconds < SHORT_SESSION else f"{waits}; WARNING: clients may give up sessions of {seconds} s or less"
 
 
 def abort(world: World, settings: Settings) -> str:

@@ -22,7 +22,9 @@ from zkboot.stream import replay
 from zkboot.stream.replay import Stream
 from zkboot.text import mib, span
 from zkboot.zookeeper.archives import Archives
+from zkboot.zookeeper.formats import Snapshot
 from zkboot.zookeeper.generation import Generation
+from zkboot.zookeeper.walks import Walks
 
 TOO_LARGE = "too-large"  # a file in node.run_dir
 SPARE = 128 << 20  # bytes that a server needs beside its data: it allocates logs in steps of 64 MiB
@@ -68,24 +70,27 @@ def to_archive(download: Download, settings: Settings, name: str, identity: Iden
             room = room_for_stream(manifest, settings)
             try:
                 with Files(Folders(data, log)) as unpacked:
-                    _write_backup(download, unpacked, tell)
+                    snapshot = _write_backup(download, unpacked, tell)
                     _write_stream(download, settings, unpacked, room, tell)
             except BaseException as error:
                 archives.clear(name)
                 if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
                     raise NoRoom(full(manifest, settings, _known_size(download, settings))) from error
                 raise
+            if snapshot:
+                Walks(manifest.largest, settings.node.run_dir).note(f"{data}/{manifest.files[0].path}", snapshot)
             Generation(identity, server_id, seeded=True).write(data)
             archives.enter(Archive(name, backup.identity, backup.epoch, backup.zxid))
     except NoRoom as short:
         raise DoesNotFit(f"halted: {short}", "the restore then goes on by itself") from short
 
 
-def _write_backup(download: Download, unpacked: Files, tell: Tell) -> None:
+def _write_backup(download: Download, unpacked: Files, tell: Tell) -> Snapshot | None:
     manifest, name, began = download.manifest, download.manifest.name, time.monotonic()
     tell(f"restoring {name}: an archive of {mib(manifest.size)}, {mib(manifest.bytes)} in {len(manifest.files)} files")
-    unpacked.unpack(manifest, download.repository.archive(name), "restoring")
+    snapshot = unpacked.unpack(manifest, download.repository.archive(name), "restoring")
     tell(f"the backup {name} is whole: verified to 0x{manifest.last:x}, {figures(manifest, time.monotonic() - began)}")
+    return snapshot
 
 
 def _write_stream(download: Download, settings: Settings, unpacked: Files, room: int, tell: Tell) -> None:

@@ -17,6 +17,7 @@ from zkboot.backup.compressed import FAST, Inflater
 from zkboot.backup.manifest import Manifest
 from zkboot.zookeeper import formats
 from zkboot.zookeeper.blocks import Block
+from zkboot.zookeeper.formats import Snapshot
 
 AHEAD = 8  # pieces of about 1 MiB that one thread may be ahead of the next
 LOG = 64 << 20  # bytes of a log: the next backup and the stream's sender read the last one from its beginning
@@ -72,15 +73,15 @@ class Files:
             if self._descriptor >= 0:
                 os.close(self._descriptor)
 
-    def unpack(self, manifest: Manifest, archived: Iterator[bytes], doing: str, library: Inflater = FAST) -> None:
-        """Write the files of a backup, and verify every byte. Raises Damaged."""
+    def unpack(self, manifest: Manifest, archived: Iterator[bytes], doing: str, library: Inflater = FAST) -> Snapshot | None:
+        """Write the files of a backup, and verify every byte. Returns the snapshot's facts. Raises Damaged."""
         with progress.shown(f"{doing} {manifest.name}", manifest.bytes) as moved, ahead(archived) as pieces:
 
             def store(path: str, piece: bytes) -> None:
                 self.write(path, piece)
                 moved(len(piece))
 
-            archive.check(manifest, pieces, store, library=library)
+            return archive.check(manifest, pieces, store, library=library)
 
     def add(self, blocks: Iterable[Block], room: float = math.inf) -> int:
         """Write transactions as further logs. Returns their size in bytes. Those beyond `room` bytes are only counted."""

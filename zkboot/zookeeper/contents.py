@@ -15,6 +15,7 @@ from typing import NamedTuple
 from zkboot import files
 from zkboot.errors import Damaged, UnknownFact
 from zkboot.zookeeper import blocks, formats, tree, txnlog
+from zkboot.zookeeper.walks import Walks
 
 ATTEMPTS = 3
 CURRENT_EPOCH = "currentEpoch"
@@ -52,15 +53,15 @@ class LogPart(NamedTuple):
 class Reader:
     """Reads one pair of folders: the snapshots and the logs.
 
-    The reader remembers its result for each snapshot as long as the file's name, size and time stay the same. Logs are long, and
-    grow while a server runs: the reader continues each log at the place that it reached before.
+    `walks` remembers the result for each snapshot. Logs are long, and grow while a server runs: the reader continues each log at
+    the place that it reached before.
     """
 
-    def __init__(self, data_dir: str, log_dir: str, largest: int) -> None:
+    def __init__(self, data_dir: str, log_dir: str, largest: int, walks: Walks | None = None) -> None:
         self.snapshots = f"{data_dir}/version-2"
         self.logs = f"{log_dir}/version-2"
         self.largest = largest
-        self._verified: dict[tuple[str, int, int], formats.Snapshot | str] = {}
+        self._walks = walks or Walks(largest)
         self._read_parts: dict[str, LogPart] = {}
         self._lost: list[int] = []  # see `follows`
         self._known: tuple[object, Contents] | None = None
@@ -82,7 +83,7 @@ class Reader:
                 except FileNotFoundError:
                     continue  # the server has just deleted this file
                 after = self._signature()
-                if before == after:
+                if before == after and not self._walks.on_trust:
                     self._known = before, contents
                 if before == after or contents.damage in ("", damage):
                     return contents
@@ -147,7 +148,7 @@ class Reader:
                 try:
                     if zxid in obstacles:
                         raise obstacles[zxid]
-                    return self._verify(path)
+                    return self._walks.verify(path)
                 except formats.TooLong as long:
                     raise UnknownFact(f"{long}; recovery then continues") from long
                 except Damaged as damage:
@@ -156,21 +157,6 @@ class Reader:
         if first:
             raise first
         return None
-
-    def _verify(self, path: str) -> formats.Snapshot:
-        status = os.stat(path)
-        key = path, status.st_size, status.st_mtime_ns
-        if key not in self._verified:
-            try:
-                self._verified[key] = formats.read_snapshot(path, self.largest)
-            except formats.TooLong:
-                raise
-            except Damaged as damage:
-                self._verified[key] = str(damage)
-        found = self._verified[key]
-        if isinstance(found, str):
-            raise Damaged(found)
-        return found
 
     def _replay(self, zxid: int, logs: list[formats.Named]) -> tuple[int, Damaged | None]:
         """The last zxid that the logs reach from `zxid`, and the damage that stopped the reading, if any."""

@@ -18,10 +18,11 @@ from zkboot import files
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Archive, Configuration, Data, Disk, DiskState, Identity
 from zkboot.settings import sizing
-from zkboot.zookeeper import configuration, contents, formats, own_load, pending, rewind, state_file, txnlog, zoo_cfg
+from zkboot.zookeeper import configuration, contents, formats, own_load, pending, rewind, service, state_file, txnlog, zoo_cfg
 from zkboot.zookeeper.archives import Archives
 from zkboot.zookeeper.contents import ACCEPTED_EPOCH, CURRENT_EPOCH
 from zkboot.zookeeper.generation import Build, Generation
+from zkboot.zookeeper.walks import Walks
 
 if TYPE_CHECKING:
     from zkboot.settings.loading import Settings
@@ -30,9 +31,9 @@ VOLUME_MARKER = ".zkboot-volume"
 
 
 class NodeDisk:
-    """See zkboot.world.DiskApi."""
+    """See zkboot.world.DiskApi. `walking` says how a large snapshot is verified."""
 
-    def __init__(self, settings: "Settings") -> None:
+    def __init__(self, settings: "Settings", walking: type[Walks] = Walks) -> None:
         self._settings = settings
         node = settings.node
         self._data_dir = node.data_dir
@@ -40,7 +41,9 @@ class NodeDisk:
         self._conf_dir = node.conf_dir
         self._state_dir = node.state_dir
         self._marker = f"{self._log_dir}/initialize"  # ZooKeeper reads it from dataLogDir; its documentation is wrong here
-        self._contents = contents.Reader(self._data_dir, self._log_dir, sizing.longest_record(settings.zookeeper.jute_maxbuffer))
+        largest = sizing.longest_record(settings.zookeeper.jute_maxbuffer)
+        walks = walking(largest, node.run_dir, lambda: service.of(settings).age() is not None)
+        self._contents = contents.Reader(self._data_dir, self._log_dir, largest, walks)
         self._archives = Archives(self._data_dir, self._log_dir, self._conf_dir)
 
     # --- reading

@@ -124,7 +124,16 @@ def add_mntr(peer: Peer, answer: str) -> Peer | None:
         synced_followers=int(followers - strangers),
         quorum_size=int(voters),
         synced_observers=None if observers is None else int(observers),
+        snapshot_seconds=_snapshot_seconds(values),
     )
+
+
+def _snapshot_seconds(values: Mapping[str, str]) -> float | None:
+    """The server's slowest snapshot since its start. PrometheusMetricsProvider keeps only their sum and number."""
+    if (slowest := number(values, "zk_max_snapshottime")) is not None:
+        return slowest / 1000
+    total, count = number(values, "zk_snapshottime_sum"), number(values, "zk_snapshottime_count")
+    return total / count / 1000 if total is not None and count else None
 
 
 def parse_mntr(answer: str) -> Mapping[str, str]:

@@ -17,6 +17,7 @@ from zkboot.text import readable
 from zkboot.zookeeper import blocks, contents, formats, znodes
 from zkboot.zookeeper.archives import Archives
 from zkboot.zookeeper.transactions import CREATE, DELETE, HEAD, INT, MULTI
+from zkboot.zookeeper.walks import Walks
 
 SKIPPED = 100_000  # numbers for each generation: twice what 5,000 writes a second draw in the 10 s that the stream may lack
 EPOCH_MARGIN = 65_536  # each generation begins at least this many epochs above all before it
@@ -144,7 +145,8 @@ def _given_up(node: Node, largest: int, epoch: int) -> tuple[dict[bytes, int], s
     archives, unread = Archives(node.data_dir, node.log_dir, node.conf_dir), ""
     for archive in sorted(archives.whole(), key=lambda archive: archive.zxid, reverse=True):
         try:
-            return Held(contents.Reader(*archives.folders(archive.name), largest)).skip(epoch), unread
+            reader = contents.Reader(*archives.folders(archive.name), largest, Walks(largest, node.run_dir))
+            return Held(reader).skip(epoch), unread
         except ZkbootError as error:  # no restore may fail for the data that it replaces
             unread = unread or (error.problem if archive.zxid > 0 else "")
     return {}, unread

@@ -1,0 +1,111 @@
+"""A large snapshot is walked once, and is still read whole before a server starts from it."""
+
+import os
+
+import pytest
+
+from tests.lab.zk_data import LARGE_TREE, large_tree, write_epochs, write_log, write_snapshot
+from zkboot.errors import UnknownFact
+from zkboot.zookeeper import contents, formats, walks
+
+E1 = 1 << 32
+
+
+@pytest.fixture
+def snapshot(tmp_path):
+    folder = tmp_path / "data/version-2"
+    path = write_snapshot(folder, E1 + 2, content=large_tree())
+    write_log(folder, range(E1 + 1, E1 + 5))
+    write_epochs(folder, 1, 1)
+    return path
+
+
+@pytest.fixture
+def walked(monkeypatch):
+    """The paths that were walked."""
+    read_snapshot, paths = formats.read_snapshot, []
+    monkeypatch.setattr(formats, "read_snapshot", lambda path, *rest: paths.append(path) or read_snapshot(path, *rest))
+    return paths
+
+
+@pytest.fixture
+def reader(tmp_path):
+    """Returns the reader of a new process."""
+
+    def new(server_runs=lambda: False, folder="data", largest=1 << 20, kind=walks.Walks):
+        data = str(tmp_path / folder)
+        return contents.Reader(data, data, largest, kind(largest, str(tmp_path / "run"), server_runs))
+
+    return new
+
+
+def overwrite(path):
+    with open(path, "r+b") as file:
+        file.seek(1 << 20)
+        file.write(b"damage")
+
+
+def decay(path, monkeypatch):
+    """The disk changes the file, and the file system knows nothing of it."""
+    status, stat = os.stat(path), os.stat
+    overwrite(path)
+    monkeypatch.setattr(os, "stat", lambda name, **more: status if str(name) == str(path) else stat(name, **more))
+
+
+def test_it_is_walked_once_also_by_several_processes_and_after_a_move(tmp_path, snapshot, reader, walked):
+    first = reader().read()
+    assert (first.zxid, first.snapshot.nodes) == (E1 + 4, LARGE_TREE)
+    assert reader().read() == reader(lambda: True).read() == first
+    (tmp_path / "data").rename(tmp_path / "archived")
+    assert reader(folder="archived").read() == first
+    assert len(walked) == 1
+
+
+def test_a_write_is_noticed_beside_a_running_server(snapshot, reader):
+    reader().read()
+    overwrite(snapshot)
+    assert "seal is missing or wrong" in reader(lambda: True).read().damage
+
+
+def test_decay_is_noticed_as_soon_as_the_server_has_stopped(snapshot, reader, monkeypatch):
+    reader().read()
+    decay(snapshot, monkeypatch)
+    running = [True]
+    turns = reader(lambda: bool(running))
+    assert not turns.read().damage, "a new leader's disk is left to the server"
+    running.clear()
+    assert "seal is missing or wrong" in turns.read().damage
+
+
+def test_decay_is_noticed_within_an_hour_while_the_server_runs(tmp_path, snapshot, reader, walked, monkeypatch):
+    def quick_check():
+        walks.Walks(1 << 20, str(tmp_path / "run")).ahead(str(tmp_path / "data"))
+
+    quick_check()
+    decay(snapshot, monkeypatch)
+    quick_check()
+    assert len(walked) == 1 and not reader(lambda: True).read().damage
+    later = walks.time.monotonic() + walks.AGAIN
+    monkeypatch.setattr(walks.time, "monotonic", lambda: later)
+    quick_check()
+    assert "seal is missing or wrong" in reader(lambda: True).read().damage
+
+
+def test_a_lower_limit_is_noticed(snapshot, reader):
+    reader().read()
+    with pytest.raises(UnknownFact, match="jute_maxbuffer"):
+        reader(lambda: True, largest=1000).read()
+
+
+@pytest.mark.parametrize("notes", ["", "{", "[]", '{"a": 1}', '{"a": [0, [1]]}'])
+def test_notes_that_cannot_be_read_cost_a_walk(tmp_path, snapshot, reader, walked, notes):
+    first = reader().read()
+    (tmp_path / "run" / walks.NOTES).write_text(notes)
+    assert (reader(lambda: True).read(), len(walked)) == (first, 2)
+
+
+def test_a_last_report_reads_no_large_snapshot_and_never_reaches_too_short(snapshot, reader, walked):
+    assert (reader(kind=walks.BySeal).read().zxid, walked) == (E1 + 4, [])
+    overwrite(write_snapshot(snapshot.parent, E1 + 9, content=large_tree()))
+    assert reader(kind=walks.BySeal).read().zxid == E1 + 9
+    assert reader().read().damage, "a last report leaves no note"
