@@ -203,7 +203,8 @@ class Init:
         self.end(processes.of_machine(os.getpid(), str(self.root)))
         if self.spec["command"][-1] == node.__name__ and not (self.root / REBOOTS).exists():
             self.start_zkboot(["shutdown"], "shutdown")
-            self.wait_for([pid for pid, what in self.running.items() if what == "shutdown"])
+            seconds = float(self.spec["environment"].get("ZKBOOT_LAB_SHUTDOWN", STOP_SECONDS))
+            self.wait_for([pid for pid, what in self.running.items() if what == "shutdown"], seconds)
         processes.kill_all(os.getpid(), str(self.root))
         self.say("power off")
 
@@ -212,9 +213,9 @@ class Init:
         processes.send(left, signal.SIGTERM)
         self.wait_for(left)
 
-    def wait_for(self, left: Collection[int]) -> None:
+    def wait_for(self, left: Collection[int], seconds: float = STOP_SECONDS) -> None:
         """Wait until these processes have ended, but no longer than a service manager waits."""
-        deadline = time.monotonic() + STOP_SECONDS
+        deadline = time.monotonic() + seconds
         while any(map(processes.alive, left)) and time.monotonic() < deadline:
             self.reap()
             time.sleep(0.02)

@@ -7,11 +7,13 @@ import json
 import signal
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from tests.lab import processes
+from tests.lab.network import Namespaces
 from tests.lab.servers import wait_for
 
 CHECKOUT = Path(__file__).resolve().parents[2]
@@ -40,6 +42,18 @@ def test_an_interrupt_keeps_the_figures_and_leaves_nothing_running() -> None:
     compared = [figure for figure in found["figures"] if figure["ratio"] is not None]
     assert len(compared) == 6 and all(figure["against"] and figure["ratio"] > 0 for figure in compared)
     assert not [pid for pid in started if processes.alive(pid)]
+
+
+@pytest.mark.slow
+def test_large_counts_the_changes_of_leader_and_times_the_last_report(tmp_path: Path) -> None:
+    with closing(Namespaces()) as network:
+        next(network.prefixes())  # the test skips without root
+    command = [sys.executable, "-m", "tests.tools.bench", "large", "--znodes=400", "--events=replace", f"--logs={tmp_path}"]
+    figures = json.loads(subprocess.check_output([*command, "--json"], cwd=CHECKOUT))["figures"]
+    pause, leaders, report, off = figures
+    assert pause["ratio"] > 0 and leaders["median"] >= 1
+    assert 0 < report["median"] < off["median"]
+    assert len(list(tmp_path.glob("i-*/zookeeper.log"))) == 4
 
 
 def children(pid: int) -> list[int]:

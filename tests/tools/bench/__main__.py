@@ -9,6 +9,7 @@ import logging
 import sys
 from collections.abc import Callable
 from contextlib import closing
+from pathlib import Path
 from typing import NamedTuple
 
 from rich.console import Console
@@ -16,29 +17,19 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from tests.lab import interrupts
 from tests.lab.isolation import isolate
-from tests.tools.bench import backups, busy, ensembles, machine, majority, month, production, stream, tls, tuned, turns
-from tests.tools.bench.figures import Figure, Figures, Step, as_json, heading, row
+from tests.tools.bench import backups, busy, ensembles, large, machine, month, stream, tls, tuned, turns
+from tests.tools.bench.figures import Figure, Figures, as_json, heading, row
 from tests.tools.bench.silent import silent
 
 
 class Measurement(NamedTuple):
-    """One measurement. `steps` says how often `run` reports its progress for each sample."""
+    """One measurement. `steps` says how often `run` reports its progress for each sample. `run` also gets these `options`."""
 
     help: str
     run: Callable[..., Figures]
     steps: int
-
-
-def full_lab(samples: int, step: Step) -> Figures:
-    from tests.tools.bench.full import full
-
-    return full(samples, step)
-
-
-def of_stack(samples: int, step: Step) -> Figures:
-    from tests.tools.bench.stack import stack
-
-    return stack(samples, step)
+    options: tuple[str, ...] = ()
+    samples: int = 5
 
 
 MEASUREMENTS = {
@@ -47,18 +38,22 @@ MEASUREMENTS = {
     "replace": Measurement("a terminated instance is replaced", ensembles.replace, 2),
     "leader": Measurement("leader killed to the next acknowledged write", ensembles.leader, 2),
     "silent": Measurement("the leader's host dies silently, at production's settings, against etcd (root)", silent, 2),
-    "majority": Measurement("a majority terminated to the next acknowledged write", majority.majority, 2),
-    "production": Measurement("the same at production's settings: minutes for each sample", production.production, 4),
+    "large": Measurement(
+        "what each event costs with a large tree, at production's settings (root; 12 GB of memory)",
+        large.large,
+        6,
+        ("znodes", "events", "logs"),
+        samples=1,
+    ),
+    "shutdown": Measurement("the time to the last report of one member (root)", large.shutdown, 1, ("znodes", "logs"), samples=1),
     "stream": Measurement("the stream: what is lost with all disks, and what it costs", stream.stream, 5),
     "busy": Measurement("a million znodes at 5,000 transactions a second: restore, show, history, top", busy.busy, 5),
     "huge": Measurement("the same with ten million znodes, without a server (8 GB of disk)", busy.huge, 5),
     "tls": Measurement("what TLS costs: starts, writes, reads, connections, memory", tls.tls, 2),
-    "tuned": Measurement("zkboot's defaults and ZooKeeper's own, under load on a large tree (9 GB of memory)", tuned.tuned, 4),
+    "tuned": Measurement("zkboot's defaults and ZooKeeper's own, under load (9 GB of memory)", tuned.tuned, 4, ("znodes",)),
     "turn": Measurement("what a light and a whole turn cost", turns.turn, 5),
     "month": Measurement("the calls to AWS of an idle ensemble in a month", month.month, 5),
     "backup": Measurement("a backup, its reading back, what writers feel of it, and a restore", backups.backup, 20),
-    "full": Measurement("booted instances (root, Linux, Packer): launch, sizes, the server's start", full_lab, 2),
-    "stack": Measurement("the stack by Terraform (also its AWS provider): apply, plan, destroy", of_stack, 2),
 }
 
 
@@ -84,7 +79,7 @@ def main() -> int:
     code = 0
     try:
         for name in options.names or MEASUREMENTS:
-            if not measured(name, options.samples, tell, **({"znodes": options.znodes} if name == "tuned" else {})):
+            if not measured(name, options, tell):
                 code = 1
     except KeyboardInterrupt:
         print("stopped: nothing that was started is left", file=sys.stderr)
@@ -94,21 +89,23 @@ def main() -> int:
     return code
 
 
-def measured(name: str, samples: int, tell: Callable[[Figure], None], **own: int) -> bool:
-    """Run one measurement, with its `own` options, and return whether it succeeded.
+def measured(name: str, options: argparse.Namespace, tell: Callable[[Figure], None]) -> bool:
+    """Run one measurement and return whether it succeeded.
 
     A failure changes neither the figures before it nor the next measurements.
     """
+    measurement = MEASUREMENTS[name]
+    samples, own = options.samples or measurement.samples, {key: getattr(options, key) for key in measurement.options}
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
     errors = Console(stderr=True)
     progress = Progress(*columns, console=errors, transient=True, disable=not errors.is_terminal)
-    task = progress.add_task(name, total=MEASUREMENTS[name].steps * samples)
+    task = progress.add_task(name, total=measurement.steps * samples)
 
     def step(what: str) -> None:
         progress.update(task, advance=1, description=what)
 
     try:
-        with progress, closing(MEASUREMENTS[name].run(samples, step, **own)) as figures:
+        with progress, closing(measurement.run(samples, step, **own)) as figures:
             for figure in figures:
                 progress.stop()  # otherwise the bar would cover the figure
                 tell(figure)
@@ -129,8 +126,10 @@ def parse() -> argparse.Namespace:
     )
     parser.add_argument("names", nargs="*", choices=[[], *MEASUREMENTS], metavar="name", help="measure these alone")
     parser.add_argument("--json", action="store_true")
-    parser.add_argument("--samples", type=int, default=5, help="of each (5); a median of fewer says little")
-    parser.add_argument("--znodes", type=int, default=tuned.ZNODES, help=f"in the tree of `tuned` ({tuned.ZNODES:,})")
+    parser.add_argument("--samples", type=int, help="of each (5; 1 of `large` and `shutdown`); a median of fewer says little")
+    parser.add_argument("--znodes", type=int, default=tuned.ZNODES, help=f"of `large`, `shutdown` and `tuned` ({tuned.ZNODES:,})")
+    parser.add_argument("--events", nargs="+", choices=large.EVENTS, default=large.USUAL, help="of `large` (all but kill)")
+    parser.add_argument("--logs", type=Path, help="a folder for the members' logs of `large` and `shutdown`")
     options = parser.parse_args()
     if options.znodes < tuned.FEWEST:
         parser.error(f"--znodes must be at least {tuned.FEWEST}")

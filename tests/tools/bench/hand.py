@@ -22,7 +22,6 @@ PASSWORD = "by-hand"
 DIGEST = base64.b64encode(hashlib.sha1(f"super:{PASSWORD}".encode()).digest()).decode()
 DEADLINE = 300.0  # seconds
 LOOK_EVERY = 0.01  # seconds
-EPOCH_MARGIN = 65536  # as zkboot does
 NO_CHANGES: Mapping[str, Any] = {}
 _hosts = itertools.count(1)
 
@@ -66,25 +65,9 @@ class Server:
         if dynamic:
             (self.folder / "zoo.cfg.dynamic").write_text(servers)
             servers = f"dynamicConfigFile={self.folder}/zoo.cfg.dynamic\n"
-        self.configure(servers)
-
-    def configure(self, servers: str) -> None:
         zookeeper = {"sync_limit": 5} | self.zookeeper
-        text = ZOO_CFG.format(**zookeeper, data=self.folder / "data", digest=DIGEST)
+        text = ZOO_CFG.format(**zookeeper, data=data, digest=DIGEST)
         (self.folder / "zoo.cfg").write_text(text + self.more + servers)
-
-    def prepare_alone(self) -> None:
-        """Change the stopped survivor's files, so that it can lead alone.
-
-        Its epochs must be above all others, and its configuration must name only itself and have the newest version.
-        """
-        logs = self.folder / "data/version-2"
-        epoch = int((logs / "acceptedEpoch").read_text()) + EPOCH_MARGIN
-        for name in ("acceptedEpoch", "currentEpoch"):
-            (logs / name).write_text(str(epoch))
-        dynamic = self.folder / f"zoo.cfg.dynamic.{(epoch + 1) << 32:x}"
-        dynamic.write_text(f"{self.line()}\n")
-        self.configure(f"dynamicConfigFile={dynamic}\n")
 
     def start(self) -> None:
         home = zookeeper_home()
@@ -134,11 +117,11 @@ def join(newcomer: Server, members: Sequence[Server], leaving: Sequence[Server] 
     reconfigure(members[0], joining=newcomer.line(), leaving=",".join(str(server.number) for server in leaving) or None)
 
 
-def lead_alone(survivor: Server) -> None:
-    """Start a server after `prepare_alone`. Return when it leads and has acknowledged a write."""
-    survivor.start()
-    wait_for(lambda: (answer := ensemble.ask(survivor.address)) and answer.mode == "leader")
-    with ensemble.client(survivor.address) as client:
+def lead_alone(server: Server) -> None:
+    """Start the only member. Return when it leads and has acknowledged a write."""
+    server.start()
+    wait_for(lambda: (answer := ensemble.ask(server.address)) and answer.mode == "leader")
+    with ensemble.client(server.address) as client:
         client.create("/alone")
 
 
