@@ -183,6 +183,15 @@ def test_a_rehearsal_in_the_bucket_of_copies_deletes_nothing_of_production(
     shelf.objects[segments.key_of("streams/orders/", Identity("eu", 1), 1, 2, 1)] = b""
     assert prune.plan(world, repository(shelf, PREFIX), strict).delete == ()
 
+    def without_the_stream(prefix: str) -> Listing:
+        if prefix != PREFIX:
+            raise UnknownFact("SlowDown")
+        return Shelf.list(shelf, prefix)
+
+    shelf.objects |= Shelf([("20261122T140000Z", "us")]).objects
+    shelf.list = without_the_stream
+    assert prune.plan(world, repository(shelf, PREFIX), strict).delete == ("20261122T140000Z",), "only its own"
+
 
 def test_the_list_judges_the_stream_of_the_cluster_that_is_meant() -> None:
     listed = table.read(repository(Shelf(BOTH), PREFIX))

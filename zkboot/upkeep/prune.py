@@ -28,6 +28,7 @@ from zkboot.world import World
 # The manifest is deleted first: without it there is no backup. If zkboot is interrupted, the next prune deletes the rest.
 OBJECTS = (MANIFEST, VERIFIED, DAMAGED, CURRENT, DRILLED, DIFFERS, ARCHIVE)
 LEFT = 86_400.0  # seconds after which objects without a manifest count as left over
+MAY_RUN = "the stream cannot be listed, so it is unknown whether its cluster still runs"
 
 
 def delete_old(
@@ -63,21 +64,23 @@ def plan(world: World, repository: Repository, settings: Settings, first: Listed
     streams = _streams(repository)
     # If two clusters share a prefix, each deletes only its own backups, and those of a cluster that has ended here.
     here = _cluster_ids(first.readable if first else backups)
-    if record:
+    if record and streams:
         here -= _running(streams, repository.streams) - {record.cluster_id}
     kept = {entry.name: why for entry, manifest in backups if (why := foreign(manifest, settings.cluster, here))}
+    if record and streams is None:
+        kept = {entry.name: MAY_RUN for entry, manifest in backups if manifest.cluster_id != record.cluster_id} | kept
     own = [(entry, manifest) for entry, manifest in backups if entry.name not in kept]
     kept |= _kept_by_rules(own, settings, listed.date)
     needed = restored(record) if record else ()
     kept |= {entry.name: "a restore needs it" for entry, _ in backups if repository.prefix + entry.name in needed}
     names = [entry.name for entry in listed.entries]
     staying = [(entry, manifest) for entry, manifest in own if entry.name in kept]
-    others = _cluster_ids(backups) - _cluster_ids(own)
+    others, own_id = _cluster_ids(backups) - _cluster_ids(own), record.cluster_id if record else None
     return Plan(
         delete=tuple(name for name in names if name not in kept),
         kept=kept,
         left=_left(listing.objects, repository.prefix, set(names), listed.date),
-        segments=_segments(streams, repository.streams, settings, staying, others, record.cluster_id if record else None),
+        segments=_segments(streams, repository.streams, settings, staying, others, own_id) if streams else (),
     )
 
 
@@ -115,12 +118,12 @@ def foreign(manifest: Manifest, cluster: str, here: Collection[str]) -> str:
     return "" if manifest.cluster_id in here else "another region has copied it"
 
 
-def _streams(repository: Repository) -> Listing:
-    """Empty if the stream cannot be listed: a role of an earlier version may not do it, and its old backups are deleted still."""
+def _streams(repository: Repository) -> Listing | None:
+    """None if the stream cannot be listed: a role of an earlier version may not do it, and its own backups are pruned still."""
     try:
         return repository.store.list(repository.streams)
     except UnknownFact:
-        return Listing({}, 0.0)
+        return None
 
 
 def _owner(key: str, prefix: str) -> str:
