@@ -1,5 +1,6 @@
 """Reads and writes small files. A file is written whole or not at all. An absent file and an unreadable file are not the same."""
 
+import fcntl
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -40,6 +41,18 @@ def exists(path: str) -> bool:
     except FileNotFoundError:
         return False
     return True
+
+
+def is_locked(path: str, flags: int = 0) -> bool:
+    """Whether a process holds a lock (`flock`) on this file or folder. `flags` are for `os.open`. Raises OSError."""
+    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | flags)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return True
+    finally:
+        os.close(descriptor)
+    return False
 
 
 def listing(folder: str) -> list[str]:

@@ -9,12 +9,12 @@ next turn observes again. `EFFECTS`, at the end, lists the function of each acti
 from collections.abc import Callable
 
 from zkboot.actions.context import ActionContext
-from zkboot.actions.lost_record import adopt
 from zkboot.actions.members import abandon, ask_for_replacement, join, leave, let_go, let_in, reconfigure, rejoin
 from zkboot.actions.promises import obey, report_disk, withdraw
 from zkboot.actions.rolling import roll
 from zkboot.actions.seeding import create, prove, reseed, restore, seed, set_created
 from zkboot.actions.server import archive_damaged, mend, restart, start_own, stop
+from zkboot.actions.writing import adopt
 from zkboot.model import Action
 
 

@@ -6,6 +6,7 @@ from zkboot.actions.context import ActionContext
 from zkboot.errors import Stale, UnknownFact
 from zkboot.model import Claim, DiskState, Holds, Level, Observation, Record, Report, Restart, Unknown
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.lost_record import of_ensemble
 from zkboot.policy.reports import report_of
 from zkboot.policy.terms import id_of
 from zkboot.record import store as records
@@ -42,6 +43,16 @@ def amend_record(a: ActionContext, change: Callable[[Record], Record], name: str
                 if found is None or found[1] == etag or stage(found[0]) != stage(record):
                     raise
                 record, etag = found
+
+
+def adopt(a: ActionContext) -> None:
+    """Write the record again if it is missing while the ensemble serves."""
+    if a.view.group is None:
+        raise Stale("waiting: the record is missing and is written again as soon as EC2 lists the instances and their addresses")
+    reports = records.read_reports(a.world.store, a.settings.cluster)
+    new = of_ensemble(a.view, reports.values(), a.world.tls.level())
+    with step("adopt"):
+        records.create(a.world.store, a.settings.cluster, new)
 
 
 def stage(record: Record) -> Record:

@@ -16,21 +16,9 @@ from typing import Any
 import boto3
 import botocore.loaders
 import botocore.session
+from botocore import exceptions as boto
 from botocore.config import Config
-from botocore.exceptions import (
-    BotoCoreError,
-    ClientError,
-    ConnectionError,
-    CredentialRetrievalError,
-    HTTPClientError,
-    MetadataRetrievalError,
-    NoCredentialsError,
-    ParamValidationError,
-    PartialCredentialsError,
-    ProfileNotFound,
-    ProxyConnectionError,
-    SSLError,
-)
+from botocore.exceptions import BotoCoreError, ClientError
 from botocore.parsers import ResponseParserError
 
 from zkboot import __version__
@@ -62,8 +50,13 @@ NOT_BELIEVED = {
 TOO_MANY = {"RequestLimitExceeded", "SlowDown", "TooManyRequestsException", "Throttling", "ThrottlingException"}
 
 
-WITHOUT_CREDENTIALS = (NoCredentialsError, PartialCredentialsError, CredentialRetrievalError, MetadataRetrievalError)
-NO_CONNECTION = (ConnectionError, HTTPClientError)
+WITHOUT_CREDENTIALS = (
+    boto.NoCredentialsError,
+    boto.PartialCredentialsError,
+    boto.CredentialRetrievalError,
+    boto.MetadataRetrievalError,
+)
+NO_CONNECTION = (boto.ConnectionError, boto.HTTPClientError)
 
 
 class Clients:
@@ -150,7 +143,7 @@ def asking(action: str, subject: str) -> Iterator[None]:
     """
     try:
         yield
-    except ParamValidationError:
+    except boto.ParamValidationError:
         raise  # a bug in zkboot: trying again would not help
     except credentials.Unusable as error:
         raise _without_credentials(f"{action} on {subject}", error.kwargs["error"]) from error
@@ -177,7 +170,7 @@ def _unknown(problem: str, error: Exception, action: str) -> UnknownFact:
     if not isinstance(error, ClientError):
         if not own_machine.is_here():
             return UnknownFact(problem, _after_failure(error))
-        if isinstance(error, SSLError):
+        if isinstance(error, boto.SSLError):
             return UnknownFact(problem, "check this machine's clock; if a proxy decrypts TLS, name its CA in AWS_CA_BUNDLE")
         return UnknownFact(problem, own_machine.NETWORK if isinstance(error, NO_CONNECTION) else own_machine.AGAIN)
     code = code_of(error)
@@ -278,7 +271,7 @@ HINTS = {
 
 def _failure(error: Exception) -> str:
     """botocore's message. If the message lacks the cause, such as an address that is not found, the cause is added."""
-    if isinstance(error, ProxyConnectionError):
+    if isinstance(error, boto.ProxyConnectionError):
         return proxy.failure(error)
     if isinstance(error, ClientError):
         return _refusal(error)
@@ -287,15 +280,15 @@ def _failure(error: Exception) -> str:
 
 
 def _after_failure(error: Exception) -> str:
-    if isinstance(error, ProfileNotFound):
+    if isinstance(error, boto.ProfileNotFound):
         return "add the profile to /etc/zkboot/credentials, or correct its name in the settings"
     if isinstance(error, SIGNED_OUT):
         return "sign in again, with aws sso login or aws login"
     if isinstance(error, WITHOUT_CREDENTIALS):
         return "attach the instance role, and check aws.metadata_endpoint"
-    if isinstance(error, ProxyConnectionError):
+    if isinstance(error, boto.ProxyConnectionError):
         return proxy.after_failure(error)
-    if isinstance(error, SSLError):
+    if isinstance(error, boto.SSLError):
         return (
             "check this node's clock; if a proxy decrypts TLS, the image needs the proxy's CA"
             " (packer/README.md); zkboot asks again"

@@ -1,12 +1,9 @@
 """Where an operator finds the logs of this node."""
 
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from zkboot.settings.keys import Settings
+from zkboot.settings.keys import Settings
 
 
-def where_to_look(settings: "Settings") -> str:
+def where_to_look(settings: Settings) -> str:
     """Which log to read, and which command to run."""
     if settings.node.service == "systemd":
         return "see journalctl -u zkboot-recover and journalctl -u zookeeper, and run zkboot plan --why"

@@ -53,8 +53,6 @@ def _bootstrap_parser() -> argparse.ArgumentParser:
         epilog="Cluster and bucket come from the settings file or the instance's tags zkboot:cluster and zkboot:bucket.\n\n"
         "example:\n  zk-bootstrap --region eu-west-1 --id-file /var/lib/zookeeper/data/myid\n\n"
         f"Further options are those of `zkboot bootstrap`.\n\n{EXIT_CODES}",
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-        allow_abbrev=False,
     )
     parser.add_argument("--region", help="aws.region")
     parser.add_argument("--id-file", metavar="FILE", help="myid in the data folder; another place is not supported")
@@ -75,8 +73,6 @@ def _recovery_parser() -> argparse.ArgumentParser:
         prog="zk-recovery",
         description="As `zkboot recover`, under the former tool's name; REGION in the environment sets the region.",
         epilog=f"example:\n  REGION=eu-west-1 zk-recovery\n\nFurther options are those of `zkboot recover`.\n\n{EXIT_CODES}",
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-        allow_abbrev=False,
     )
     parser.add_argument("--config", metavar="FILE", help="the settings")
     return parser

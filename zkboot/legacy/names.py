@@ -12,6 +12,7 @@ actions.configurations actions.configurations newest_told=newest_reported with_m
 actions.configurations policy.configurations *
 actions.given actions.context * Act=ActionContext
 actions.gone actions.old_reports * outlived=is_of_no_use
+actions.lost_record actions.writing *
 actions.members actions.members changed=change_members expect_no_more=expect_no_new_data
 actions.members actions.members expect_successors=expect_quorum_without_me through=server_to_ask told=with_voters
 actions.old_reports actions.old_reports forget_the_gone=delete_old_reports

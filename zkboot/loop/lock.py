@@ -11,6 +11,7 @@ import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
+from zkboot import files
 from zkboot.errors import WAITING, ZkbootError
 from zkboot.world import Clock
 
@@ -43,14 +44,9 @@ def node_lock(state_dir: str, patience: float, say: Callable[[str], None], clock
 
 def wanted(state_dir: str) -> bool:
     """Whether another zkboot waits for the lock."""
-    try:
-        place = os.open(_or_folder(os.path.join(state_dir, "next")), os.O_RDONLY | os.O_CLOEXEC)
-    except OSError:
-        return False
-    try:
-        return not _taken(place)
-    finally:
-        os.close(place)
+    with suppress(OSError):
+        return files.is_locked(_or_folder(os.path.join(state_dir, "next")))
+    return False
 
 
 def _wait(lock: int, path: str, patience: float, say: Callable[[str], None], clock: Clock) -> None:

@@ -7,7 +7,7 @@ asks nothing more. If it cannot be read, a member still starts and restarts its 
 import json
 from typing import NamedTuple
 
-from zkboot.errors import FAILED, Stale, UnknownFact, ZkbootError
+from zkboot.errors import Stale, UnknownFact, ZkbootError
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import learn
 from zkboot.model import Unknown
@@ -32,8 +32,6 @@ class Pause(NamedTuple):
 
 class NotPaused(ZkbootError):
     """There is no pause to end."""
-
-    exit_code = FAILED
 
 
 def key_of(cluster: str) -> str:

@@ -12,7 +12,7 @@ import json
 import os
 import socket
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from zkboot import __version__, files
 from zkboot.backup import age_file, moved
@@ -21,14 +21,12 @@ from zkboot.host import clock, image
 from zkboot.model import SERVING, Mode
 from zkboot.monitoring import metrics
 from zkboot.settings import sizing
+from zkboot.settings.keys import Settings
 from zkboot.stream import sent
 from zkboot.zookeeper import configuration, fourletter, silence, state_file
 from zkboot.zookeeper import tls_folder as certificates
 from zkboot.zookeeper.fourletter import number
 from zkboot.zookeeper.pulse import LONGEST
-
-if TYPE_CHECKING:
-    from zkboot.settings.keys import Settings
 
 JOURNAL = "/run/systemd/journal/socket"
 IDENTIFIER = "zkboot-metrics"
@@ -59,7 +57,7 @@ class Verdict(NamedTuple):
 HEALTHY = Verdict(6, "healthy", quorum=True, halted=False)
 
 
-def write(settings: "Settings", verdict: Verdict) -> None:
+def write(settings: Settings, verdict: Verdict) -> None:
     """Write the metrics into the journal, as one line, if the settings name a log group; and into a file, for Prometheus.
 
     If the journal is missing or full, nothing is written: a turn never waits for the journal.
@@ -86,7 +84,7 @@ def write(settings: "Settings", verdict: Verdict) -> None:
         to_journal(json.dumps(told), IDENTIFIER, NOTICED)
 
 
-def last(settings: "Settings") -> str:
+def last(settings: Settings) -> str:
     """The path of the file with the last metrics."""
     return f"{settings.node.run_dir}/figures.json"
 
@@ -100,7 +98,7 @@ def to_journal(line: str, identifier: str, priority: int) -> None:
             return
 
 
-def measure(settings: "Settings", verdict: Verdict, address: str) -> Iterator[tuple[str, float | None]]:
+def measure(settings: Settings, verdict: Verdict, address: str) -> Iterator[tuple[str, float | None]]:
     """The value of each metric, for the node at `address`. An unknown value is None or left out."""
     server, notes = _ask_own(settings, address), state_file.read(settings.node)
     mode = server.get("zk_server_state", "")
@@ -148,14 +146,14 @@ def _of_the_leader(server: Mapping[str, str], notes: Mapping[str, Any]) -> Itera
         yield "DnsFailure", max(round(clock.NodeClock().monotonic() - notes["dns_failed"]), 1) if notes["dns_failure"] else 0
 
 
-def _heap_used(settings: "Settings", server: Mapping[str, str]) -> float | None:
+def _heap_used(settings: Settings, server: Mapping[str, str]) -> float | None:
     """The JVM's own number would count garbage too."""
     data, znodes = number(server, "zk_approximate_data_size"), number(server, "zk_znode_count")
     heap = sizing.bytes_of(settings.zookeeper.heap or sizing.heap(sizing.memory_of_machine()))
     return None if data is None or znodes is None else round(100 * (data + ZNODE * znodes) / heap, 1)
 
 
-def _ask_own(settings: "Settings", address: str) -> Mapping[str, str]:
+def _ask_own(settings: Settings, address: str) -> Mapping[str, str]:
     """The answer of this node's server to `mntr`; only its mode if that answer is late."""
     endpoint, timeout = (address, settings.zookeeper.client_port), settings.timing.ask_timeout
     mode = fourletter.parse_srvr(fourletter.send_word(b"srvr", [endpoint], timeout)[endpoint] or "").mode
@@ -163,7 +161,7 @@ def _ask_own(settings: "Settings", address: str) -> Mapping[str, str]:
     return {"zk_server_state": mode, **fourletter.parse_mntr(answer or "")}
 
 
-def _lag(settings: "Settings", address: str) -> float | None:
+def _lag(settings: Settings, address: str) -> float | None:
     """How many transactions this server is behind the leader. All servers are asked at the same moment.
 
     None if no leader answers, or if the leader is in another epoch.
@@ -180,7 +178,7 @@ def _lag(settings: "Settings", address: str) -> float | None:
     return peers[own].behind(leader) if leader else None
 
 
-def _since_before(settings: "Settings", server: Mapping[str, str]) -> Iterator[tuple[str, float | None]]:
+def _since_before(settings: Settings, server: Mapping[str, str]) -> Iterator[tuple[str, float | None]]:
     """What the server has counted since the previous metrics.
 
     The previous sums are in a file that is kept until the next boot.
@@ -200,7 +198,7 @@ def _since_before(settings: "Settings", server: Mapping[str, str]) -> Iterator[t
     yield "ConnectionsRefused", grown["refused"]
 
 
-def _disk_used(settings: "Settings") -> float | None:
+def _disk_used(settings: Settings) -> float | None:
     """How full the fullest disk is, in percent, as in df(1): the space reserved for root does not count as free."""
     node, used = settings.node, []
     for folder in {node.data_dir, node.log_dir, node.state_dir}:
@@ -213,7 +211,7 @@ def _disk_used(settings: "Settings") -> float | None:
     return round(max(used), 1) if used else None
 
 
-def _backups(settings: "Settings") -> Iterator[tuple[str, float | None]]:
+def _backups(settings: Settings) -> Iterator[tuple[str, float | None]]:
     """Seconds since the newest verified backup was known to hold all data, and how the last drill ended.
 
     Without a verified backup, these are the seconds since zkboot has known that there is none.
@@ -228,7 +226,7 @@ def _backups(settings: "Settings") -> Iterator[tuple[str, float | None]]:
         yield "DrillFailed", None if known.drill is None else int(bool(known.drill))
 
 
-def _stream(settings: "Settings", server: Mapping[str, str]) -> Iterator[tuple[str, float | None]]:
+def _stream(settings: Settings, server: Mapping[str, str]) -> Iterator[tuple[str, float | None]]:
     """Nothing if the stream is off. A node that sends nothing has sent nothing since its boot."""
     if settings.backup.stream == "off":
         return
@@ -243,7 +241,7 @@ def _stream(settings: "Settings", server: Mapping[str, str]) -> Iterator[tuple[s
     yield "StreamGap", None if known is None or known.gap is None else int(bool(known.gap))
 
 
-def _certificate_days(settings: "Settings") -> float | None:
+def _certificate_days(settings: Settings) -> float | None:
     try:
         return certificates.days(settings.node.conf_dir, clock.NodeClock().now())
     except (OSError, ValueError):

@@ -8,12 +8,13 @@ members, and how long the old ones are trusted.
 
 import argparse
 import time
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from zkboot.aws.s3 import S3Store
 from zkboot.aws.session import asking, clients, region_of_environment
 from zkboot.errors import UsageError
 from zkboot.settings.forms import NAME
-from zkboot.settings.keys import Aws
+from zkboot.settings.keys import Aws, Settings
 from zkboot.settings.loading import load
 from zkboot.tls import parameters
 from zkboot.tls.parameters import CLIENTS, MEMBERS, SPREAD, Authorities
@@ -33,10 +34,9 @@ def renew(options: argparse.Namespace) -> str:
     """Do the next step of a renewal. Returns a sentence that says what was done, and what the operator must do next."""
     cluster, aws = _where(options)
     at, client_at = parameters.names(cluster)
-    with asking("ssm:GetParameter", f"the parameter {at}"):
-        ssm = clients(aws).client("ssm")
-    text, client = _read(ssm, at), _read(ssm, client_at)
-    if text is None and client is None and _read(ssm, aws.witness) is None:
+    store = S3Store(Settings(cluster, aws))
+    text, client = store.secret(at), store.secret(client_at)
+    if text is None and client is None and store.secret(aws.witness) is None:
         raise UsageError(
             f"nothing was done: no cluster {cluster} has started in this region, as there is no parameter {aws.witness}. Correct"
             " --cluster or --region"
@@ -76,14 +76,6 @@ def next_step(cluster: str, known: Authorities | None, client: str | None, now: 
     both = Authorities(trusted.known + parameters.new(cluster, now).known)
     said = f"there are new CAs, and members use them within an hour: run this again after {_instant(now + KNOWN)}"
     return Step(parameters.to_text(both), None, said)
-
-
-def _read(ssm: Any, name: str) -> str | None:
-    with asking("ssm:GetParameter", f"the parameter {name}"):
-        try:
-            return str(ssm.get_parameter(Name=name, WithDecryption=True)["Parameter"]["Value"])
-        except ssm.exceptions.ParameterNotFound:
-            return None
 
 
 def _where(options: argparse.Namespace) -> tuple[str, Aws]:

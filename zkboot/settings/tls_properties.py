@@ -4,12 +4,9 @@ The settings are checked against these keys, also in the quick check of each min
 """
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING
 
 from zkboot.model import Level
-
-if TYPE_CHECKING:
-    from zkboot.settings.keys import Zookeeper
+from zkboot.settings.keys import Zookeeper
 
 X509 = "org.apache.zookeeper.server.auth.X509AuthenticationProvider"
 NETTY = "org.apache.zookeeper.server.NettyServerCnxnFactory"
@@ -68,7 +65,7 @@ HARMLESS = {
 }
 
 
-def by_hand(zookeeper: "Zookeeper") -> Iterator[tuple[str, str]]:
+def by_hand(zookeeper: Zookeeper) -> Iterator[tuple[str, str]]:
     """The properties for TLS that the operator has set: the setting with the property, and the property's name."""
     own = {name.lower(): name for name in WRITTEN}
     given = [(f"zookeeper.extra.{name}", f"{name}={value}") for name, value in zookeeper.extra.items()]

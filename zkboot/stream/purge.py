@@ -3,22 +3,19 @@
 The quick check of each minute calls this, so this module imports nothing slow.
 """
 
-import fcntl
 import os
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from zkboot import files
+from zkboot.settings.keys import Settings
 from zkboot.stream import sent
-
-if TYPE_CHECKING:
-    from zkboot.settings.keys import Settings
+from zkboot.zookeeper import configuration
 
 FILLING = 0.60  # of a disk: from here on, what nothing needs is deleted
 SHORT = 0.72  # from here on, unsent logs too. A minute at 5,000 transactions a second adds 5 % to the default disk
 
 
-def purge(settings: "Settings") -> str:
+def purge(settings: Settings) -> str:
     """Delete what `policy.purge` names. Returns a log message; "" if nothing was deleted. Raises OSError."""
     node = settings.node
     if not settings.zookeeper.autopurge_interval or (level := max(used(node.data_dir), used(node.log_dir))) < FILLING:
@@ -53,10 +50,8 @@ def purge(settings: "Settings") -> str:
     return f"the disk was {level:.0%} full: deleted {deleted} old snapshots and logs{warning}"
 
 
-def _sends(settings: "Settings") -> bool:
+def _sends(settings: Settings) -> bool:
     """Whether the stream may need this server's logs. An observer sends none. Raises OSError."""
-    from zkboot.zookeeper import configuration
-
     members = configuration.committed(settings.node.conf_dir)
     own = configuration.own_id(settings.node.data_dir)
     observes = members is not None and any(server.id == own for server in members.observers)
@@ -74,11 +69,4 @@ def used(folder: str) -> float:
 
 def _is_read(snapshot: str) -> bool:
     """Whether a backup has locked the snapshot (`backup.survey`)."""
-    descriptor = os.open(snapshot, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return True
-    finally:
-        os.close(descriptor)
-    return False
+    return files.is_locked(snapshot, os.O_NOFOLLOW | os.O_NONBLOCK)

@@ -14,6 +14,7 @@ from zkboot.errors import Stale, UnknownFact
 from zkboot.model import Level
 from zkboot.policy.names import names_of
 from zkboot.record import store as records
+from zkboot.settings.keys import Settings
 from zkboot.settings.sasl_properties import jaas_file
 from zkboot.steps import step
 from zkboot.tls import sasl
@@ -24,7 +25,6 @@ from zkboot.zookeeper import configuration, tls_folder, zoo_cfg
 from zkboot.zookeeper.tls_folder import Contents, Held
 
 if TYPE_CHECKING:
-    from zkboot.settings.keys import Settings
     from zkboot.tls.parameters import Authorities
 
 LOCAL = ("127.0.0.1", "localhost")  # for connections from the same machine
@@ -41,7 +41,7 @@ def load_balancer(region: str) -> str:
 class NodeTls(Tls):
     """See zkboot.world.Tls."""
 
-    def __init__(self, settings: "Settings", store: Store, metadata: Metadata, clock: Clock) -> None:
+    def __init__(self, settings: Settings, store: Store, metadata: Metadata, clock: Clock) -> None:
         self._settings = settings
         self._store = store
         self._metadata = metadata

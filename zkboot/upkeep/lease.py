@@ -13,6 +13,7 @@ from contextlib import contextmanager, suppress
 from typing import Any, TypeVar
 
 from zkboot.errors import Stale, UnknownFact, ZkbootError
+from zkboot.record import store as records
 from zkboot.steps import step
 from zkboot.world import Store, Stored
 
@@ -70,7 +71,7 @@ class Lease:
             )
         self.upload = _read(stored)[1] if stored else ""
         try:
-            self._write(self._holder, stored.etag if stored else None)
+            self._write(self._holder, stored.etag if stored else "")
         except Stale as error:
             raise LeaseTaken("another node has just begun to work on the backups; this node did nothing") from error
         found = self._store.get(self._key)
@@ -100,21 +101,10 @@ class Lease:
         with self._lock:
             self._write("", self._etag)
 
-    def _write(self, holder: str, etag: str | None) -> None:
-        """Write the lease by compare-and-set.
-
-        If the answer to a successful write was lost, the next attempt is refused. This is no error: the lease has the right
-        content.
-        """
+    def _write(self, holder: str, etag: str) -> None:
+        """Write the lease by compare-and-set. `etag` is "" if there is none yet."""
         fields = {"schema": SCHEMA, "holder": holder, "upload": self.upload, "nonce": secrets.token_hex(8)}
-        body = json.dumps(fields).encode()
-        try:
-            self._etag = self._store.put(self._key, body, etag)
-        except (Stale, UnknownFact):
-            stored = self._store.get(self._key)
-            if stored is None or stored.body != body:
-                raise
-            self._etag = stored.etag
+        self._etag = records.put_own(self._store, self._key, json.dumps(fields).encode(), etag)
 
 
 @contextmanager

@@ -12,7 +12,7 @@ from zkboot.backup.retention import Plan
 from zkboot.errors import Damaged, NewerSchema
 from zkboot.model import Unknown
 from zkboot.restore.reach import Reach
-from zkboot.text import instant, mib, readable, span
+from zkboot.text import instant, mib, readable, span, table
 
 HEADER = ("backup", "age", "up to", "size", "archive", "mode", "verified", "")
 
@@ -78,8 +78,7 @@ def as_text(listed: Listed) -> str:
         return f"there is no backup of cluster {listed.meant}" if listed.meant else "there is no backup; zkboot backup makes one"
     several = len({manifest.cluster_id for _, manifest in listed.readable}) > 1
     rows = [HEADER, *(_cells(entry, manifest, listed.date, several) for entry, manifest in listed.rows)]
-    widths = [max(len(row[column]) for row in rows) for column in range(len(HEADER))]
-    lines = ["  ".join(f"{cell:{width}}" for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows]
+    lines = table(rows)
     if isinstance(listed.stream, Unknown):
         lines.append(f"the stream is unknown: {listed.stream.why}")
     elif listed.stream is not None:

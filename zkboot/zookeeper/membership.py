@@ -12,6 +12,9 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, suppress
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from kazoo import exceptions
+from kazoo.security import make_acl, make_digest_acl
+
 from zkboot.errors import NewerSchema, Stale, UnknownFact, ZkbootError
 from zkboot.model import Change, Configuration, Identity
 from zkboot.world import View
@@ -62,8 +65,6 @@ class Session:
 
     def view(self) -> View:
         """The configuration and the identity znode. Raises UnknownFact."""
-        from kazoo import exceptions
-
         # Only the first request learns why a server refuses the client, and none may be under way during a login.
         asked = self.client.get_async(IDENTITY_NODE), self.client.get_async(CONFIG_NODE)
         identity = self._identity(asked[0])
@@ -80,8 +81,6 @@ class Session:
 
     def reconfigure(self, change: Change) -> None:
         """Ask for the change of members, once. Raises Stale if it was refused, UnknownFact if the outcome is not known."""
-        from kazoo import exceptions
-
         refusals = {
             exceptions.BadVersionError: "the configuration has changed meanwhile",
             exceptions.NewConfigNoQuorumError: "too few of the new voters are in sync with the leader (observers do not count)",
@@ -101,8 +100,6 @@ class Session:
         all lost. An ensemble in use stays as it is: a Curator that has taken addresses must be able to read the next ones.
         zkboot 0.7.0 does not know READER, and reads by its certificate.
         """
-        from kazoo.security import make_acl, make_digest_acl
-
         if self.wait(self.client.get_async("/"))[1].numChildren == 1:  # /zookeeper
             readers = [make_acl("x509", member, read=True), make_digest_acl(*READER[1].split(":"), read=True)]
             self.wait(self.client.set_acls_async(CONFIG_NODE, readers))
@@ -112,9 +109,6 @@ class Session:
 
         Raises UnknownFact, Stale, and ZkbootError if the znode is of another cluster than `identity` or `former`.
         """
-        from kazoo import exceptions
-        from kazoo.security import make_acl
-
         body = json.dumps({"schema": IDENTITY_SCHEMA, **identity._asdict()}, sort_keys=True).encode()
         readable = [make_acl("world", "anyone", read=True)]  # the super user may write without an entry
         try:
@@ -140,16 +134,12 @@ class Session:
 
         The server refuses the write, but the refusal is a transaction, too. Then check that the ensemble still has this identity.
         """
-        from kazoo import exceptions
-
         with suppress(exceptions.NoNodeError):
             self.wait(self.client.set_async(NOBODYS_NODE, b""))
         if (there := self._identity(self.client.get_async(IDENTITY_NODE))) != identity:
             raise Stale(f"the ensemble at {self._address} is of {there or 'no cluster'}, not of {identity}; looking again")
 
     def _identity(self, asked: Any) -> Identity | None:
-        from kazoo import exceptions
-
         try:
             return parse_identity(self.wait(asked)[0])
         except exceptions.NoNodeError:
@@ -181,8 +171,6 @@ class Session:
 
     def wait(self, asked: Any) -> Any:
         """Wait for the answer. Raises UnknownFact if there is none, and kazoo's own error for a refusal that callers handle."""
-        from kazoo import exceptions
-
         try:
             while seconds := self._a_while():
                 with suppress(self.client.handler.timeout_exception):

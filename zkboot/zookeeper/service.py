@@ -202,16 +202,8 @@ class Supervised:
 
     def _locked(self) -> bool:
         """Whether a server, or a shell that is about to become one, holds the data folder's lock."""
-        try:
-            folder = os.open(self._data_dir, os.O_RDONLY | os.O_DIRECTORY)
-        except FileNotFoundError:
-            return False
-        try:
-            fcntl.flock(folder, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            return True
-        finally:
-            os.close(folder)
+        with suppress(FileNotFoundError):
+            return files.is_locked(self._data_dir, os.O_DIRECTORY)
         return False
 
 

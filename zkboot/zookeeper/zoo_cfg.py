@@ -1,14 +1,16 @@
 """Writes zoo.cfg: renders its static part from the settings. ZooKeeper rewrites the file at every change of members."""
 
+import base64
+import hashlib
 from collections.abc import Mapping
 from os.path import realpath
 
 from zkboot import files
 from zkboot.errors import UnknownFact
-from zkboot.settings import metrics_properties, properties, sasl_properties, sizing
+from zkboot.settings import metrics_properties, properties, sasl_properties, sizing, tls_properties
 from zkboot.settings.keys import Node, Settings, Zookeeper
 from zkboot.settings.problems import written_as
-from zkboot.zookeeper import configuration, formats
+from zkboot.zookeeper import configuration, formats, tls_folder
 from zkboot.zookeeper.fourletter import WHITELIST
 
 DIGEST = "DigestAuthenticationProvider.superDigest"
@@ -18,9 +20,6 @@ OF_SNAPSHOTS = ("snapCount", *sizing.WITH_RARER_SNAPSHOTS)
 
 def super_digest(password: str) -> str:
     """The digest of the super password for zoo.cfg (ZooKeeper's DigestAuthenticationProvider.generateDigest)."""
-    import base64
-    import hashlib
-
     return "super:" + base64.b64encode(hashlib.sha1(f"super:{password}".encode()).digest()).decode("ascii")
 
 
@@ -183,9 +182,6 @@ def _sasl(settings: Settings) -> Mapping[str, str]:
 
 def _tls(settings: Settings) -> Mapping[str, str]:
     """The lines of zoo.cfg for TLS. Raises OSError."""
-    from zkboot.settings import tls_properties
-    from zkboot.zookeeper import tls_folder
-
     held = tls_folder.read(settings.node.conf_dir)
     if held is None or held.level is None:
         return {}
