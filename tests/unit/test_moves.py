@@ -141,6 +141,17 @@ def test_rehearsals_a_move_a_move_back_and_another_rehearsal(copies: Bucket, tmp
     assert not home.warning and "is a rehearsal" in there.warning
 
 
+@pytest.mark.parametrize(("call", "of"), [("list", STREAMS), ("get", f"{BACKUPS}new{moved.MOVED}"), ("get", f"{BACKUPS}c.")])
+def test_a_failed_call_to_the_source_decides_nothing(copies: Bucket, tmp_path: Path, call: str, of: str) -> None:
+    home, there = Site("c", copies, tmp_path), Site("new", copies, tmp_path)
+    name, answer = ran(copies, OWN, BEGAN + 5), getattr(copies, call)
+    setattr(copies, call, lambda key, *more: Away().get() if key.startswith(of) else answer(key, *more))
+    with pytest.raises(UnknownFact, match="timeout"):
+        there.restored(name, BEGAN)
+    delattr(copies, call)
+    assert not home.warning and not there.warning
+
+
 def test_a_rehearsal_without_any_mark_is_known_by_the_newer_backups_of_its_source(copies: Bucket, tmp_path: Path) -> None:
     home, there = Site("c", copies, tmp_path), Site("new", copies, tmp_path)
     ran(copies, OWN, BEGAN)

@@ -120,11 +120,10 @@ class NodeBackups:
         ):
             return
         there = places.read_only(self._settings, wanted.place._replace(as_of=None)) if wanted.place else self._first
-        own, theirs = succession.mark_of(self._buckets.both, own_id), succession.mark_of([there], source_id)
+        own, theirs = succession.mark_of(self._buckets.both, there, own_id), succession.mark_of([there], there, source_id)
         why = succession.judge(own, theirs, own_id, kept=bool(record.created))
         if why is None:
-            seen_in = {repository.place: repository for repository in (there, *self._buckets.both)}
-            running = succession.writes_on([*seen_in.values()], manifest, source_id, origin.at, now, self._settings)
+            running = succession.writes_on(there, self._buckets, manifest, source_id, origin.at, now, self._settings)
             why = Why.REHEARSAL if running else Why.MOVE
         marked, to = (own_id, source_id) if why is Why.REHEARSAL else (source_id, own_id)
         self._buckets.mark_moved(marked, Mark(to, origin.zxid, why), tell)

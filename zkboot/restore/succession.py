@@ -9,20 +9,21 @@ The other one is marked (`backup.moved`): it warns, and begins no generation by 
 A cluster with another name, such as staging, leaves no mark.
 """
 
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Sequence
+from typing import TypeVar
 
 from zkboot.actions.seeding import LEAP
 from zkboot.backup import moved
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.moved import MOVED, Mark, Why
 from zkboot.backup.repository import IMPORT, Repository
-from zkboot.errors import UnknownFact
+from zkboot.errors import Denied, UnknownFact
 from zkboot.settings.keys import Settings
 from zkboot.stream import replay, ship
 from zkboot.stream.buckets import Buckets
 from zkboot.zookeeper.rewind import EPOCH_MARGIN
 
+T = TypeVar("T")
 SENDING = 3.0  # seconds that a segment may need to arrive
 
 
@@ -37,17 +38,32 @@ def judge(own: Mark | None, theirs: Mark | None, own_id: str, kept: bool) -> Why
 
 
 def writes_on(
-    places: Sequence[Repository], backup: Manifest, source_id: str, began: float, now: float, settings: Settings
+    there: Repository, own: Buckets, backup: Manifest, source_id: str, began: float, now: float, settings: Settings
 ) -> bool:
     """Whether the source has sent a segment since the restore `began`. Raises UnknownFact while one may still come."""
-    last = 0.0
-    for repository in places:
-        with suppress(UnknownFact):
-            last = max([last, *(segment.written for segment in replay.stream_of(repository, source_id, backup).segments)])
+    streams = _answers([there, *own.both], there, lambda place: replay.stream_of(place, source_id, backup))
+    last = max((segment.written for stream in streams for segment in stream.segments), default=0.0)
     silence = min(ship.QUIET, settings.timing.recover_interval) + ship.INTERVAL + SENDING
     if last <= began and now - last < silence:
         raise UnknownFact(f"it is not known yet whether cluster {source_id} still runs; that takes up to {silence:.0f} s")
     return last > began
+
+
+def mark_of(places: Sequence[Repository], there: Repository, cluster_id: str) -> Mark | None:
+    return next(filter(None, _answers(places, there, lambda place: moved.read(place, cluster_id))), None)
+
+
+def _answers(places: Sequence[Repository], there: Repository, ask: Callable[[Repository], T]) -> Iterator[T]:
+    """The answers of the places, each asked once. One that fails is left out: its region may be lost.
+
+    But the restore has just read from `there`, so that place will answer again. Its failure raises UnknownFact.
+    """
+    for repository in {one.place: there if one.place == there.place else one for one in places}.values():
+        try:
+            yield ask(repository)
+        except UnknownFact as error:
+            if repository is there and not isinstance(error, Denied):
+                raise
 
 
 def marks_of(places: Sequence[Repository], cluster_id: str) -> tuple[dict[Repository, Mark], UnknownFact | None]:
@@ -60,10 +76,6 @@ def marks_of(places: Sequence[Repository], cluster_id: str) -> tuple[dict[Reposi
         except UnknownFact as error:
             unknown = error
     return marks, unknown
-
-
-def mark_of(places: Sequence[Repository], cluster_id: str) -> Mark | None:
-    return next(iter(marks_of(places, cluster_id)[0].values()), None)
 
 
 def warning(buckets: Buckets, cluster_id: str) -> str:
