@@ -49,6 +49,53 @@ else:
 
     def __getattr__(name: str) -> object:
         """The quick check of each minute makes no turn, so the types of a turn are loaded only when they are asked for."""
-        if name in ("Action", "Code", "Decision", "Observation", "Places"):
-            return getattr(import_module("zkboot.model.turn"), name)
-        return old_names(__name__)(name)
+        return getattr(import_module("zkboot.model.turn"), name) if name in __all__ else old_names(__name__)(name)
+
+
+__all__ = [
+    "HIGHEST_ID",
+    "SERVING",
+    "Action",
+    "Archive",
+    "Backup",
+    "Change",
+    "Claim",
+    "Code",
+    "Comparison",
+    "ConditionAge",
+    "Configuration",
+    "Data",
+    "Decision",
+    "Disk",
+    "DiskState",
+    "Foreign",
+    "Group",
+    "Holds",
+    "Identity",
+    "Instance",
+    "Intent",
+    "Level",
+    "Limits",
+    "Loss",
+    "Me",
+    "Mode",
+    "Observation",
+    "Origin",
+    "Places",
+    "Ports",
+    "Process",
+    "Pulse",
+    "Quorum",
+    "Record",
+    "Replacement",
+    "Report",
+    "Restart",
+    "Role",
+    "Scope",
+    "Server",
+    "State",
+    "Symptom",
+    "Unknown",
+    "Vitals",
+    "voters_alone",
+]
