@@ -34,8 +34,8 @@ def restart(options: Namespace) -> int:
     settings, speak = settings_of(options), speaker(options)
     if options.abort:
         speak(rolling.abort(world(settings), settings))
-    else:
-        speak(rolling.begin(world(settings), settings, lambda effect: confirm(options, settings, effect)))
+    else:  # the pause in the question is an estimate, which may change while the operator answers
+        speak(rolling.begin(world(settings), settings, lambda effect: confirm(options, settings, effect, plan="restart")))
     return DONE
 
 
