@@ -9,14 +9,14 @@ import io
 import os
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from typing import BinaryIO, NamedTuple, cast
 
 from zkboot import files
 from zkboot.backup.manifest import is_path
 from zkboot.backup.sequence import Sequence
 from zkboot.errors import Damaged, UnknownFact
-from zkboot.zookeeper import formats, tree
+from zkboot.zookeeper import doubts, formats, tree
 
 ATTEMPTS = 5  # to find a consistent set of files
 TAIL_ATTEMPTS = 40  # to read the end of a log while a server writes it
@@ -55,15 +55,21 @@ class Survey(NamedTuple):
 
 
 @contextmanager
-def survey(source: DataFolders, wanted: int) -> Iterator[Survey]:
+def survey(source: DataFolders, wanted: int, doubting: bool = False) -> Iterator[Survey]:
     """A set of files that reaches at least the zxid `wanted`. The files are open until the context ends.
 
     If `wanted` is below 0, it is unknown which zxid must be reached, and any whole set is enough. Raises Damaged with file and
     offset if there is no whole set. Raises UnknownFact if the files change faster than they can be read, if they cannot be read,
     or if they do not reach `wanted` in time.
+
+    With `doubting`, the set begins before the snapshots that `doubts` names, if the logs allow that.
     """
     with ExitStack() as opened, files.unknown_on_error():
-        yield _consistent(source, wanted, opened)
+        found = None
+        if doubting and (doubted := doubts.of_snapshots(*source)):
+            with suppress(Damaged):
+                found = _consistent(source, wanted, doubted, opened)
+        yield found or _consistent(source, wanted, {}, opened)
 
 
 def following(snapshot: int, logs: list[formats.Named]) -> list[formats.Named]:
@@ -72,10 +78,10 @@ def following(snapshot: int, logs: list[formats.Named]) -> list[formats.Named]:
     return [log for log in logs if log.zxid >= max(older, default=0)]
 
 
-def _consistent(source: DataFolders, wanted: int, opened: ExitStack) -> Survey:
+def _consistent(source: DataFolders, wanted: int, passed_over: dict[int, Damaged], opened: ExitStack) -> Survey:
     deadline = time.monotonic() + AHEAD_SECONDS
     attempt = 0
-    passed_over, damaged = dict[int, Damaged](), Known()
+    damaged = Known()
     while True:
         with ExitStack() as tried:
             try:

@@ -68,7 +68,7 @@ def hot(repository: Repository, settings: Settings, node: Node, held: lease.Leas
     begun = begin(repository, settings)
     for attempt in range(1, ATTEMPTS + 1):
         try:
-            with survey(source(settings), node.wanted) as found:
+            with survey(source(settings), node.wanted, doubting=True) as found:
                 if already_backed_up(repository, settings, node, begun, found, tell):
                     return None
                 return copy(repository, settings, node, found, begun, held, tell)
@@ -88,7 +88,7 @@ def stopped(
             return None
     with (
         cold.stopped(world, settings, lambda: read_node(world, settings), tell) as then,
-        survey(source(settings), found.last) as whole,
+        survey(source(settings), found.last, doubting=True) as whole,
     ):
         return copy(repository, settings, then._replace(by_volume=node.by_volume), whole, begun, held, tell)
 

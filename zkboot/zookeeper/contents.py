@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from zkboot import files
 from zkboot.errors import Damaged, UnknownFact
-from zkboot.zookeeper import blocks, formats, tree, txnlog
+from zkboot.zookeeper import blocks, doubts, formats, tree, txnlog
 from zkboot.zookeeper.walks import Walks
 
 ATTEMPTS = 3
@@ -89,6 +89,14 @@ class Reader:
                     return contents
                 damage = contents.damage
         raise UnknownFact(f"{self.snapshots}: the files change faster than zkboot can read them", "zkboot tries again")
+
+    def to_load(self) -> Contents:
+        """The contents for a start: without the snapshots that `doubts` names, if an older one and the logs reach as far."""
+        held = self.read()
+        if held.damage or not (doubted := doubts.of_snapshots(self.snapshots, self.logs, self.largest)):
+            return held
+        older = self._examine(doubted)
+        return held if older.damage or older.zxid != held.zxid else older
 
     def _signature(self) -> object:
         found = []

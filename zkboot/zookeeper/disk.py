@@ -265,7 +265,7 @@ class NodeDisk:
             digest = digest or zoo_cfg.digest_in_place(self._conf_dir)
             if digest is None:
                 raise UnknownFact(f"{self._conf_dir}/zoo.cfg has no super digest yet, and zkboot did not get the super password")
-            held = self._contents.read()
+            held = self._contents.to_load()
             for path in held.obstacles if not held.damage else ():
                 files.rename(path, f"{os.path.dirname(path)}/not-loaded.{os.path.basename(path)}")
             zookeeper = self._settings.zookeeper
