@@ -11,6 +11,7 @@ import pytest
 
 from tests.lab import ensemble
 from tests.lab.backups import newest, prefix
+from tests.lab.gray import falsify
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
@@ -90,6 +91,28 @@ def test_a_region_is_lost_and_its_cluster_goes_on_in_another(region: Region) -> 
     assert held <= written(there)
     goes_on_being_backed_up(there, name)
     assert region.gateway.refused == []
+
+
+@pytest.mark.long
+def test_a_tree_of_another_cluster_that_halts_the_restore_can_be_accepted(region: Region) -> None:
+    zk = with_copies(region)
+    with ensemble.client(zk.leader().address, **zk.client_options) as session:
+        session.create("/precious", b"the truth")
+    (_, held), source = backed_up(zk), record(zk)["cluster_id"]
+    lost(zk)
+    there = elsewhere(region)
+    seed = there.living[0]
+    typed = standing(there, seed, "before:build:pause")
+    falsify(seed.root / "vol/data", b"the truth")
+    seed.stop_at_step()
+    seed.thaw_zkboot()
+    said = typed.communicate(timeout=LONG)[0]
+    assert "accepts this tree" in said, said
+    done = seed.zkboot("reseed", "--replace-live", *CONFIRM, timeout=LONG)
+    assert done.returncode == 0, done.stdout
+    there.wait_serving(3, LONG)
+    assert held <= written(there)
+    assert region.client("s3", THERE).head_object(Bucket=COPIES, Key=f"{prefix(there)}{source}.moved.json")
 
 
 def goes_on_being_backed_up(zk: Group, name: str) -> None:

@@ -4,7 +4,7 @@ A member serves and warns, and an operator compares it with the bucket. Only a r
 the bucket has earlier ones.
 """
 
-from zkboot.model import Action, Decision, DiskState
+from zkboot.model import Action, Decision, DiskState, State
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.health import differs
 from zkboot.policy.no_quorum import record_lets
@@ -37,6 +37,12 @@ def is_only_copy(w: ClusterView) -> bool:
     known = w.quorum.configuration if w.quorum else disk.data.committed if disk.data else None
     alone = known is not None and [voter.id for voter in known.voters] == [w.own_id]
     return alone and disk.state is DiskState.DATA and (record_lets(w) or w.seen.record is None)
+
+
+def halts_own_restore(w: ClusterView) -> bool:
+    """This node is the seed of a restore that lacks nothing but an operator's word for its tree."""
+    restores = w.record is not None and w.record.state is State.RESTORING and w.record.intent is None
+    return restores and w.is_seed and w.of_generation and bool(w.seen.disk.mismatch) and not w.seed_gone
 
 
 def stop_and_halt(w: ClusterView) -> Decision:
