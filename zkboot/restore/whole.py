@@ -64,7 +64,7 @@ class Chosen(NamedTuple):
     had_all: bool  # it is known to contain everything that was written by then
     differed: bool  # in a drill, its tree differed from the ensemble's
     recorded: bool  # the cluster has a record
-    warning: str = ""  # about the data of a cluster with another name
+    warning: str = ""  # about the data of another cluster
     advice: str = ""  # on what else the operator may have meant
     whole: bool = False  # it creates the cluster here, and it is a planned move with every acknowledged write
 
@@ -173,6 +173,9 @@ def choose(world: World, repository: Repository, settings: Settings, asked: Aske
             f"{repository.place} has no proof that cluster {cluster_id} has stopped at 0x{state.last:x}: nothing was done",
             "scale it to zero and wait until all its instances are terminated, or remove --planned-move",
         )
+    warning = "" if manifest.cluster == settings.cluster else clone.warning(repository, settings, state)
+    if record is None and own not in (None, cluster_id) and not (asked.name or asked.of or repository.read_only):
+        warning = warning or f"{repository.place} has no backup of this cluster, {own}: this is the data of another"
     return Chosen(
         source=str(state.source(str(repository.place) if repository.read_only else repository.prefix)),
         manifest=manifest,
@@ -183,7 +186,7 @@ def choose(world: World, repository: Repository, settings: Settings, asked: Aske
         had_all=bool(state.parts) or catalogue.has_all(entry, manifest),
         differed=entry.differs is not None,
         recorded=record is not None,
-        warning="" if manifest.cluster == settings.cluster else clone.warning(repository, settings, state),
+        warning=warning,
         advice=PLANNED if proved and record is None and not asked.planned else "",
         whole=asked.planned and record is None,
     )
