@@ -1,6 +1,7 @@
-"""Provide a directed simulation to each test that asks for it."""
+"""Provide a simulation, or a directed one, to each test that asks for it."""
 
 from collections.abc import Iterator
+from contextlib import closing
 
 import pytest
 
@@ -9,7 +10,11 @@ from tests.lab.sim.simulation import Simulation
 
 
 @pytest.fixture
-def directed() -> Iterator[Director]:
-    sim = Simulation(1)
-    yield Director(sim)
-    sim.close()
+def sim() -> Iterator[Simulation]:
+    with closing(Simulation(1)) as made:
+        yield made
+
+
+@pytest.fixture
+def directed(sim: Simulation) -> Director:
+    return Director(sim)

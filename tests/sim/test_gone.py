@@ -1,6 +1,7 @@
 """Directed schedules of the reports that the bucket keeps of terminated instances."""
 
 from collections.abc import Iterator
+from contextlib import closing
 
 import pytest
 
@@ -12,12 +13,10 @@ FORGOTTEN = 160.0  # long after EC2 has forgotten a terminated instance here
 
 
 @pytest.fixture
-def directed() -> Iterator[Director]:
-    sim = Simulation(1)
+def directed(sim: Simulation) -> Iterator[Director]:
     sim.fleet.remembers = 10.0
     yield Director(sim)
     assert not sim.ledger.found, "\n".join([*sim.story[-40:], *sim.ledger.found])
-    sim.close()
 
 
 def reported(directed: Director) -> set[str]:
@@ -62,3 +61,17 @@ def test_an_instance_that_dies_during_its_launch_is_replaced_at_once(directed: D
     directed.sim.fleet.terminate(directed.creating("before fence").node.machine)
     directed.ends_well()
     assert len(living(directed)) == 3
+
+
+def test_the_leader_watches_a_launch_although_all_members_serve() -> None:
+    with closing(Simulation(1, given={"timing.audit_interval": "3600"})) as sim:
+        directed = Director(sim)
+        sim.fleet.launch_timeout, sim.fleet.remembers = 3600.0, 3600.0
+        directed.grow(3)
+        new, sim.fleet.frozen = directed.another(4), False
+        directed.reach(new, "before report joining")
+        directed.run(20)
+        sim.quick_checks = True
+        directed.run(20)
+        sim.fleet.terminate(new.machine)
+        directed.wait(lambda: new.machine.lifecycle != "Pending:Wait", "its hook is ended", 30)

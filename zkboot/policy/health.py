@@ -58,10 +58,17 @@ def working(quorum: Quorum, vitals: Vitals, leads: bool) -> Quorum:
 def needs_watching(w: ClusterView) -> bool:
     """Whether the next check must be a full turn.
 
-    Only such a turn of the leader puts a member that is back into DNS, or sees that the group is calm enough to move a vote.
+    Only such a turn of the leader puts a member that is back into DNS, ends the hook of an instance that has died during its
+    launch, or sees that the group is calm enough to move a vote.
     """
-    misses = w.leads and w.quorum is not None and len(w.quorum.serving) < len(w.quorum.configuration.servers)
-    return bool(misses or (w.leads and better_placed(w)) or w.seen.vitals.symptom or w.seen.vitals.cures)
+    misses = w.quorum is not None and len(w.quorum.serving) < len(w.quorum.configuration.servers)
+    return bool((w.leads and (misses or awaits_launch(w) or better_placed(w))) or w.seen.vitals.symptom or w.seen.vitals.cures)
+
+
+def awaits_launch(w: ClusterView) -> bool:
+    """Whether Auto Scaling is launching an instance of the voters' group, or has yet to."""
+    states = [i.lifecycle for i in w.group.instances.values() if i.lifecycle and i.id not in w.observers] if w.group else []
+    return w.group is not None and bool(states) and states.count("InService") < w.group.desired
 
 
 # --- a restart

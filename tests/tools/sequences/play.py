@@ -29,7 +29,7 @@ from zkboot.aws.imds import OBSERVERS
 
 SETTINGS = {
     "zookeeper": {"tick_time": 500, "max_session_timeout": SESSION},
-    "timing": {"start_limit": 30, "ask_timeout": 3, "turn_pause": 3, "report_interval": 6, "canary": 0, "audit_interval": 60},
+    "timing": {"start_limit": 30, "ask_timeout": 3, "turn_pause": 3, "report_interval": 6, "canary": 0},
 }
 BACKUPS = (600.0, 1200.0)  # seconds: the longest that the image's timer takes, after a boot and between two checks
 HOOKS = 900  # seconds, as in the stack
