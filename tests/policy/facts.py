@@ -510,7 +510,10 @@ class Facts:
     @cached_property
     def grace_over(self) -> bool:
         found = self.found_too_few
-        return found is not None and (found.seconds > self.seen.limits.staleness or self.alone_left)
+        if found is None or self.record is None:
+            return False
+        all_gone = self.record.state is State.CREATED and not self.living
+        return found.seconds > self.seen.limits.staleness or self.alone_left or all_gone
 
     @cached_property
     def alone_left(self) -> bool:

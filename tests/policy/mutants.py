@@ -438,6 +438,12 @@ HAND_MADE: tuple[Mutant, ...] = (
     helper("terminated voters are always removed at once", "tolerance", lambda serving, voters: -voters),
     helper("a server counts as hung by its age alone", "not_serving_for", lambda w: w.seen.server.age),
     helper("no condition is timed", "conditions", lambda w: ()),
+    row_is(
+        "a node without data does not wait for the disks of living members",
+        18,
+        lambda w: majority_lost.too_early(w) and (w.seen.disk.data is not None or bool(majority_lost.without_valid_report(w))),
+    ),
+    helper("a leader leaves before another terminating voter", "before_leaving", lambda w: None),
     row_is("a lost majority is replaced without waiting", 18, lambda w: bool(majority_lost.without_valid_report(w))),
     row_is(
         "a lost majority is replaced without all reports",

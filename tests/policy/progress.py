@@ -344,7 +344,8 @@ def a_taken_member_leaves_when_it_can(f: Facts, d: Decision) -> bool:
     """A terminating node leaves a serving, created ensemble as soon as it can.
 
     An observer or a non-member can leave at once, and so can every node if the desired capacity is 0. A voter can leave if the
-    others keep a quorum and a majority of the target.
+    others keep a quorum and a majority of the target. But a leader first takes the vote of another terminating voter, if all
+    voters serve and the target allows it, maybe by promoting a spare: so the leader changes only once.
     """
     if (
         f.seen.terminating is not True
@@ -362,6 +363,11 @@ def a_taken_member_leaves_when_it_can(f: Facts, d: Decision) -> bool:
     serving = sum(v.id in f.quorum.serving for v in stay)
     spare = bool(f.spares) and len(stay) < f.target and 2 * serving > len(stay) + 1
     able = 2 * serving > len(stay) and 2 * (serving + spare) > f.target
+    voters = f.quorum.configuration.voters
+    leads = f.serving and f.member is not None and f.quorum.leader == f.member.id
+    whole = f.serving_voters == len(voters) and not f.terminated_voters
+    if able and leads and whole and any(map(f.server_going, stay)) and (len(voters) > f.target or f.spares):
+        return d.action is Action.RECONFIGURE
     return going == able
 
 

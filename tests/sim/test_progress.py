@@ -5,13 +5,14 @@ healthy, and that no write is lost.
 """
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from itertools import combinations
 
 import pytest
 
 from tests.lab.sim import adopting
 from tests.lab.sim.backups import NodeBackups, allow
+from tests.lab.sim.director import Director
 from tests.lab.sim.simulation import Simulation
 from tests.lab.sim.stories import create, members, wipe
 from tests.lab.sim.sweep import FAULTS, ends_well
@@ -26,12 +27,9 @@ MORE_WAYS = ("create and scale 1-3", "create and scale 3-5-3", "create and scale
 @contextmanager
 def ensemble(size: int, max_voters: int = 5) -> Iterator[Simulation]:
     """Yield a simulation whose ensemble of this size has settled."""
-    sim = Simulation(1, max_voters)
-    try:
+    with closing(Simulation(1, max_voters)) as sim:
         create(sim, size)
         yield sim
-    finally:
-        sim.close()
 
 
 def generation(sim: Simulation) -> int:
@@ -58,6 +56,20 @@ def test_one_is_replaced_while_the_size_changes(start: int) -> None:
                 sim.fleet.terminate(struck.machine)
                 sim.settle()
                 assert generation(sim) == 1 or target(start, 5) < 3, "\n".join(sim.story)
+
+
+@pytest.mark.parametrize("other", range(4))
+def test_a_scale_in_changes_the_leader_once(directed: Director, other: int) -> None:
+    """The other terminating voter learns of its termination only after the leader has left."""
+    sim, nodes = directed.sim, directed.grow(5)
+    leader = next(filter(directed.leads, nodes))
+    late = [node for node in nodes if node is not leader][other]
+    directed.reach(late, "")
+    sim.fleet.desired = 3
+    leader.machine.lifecycle = late.machine.lifecycle = "Terminating:Wait"
+    directed.wait(lambda: any(directed.leads(node) for node in nodes if node is not leader), "the next leader")
+    assert not directed.leads(late)
+    directed.ends_well()
 
 
 @pytest.mark.parametrize("size", [4, 5, 6, 7])
@@ -152,9 +164,8 @@ def test_a_restore_of_newer_data_waits_for_its_backup(monkeypatch: pytest.Monkey
 
 
 @pytest.mark.parametrize("last", range(3))
-def test_what_others_built_waits_for_a_person(last: int) -> None:
+def test_what_others_built_waits_for_a_person(sim: Simulation, last: int) -> None:
     """Two of three members are adopted. The third member's data stays unchanged until an operator adopts it."""
-    sim = Simulation(1)
     nodes = adopting.built_by_others(sim)
     left = nodes[last]
     for node in nodes:
@@ -163,7 +174,6 @@ def test_what_others_built_waits_for_a_person(last: int) -> None:
     sim.run(120.0)
     assert left.files.generation is None and left.files.loadable and "`zkboot adopt --through " in left.said, "\n".join(sim.story)
     adopting.all_taken_in(sim, nodes)
-    sim.close()
 
 
 @pytest.mark.parametrize("fault", FAULTS)

@@ -49,8 +49,10 @@ def grace(w: ClusterView) -> float:
     """Seconds for which this node must still find that too few voters remain.
 
     Meanwhile a lost disk may come back, and another member's server may still write the last transactions of its former role.
+    Neither can happen if all other members are terminated: EC2 says so only after an instance has shut down. But until a
+    generation is created, a former seed may get its disk back, although it is no member any more.
     """
-    if w.sole_survivor:
+    if w.sole_survivor or (not w.living and w.record is not None and w.record.state is State.CREATED):
         return 0.0
     return max(w.seen.limits.staleness - (w.found_too_few.seconds if w.found_too_few else 0.0), 0.0)
 

@@ -161,7 +161,8 @@ ROWS = named(
             ),
         ),
         "Once no DNS record leads here: leave the configuration, stop the server, and let the termination continue.",
-        "The ensemble must keep its quorum while instances go. The last ones make a backup first.",
+        "The ensemble must keep its quorum while instances go. A leader first takes the votes of other terminating voters. "
+        "The last ones make a backup first.",
         terminating.go,
     ),
     wrong_tree=Row(

@@ -71,7 +71,22 @@ def go(w: ClusterView) -> Decision:
     change = way_out(w, own)
     if change is None:
         return to_zero(w, "no other voter is left")
-    return leave(w, why_it_goes(w), own, change)
+    return before_leaving(w) or leave(w, why_it_goes(w), own, change)
+
+
+def before_leaving(w: ClusterView) -> Decision | None:
+    """The change that a leader makes first, if another voter is terminating too. That one might lead next, and leave again."""
+    assert w.quorum is not None
+    configuration = w.quorum.configuration
+    if not (w.leads and w.own_server and w.group and w.group.desired) or w.voters_serving != configuration.voters:
+        return None
+    other = next((v for v in configuration.voters if v != w.own_server and w.leaving(v)), None)
+    if other is None:
+        return None
+    if len(configuration.voters) <= w.target:
+        return next_change(w) if w.spares else None  # a spare becomes a voter
+    text = f"{why_it_goes(w)}. First {w.name(other)} loses its vote: it is terminating too, and must not lead next"
+    return say(Action.RECONFIGURE, text, Change((other._replace(role=Role.OBSERVER),), (), configuration.version))
 
 
 def stay_for_clients(w: ClusterView) -> Decision:
