@@ -17,34 +17,25 @@ from tests.tools import soak
 from zkboot.errors import UnknownFact
 
 
-def told(name: str, seed: int = 1) -> Simulation:
-    """Play this story to its end."""
-    sim = Simulation(seed)
-    try:
-        STORIES[name](sim)
-    finally:
-        sim.close()
-    return sim
-
-
 @pytest.mark.parametrize("name", STORIES)
-def test_a_plain_story_ends_well(name: str) -> None:
-    told(name)
+def test_a_plain_story_ends_well(sim: Simulation, name: str) -> None:
+    STORIES[name](sim)
 
 
-def test_nothing_is_lost_when_every_machine_loses_its_power() -> None:
-    sim = told("all power cut")
+def test_nothing_is_lost_when_every_machine_loses_its_power(sim: Simulation) -> None:
+    STORIES["all power cut"](sim)
     assert not sim.ledger.excused
     assert sim.ledger.record is not None and sim.ledger.record.generation == 1
 
 
-def test_a_persons_reseed_of_what_serves_gives_nothing_up_because_the_chosen_node_stops_last() -> None:
-    assert not told("an operator reseeds while the ensemble serves").ledger.excused
+def test_a_persons_reseed_of_what_serves_gives_nothing_up_because_the_chosen_node_stops_last(sim: Simulation) -> None:
+    STORIES["an operator reseeds while the ensemble serves"](sim)
+    assert not sim.ledger.excused
 
 
-def test_a_persons_reseed_goes_on_where_nobody_serves_any_more_who_could_be_woken() -> None:
+def test_a_persons_reseed_goes_on_where_nobody_serves_any_more_who_could_be_woken(sim: Simulation) -> None:
     """The others saw the command by themselves, while the operator's node was slow."""
-    sim, held = Simulation(1), list[Node]()
+    held = list[Node]()
 
     def script(node: Node, point: str) -> None:
         if point == "before wake" and not held:
@@ -52,20 +43,17 @@ def test_a_persons_reseed_goes_on_where_nobody_serves_any_more_who_could_be_woke
             sim.hold(node, 30.0)
 
     sim.script = script
-    try:
-        STORIES["an operator reseeds while the ensemble serves"](sim)
-    finally:
-        sim.close()
+    STORIES["an operator reseeds while the ensemble serves"](sim)
     assert held
 
 
 @pytest.mark.parametrize("point", ["before name seed", "after name seed"])
-def test_a_persons_reseed_goes_on_when_aws_is_away_at_the_end_of_it(point: str) -> None:
+def test_a_persons_reseed_goes_on_when_aws_is_away_at_the_end_of_it(sim: Simulation, point: str) -> None:
     """All nodes have stopped for the command when AWS goes away.
 
     If only the answer was lost, the operator's node finds itself named as the seed.
     """
-    sim, held = Simulation(1), list[Node]()
+    held = list[Node]()
 
     def script(node: Node, at: str) -> None:
         if at == point and not held:
@@ -75,15 +63,12 @@ def test_a_persons_reseed_goes_on_when_aws_is_away_at_the_end_of_it(point: str) 
             raise UnknownFact("the answer was lost")
 
     sim.script = script
-    try:
-        STORIES["an operator reseeds while the ensemble serves"](sim)
-    finally:
-        sim.close()
+    STORIES["an operator reseeds while the ensemble serves"](sim)
     assert held
 
 
-def test_the_best_survivor_reseeds_after_a_majority_was_terminated() -> None:
-    sim = told("a majority terminated")
+def test_the_best_survivor_reseeds_after_a_majority_was_terminated(sim: Simulation) -> None:
+    STORIES["a majority terminated"](sim)
     assert sim.ledger.record is not None and sim.ledger.record.generation == 2
     assert any("[reseed]" in line and "it starts the next generation" in line for line in sim.story)
 
@@ -101,34 +86,26 @@ def test_a_beginning_cut_short_anywhere_is_finished_by_typing_it_again(fault: st
     ends_well("an operator creates the cluster from a backup", fault)
 
 
-def test_an_older_zkboot_beside_a_newer_one_serves_on_and_waits_for_its_upgrade() -> None:
-    sim = Simulation(1)
-    try:
-        create(sim, 3)
-        old, newer = sim.living(), faults_of(sim).newer
-        sim.arrived = newer
-        sim.fleet.terminate(next(n for n in old if sim.leader() is not None and n.id != sim.leader().name).machine)  # type: ignore[union-attr]
-        sim.run(20.0, lambda: sim.ledger.record is not None and len(sim.ledger.record.members) > 3)
-        sim.run(20.0)
-        left = [n for n in old if not n.gone]
-        for node in left:
-            sim.power_off(node)
-            sim.boot(node)
-        sim.run(30.0, lambda: sim.leader() is not None)
-        assert sim.leader() is not None, "they start again with their data, whatever they cannot read"
-        sim.run(20.0)
-        assert any("upgrade zkboot on this node" in line for line in sim.story)
-        for node in left:
-            newer(node)
-        sim.settle()
-    finally:
-        sim.close()
-
-
-def faults_of(sim: Simulation) -> Faults:
-    made = Faults(sim, 1)
-    made.two_versions = True
-    return made
+def test_an_older_zkboot_beside_a_newer_one_serves_on_and_waits_for_its_upgrade(sim: Simulation) -> None:
+    create(sim, 3)
+    faults = Faults(sim, 1)
+    faults.two_versions = True
+    old, newer = sim.living(), faults.newer
+    sim.arrived = newer
+    sim.fleet.terminate(next(n for n in old if sim.leader() is not None and n.id != sim.leader().name).machine)  # type: ignore[union-attr]
+    sim.run(20.0, lambda: sim.ledger.record is not None and len(sim.ledger.record.members) > 3)
+    sim.run(20.0)
+    left = [n for n in old if not n.gone]
+    for node in left:
+        sim.power_off(node)
+        sim.boot(node)
+    sim.run(30.0, lambda: sim.leader() is not None)
+    assert sim.leader() is not None, "they start again with their data, whatever they cannot read"
+    sim.run(20.0)
+    assert any("upgrade zkboot on this node" in line for line in sim.story)
+    for node in left:
+        newer(node)
+    sim.settle()
 
 
 def test_a_seed_tells_the_same_story_in_any_process() -> None:

@@ -7,25 +7,21 @@ from tests.sim.shared import levels, replace_oldest
 from zkboot.record import store as records
 
 
-def test_a_record_that_is_lost_during_the_change_is_written_again_with_each_members_level() -> None:
+def test_a_record_that_is_lost_during_the_change_is_written_again_with_each_members_level(sim: Simulation) -> None:
     """Otherwise the next new member could be two steps away from another, and would not get in."""
-    sim = Simulation(1)
     sim.arrived = lambda node: setattr(node, "wish", "on" if len(sim.nodes) > 3 else "off")
-    try:
-        create(sim, 3)
-        for _ in range(2):
-            replace_oldest(sim)
-        before = levels(sim)
-        assert sorted(before.values()) == [0, 1, 1]
-        sim.bucket.delete(records.record_key(sim.settings.cluster))
-        sim.ledger.records.clear()
-        sim.run(600.0, lambda: sim.ledger.record is not None)
-        assert levels(sim) == before
+    create(sim, 3)
+    for _ in range(2):
         replace_oldest(sim)
-        sim.run(600.0, lambda: set(levels(sim).values()) == {3})
-        assert set(levels(sim).values()) == {3}
-    finally:
-        sim.close()
+    before = levels(sim)
+    assert sorted(before.values()) == [0, 1, 1]
+    sim.bucket.delete(records.record_key(sim.settings.cluster))
+    sim.ledger.records.clear()
+    sim.run(600.0, lambda: sim.ledger.record is not None)
+    assert levels(sim) == before
+    replace_oldest(sim)
+    sim.run(600.0, lambda: set(levels(sim).values()) == {3})
+    assert set(levels(sim).values()) == {3}
 
 
 def test_a_new_seed_that_stopped_before_its_first_start_waits_for_aws(directed: Director) -> None:
