@@ -21,7 +21,8 @@ from zkboot.model import State
 from zkboot.policy.terms import target
 
 SIZES = range(1, 8)
-MORE_WAYS = ("create and scale 1-3", "create and scale 3-5-3", "create and scale 3-1", "all wiped, with a backup")
+SLOW_WAYS = ("create and scale 1-3", "create and scale 3-5-3", "create and scale 3-1", "all wiped, with a backup")
+MORE_WAYS = [pytest.param(way, marks=pytest.mark.slow) for way in SLOW_WAYS]
 
 
 @contextmanager
@@ -177,6 +178,6 @@ def test_what_others_built_waits_for_a_person(sim: Simulation, last: int) -> Non
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-@pytest.mark.parametrize("way", ["create and scale 3", *(pytest.param(way, marks=pytest.mark.slow) for way in MORE_WAYS)])
+@pytest.mark.parametrize("way", ["create and scale 3", *MORE_WAYS, pytest.param("a majority terminated", marks=pytest.mark.long)])
 def test_a_fault_at_every_step(way: str, fault: str) -> None:
     ends_well(way, fault)
