@@ -117,8 +117,8 @@ apps: venv zookeeper ## Run Kafka, Solr, HBase, ClickHouse and the client librar
 	@$(RUN) tests.tools.apps $(call option,--only,ONLY)
 
 .PHONY: scale
-scale: venv ## Measure zkboot with 3 to 255 members, and a bucket with up to 1,000 clusters
-	@$(RUN) tests.tools.scale
+scale: venv zookeeper ## Measure zkboot with 3 to 255 members, and a bucket with up to 1,000 clusters
+	@$(RUN) tests.tools.bench scale
 
 .PHONY: soak
 soak: venv ## Simulate a million random schedules on all cores (continues after a stop); ARGS="--count 50000"

@@ -3,12 +3,11 @@
 The tests check counts and never times.
 """
 
-from collections import Counter
 from collections.abc import Iterator
 
 import pytest
 
-from tests.tools.scale.measure import Cost, Row, cost, measure
+from tests.tools.scale.measure import Row, cost, measure
 from tests.tools.scale.world import VOTERS, ensemble, other_clusters
 
 SMALL, LARGE = 2 * VOTERS, 210  # one request asks EC2 for at most 200 instances
@@ -18,26 +17,21 @@ PAGE = 100  # instances in an answer of the lab's EC2
 @pytest.fixture(scope="module")
 def rows() -> Iterator[tuple[Row, Row]]:
     with ensemble(SMALL) as of:
-        small = measure(of, samples=0)
+        small = measure(of)
     with ensemble(LARGE) as of:
-        large = measure(of, samples=0)
+        large = measure(of)
     yield small, large
-
-
-def more(small: Cost, large: Cost) -> Counter[str]:
-    """Return the calls that the large ensemble makes in addition to those of the small one."""
-    return Counter(large.calls) - Counter(small.calls)
 
 
 @pytest.mark.slow
 def test_a_healthy_turn_makes_more_calls_only_for_more_pages_of_instances(rows: tuple[Row, Row]) -> None:
     small, large = rows
-    assert small.healthy.called <= 5 and more(small.healthy, large.healthy) == {"ec2:DescribeInstances": LARGE // PAGE}
+    assert small.healthy.called <= 5 and large.healthy.calls - small.healthy.calls == {"ec2:DescribeInstances": LARGE // PAGE}
 
 
 def test_without_a_quorum_reports_that_have_not_changed_are_not_read_again(rows: tuple[Row, Row]) -> None:
     small, large = rows
-    assert more(small.alone, large.alone) == {"ec2:DescribeInstances": LARGE // PAGE}
+    assert large.alone.calls - small.alone.calls == {"ec2:DescribeInstances": LARGE // PAGE}
 
 
 def test_what_is_read_grows_no_faster_than_the_ensemble(rows: tuple[Row, Row]) -> None:
@@ -49,7 +43,7 @@ def test_what_is_read_grows_no_faster_than_the_ensemble(rows: tuple[Row, Row]) -
 
 def test_other_clusters_in_the_bucket_cost_nothing() -> None:
     with ensemble(3) as of:
-        before = cost(of, True, samples=0), cost(of, False, samples=0)
+        before = cost(of, True), cost(of, False)
         other_clusters(1000)
-        after = cost(of, True, samples=0), cost(of, False, samples=0)
+        after = cost(of, True), cost(of, False)
     assert [c.calls for c in before] == [c.calls for c in after]

@@ -16,10 +16,11 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
 from tests.lab import interrupts
-from tests.lab.isolation import isolate
-from tests.tools.bench import backups, busy, ensembles, large, machine, month, stream, tls, tuned, turns
+from tests.lab.isolation import forget_aws_settings, isolate
+from tests.tools.bench import backups, busy, ensembles, felt, large, machine, month, tls, tuned
 from tests.tools.bench.figures import Figure, Figures, as_json, heading, row
 from tests.tools.bench.silent import silent
+from tests.tools.scale.measure import scale
 
 
 class Measurement(NamedTuple):
@@ -33,10 +34,9 @@ class Measurement(NamedTuple):
 
 
 MEASUREMENTS = {
-    "start": Measurement("three machines to an ensemble", ensembles.start, 3),
+    "start": Measurement("three machines to an ensemble", ensembles.start, 2),
     "join": Measurement("one joins two", ensembles.join, 2),
     "replace": Measurement("a terminated instance is replaced", ensembles.replace, 2),
-    "leader": Measurement("leader killed to the next acknowledged write", ensembles.leader, 2),
     "silent": Measurement("the leader's host dies silently, at production's settings, against etcd (root)", silent, 2),
     "large": Measurement(
         "what each event costs with a large tree, at production's settings (root; 12 GB of memory)",
@@ -46,20 +46,20 @@ MEASUREMENTS = {
         samples=1,
     ),
     "shutdown": Measurement("the time to the last report of one member (root)", large.shutdown, 1, ("znodes", "logs"), samples=1),
-    "stream": Measurement("the stream: what is lost with all disks, and what it costs", stream.stream, 5),
-    "busy": Measurement("a million znodes at 5,000 transactions a second: restore, show, history, top", busy.busy, 5),
-    "huge": Measurement("the same with ten million znodes, without a server (8 GB of disk)", busy.huge, 5),
+    "stream": Measurement("what writers feel of the stream", felt.stream, 1),
+    "busy": Measurement("a million znodes at 5,000 transactions a second: restore, show, history", busy.busy, 4),
     "tls": Measurement("what TLS costs: starts, writes, reads, connections, memory", tls.tls, 2),
     "tuned": Measurement("zkboot's defaults and ZooKeeper's own, under load (9 GB of memory)", tuned.tuned, 4, ("znodes",)),
-    "turn": Measurement("what a light and a whole turn cost", turns.turn, 5),
     "month": Measurement("the calls to AWS of an idle ensemble in a month", month.month, 5),
-    "backup": Measurement("a backup, its reading back, what writers feel of it, and a restore", backups.backup, 20),
+    "backup": Measurement("a backup, what writers feel of it, and a restore", backups.backup, 16),
+    "scale": Measurement("the calls to AWS of a turn, with up to 255 members and 1,000 clusters", scale, 11, samples=1),
 }
 
 
 def main() -> int:
     options = parse()
     isolate()
+    forget_aws_settings()
     # kazoo warns of every lost connection, and these measurements lose connections on purpose.
     logging.getLogger("kazoo").setLevel(logging.CRITICAL)
     interrupts.catch()

@@ -1,11 +1,11 @@
 """The figures of backups.
 
-A backup to the emulated S3 is compared with `tar czf` to the local disk, the verification with `sha256sum`, and a restore to a
-serving ensemble with `tar xzf` and the start of a plain server. `felt` measures how a backup slows down writers.
-A backup's time is the time of the whole command without the verification, which has its own figure. On both sides, the files are
-in the page cache.
+A backup to the emulated S3 is compared with `tar czf` to the local disk, and a restore to a serving ensemble with `tar xzf` and
+the start of plain servers. `felt` measures how a backup slows down writers.
+A backup's time is the time of the whole command without the verification. On both sides, the files are in the page cache.
 """
 
+import json
 import subprocess
 import tempfile
 import time
@@ -14,18 +14,17 @@ from functools import partial
 from pathlib import Path
 
 from tests.lab import ensemble
-from tests.lab.backups import ARCHIVE, newest, prefix
+from tests.lab.backups import ARCHIVE, VERIFIED, newest, prefix
 from tests.lab.errors import LabError
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
 from tests.lab.story import record
 from tests.tools.bench import hand
-from tests.tools.bench.ensembles import USUAL, wait_voting
+from tests.tools.bench.ensembles import USUAL, typed, wait_voting
 from tests.tools.bench.felt import felt
 from tests.tools.bench.figures import Figure, Figures, Step
-from tests.tools.bench.filled import MIB, SETTINGS, SIZES, ZNODES, data_of, files_of, fill, forget, marks, timed
-from tests.tools.bench.turns import use
+from tests.tools.bench.filled import MIB, SETTINGS, SIZES, ZNODES, data_of, files_of, fill, forget, timed
 
 
 def backup(samples: int, step: Step) -> Figures:
@@ -35,33 +34,25 @@ def backup(samples: int, step: Step) -> Figures:
         for name, mib in SIZES:
             follower = zk.followers()[0]
             step(f"writing {name}")
-            fill(zk, follower, mib * MIB)
+            fill(follower, mib * MIB)
             yield from copies(zk, follower, name, samples, step)
             yield from felt(zk, follower, name, samples, step)
             yield from restores(zk, name, samples, step)
 
 
 def copies(zk: Group, machine: Machine, name: str, samples: int, step: Step) -> Iterator[Figure]:
-    ours, memory, tar, read, sums = [], [], [], [], []
+    ours, tar = [], []
     for _ in range(samples):
         step(f"{name}: tar czf")
         tar.append(timed("tar", "czf", "{target}/x.tar.gz", "-C", str(data_of(machine).parent), *files_of(machine)))
         step(f"{name}: zkboot backup")
         forget(zk)
-        used = use(machine, "-m", "zkboot", "backup")
-        (verified,) = marks(zk, ".verified.json")
-        ours.append(used.wall / 1000 - float(verified["seconds"]))
-        memory.append(used.memory)
-        step(f"{name}: sha256sum")
-        size = sum((data_of(machine).parent / file).stat().st_size for file in files_of(machine))
-        sums.append(size / MIB / timed("sha256sum", *(str(data_of(machine).parent / file) for file in files_of(machine))))
-        (manifest,) = marks(zk, ".manifest.json")
-        read.append(sum(file["size"] for file in manifest["files"]) / MIB / float(verified["seconds"]))
+        began = time.monotonic()
+        typed(machine, "backup")
+        took = time.monotonic() - began
+        (verified,) = zk.region.objects(f"{prefix(zk)}{newest(zk)}{VERIFIED}").values()
+        ours.append(took - json.loads(verified)["seconds"])
     yield Figure(f"backup of {name} to S3", "s", tuple(ours), tuple(tar), "tar czf to the local disk")
-    yield Figure(f"peak memory of a backup of {name}", "MiB", tuple(memory))
-    yield Figure(
-        f"verify {name} from S3, files' bytes", "MiB/s", tuple(read), tuple(sums), "sha256sum of the files (higher is better)"
-    )
 
 
 def restores(zk: Group, name: str, samples: int, step: Step) -> Iterator[Figure]:
@@ -69,45 +60,33 @@ def restores(zk: Group, name: str, samples: int, step: Step) -> Iterator[Figure]
 
     By hand, the archive is already on the disk, and no server must be stopped first.
     """
-    leads, serves, alone, together = [], [], [], []
+    ours, by_hand = [], []
     key = f"{prefix(zk)}{newest(zk)}{ARCHIVE}"
-    with (
-        hand.servers(1, changes=SETTINGS) as [one],
-        hand.servers(1, 2, 3, changes=SETTINGS) as three,
-        tempfile.TemporaryDirectory() as folder,
-    ):
+    with hand.servers(1, 2, 3, changes=SETTINGS) as three, tempfile.TemporaryDirectory() as folder:
         archive = Path(folder) / "x.tar.gz"
         archive.write_bytes(zk.region.objects(key)[key])
         for _ in range(samples):
-            step(f"{name}: tar xzf and one raw server")
-            alone.append(restore_by_hand([one], archive))
             step(f"{name}: tar xzf and three raw servers")
-            together.append(restore_by_hand(three, archive))
+            by_hand.append(restore_by_hand(three, archive))
             step(f"{name}: zkboot restore")
-            first, all_of_them = restore(zk)
-            leads.append(first)
-            serves.append(all_of_them)
-    yield Figure(
-        f"restore of {name} until its server leads", "s", tuple(leads), tuple(alone), "tar xzf of a local copy, a raw start"
-    )
+            ours.append(restore(zk))
     what = f"restore of {name} until all three serve"
-    yield Figure(what, "s", tuple(serves), tuple(together), "tar xzf of a local copy, three raw starts")
+    yield Figure(what, "s", tuple(ours), tuple(by_hand), "tar xzf of a local copy, three raw starts")
 
 
-def restore(zk: Group) -> tuple[float, float]:
-    """Return the seconds until the seed leads, and until all members serve as voters."""
+def restore(zk: Group) -> float:
+    """Return the seconds until all members serve as voters."""
     machine, generation = zk.followers()[0], record(zk)["generation"]
     began = time.monotonic()
-    typed = machine.start_zkboot("restore", "--replace-live", "--confirm", zk.plan.cluster)
+    command = machine.start_zkboot("restore", "--replace-live", "--confirm", zk.plan.cluster)
     hand.wait_for(lambda: record(zk)["generation"] > generation and (answer := machine.answer()) and answer.mode == "leader")
-    leads = time.monotonic() - began
     wait_voting(zk, 3)
     serves = time.monotonic() - began
-    said, _ = typed.communicate(timeout=hand.DEADLINE)
-    if typed.returncode:
-        raise LabError(f"zkboot restore ended with {typed.returncode}: {said}")
+    said, _ = command.communicate(timeout=hand.DEADLINE)
+    if command.returncode:
+        raise LabError(f"zkboot restore ended with {command.returncode}: {said}")
     zk.wait_serving(3)
-    return leads, serves
+    return serves
 
 
 def restore_by_hand(servers: list[hand.Server], archive: Path) -> float:

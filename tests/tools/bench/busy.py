@@ -1,4 +1,4 @@
-"""A big, busy ensemble, from generated files: a restore, `show`, `history`, `top` and a backup, each in a process of its own.
+"""A big, busy ensemble, from generated files: a restore, `show`, `history` and a backup, each in a process of its own.
 
 A folder is the bucket, so no figure has the network in it. Times are CPU seconds, unless they say otherwise.
 """
@@ -25,17 +25,18 @@ from zkboot.backup import archive, survey, verify
 from zkboot.backup.repository import Repository
 from zkboot.backup.store import Listing
 from zkboot.model import Configuration, Mode
-from zkboot.restore import history, moment, top
+from zkboot.restore import history, moment
 from zkboot.settings.keys import Backup
 from zkboot.stream import purge, segments, sent
 from zkboot.upkeep.schedule import TIMER_PERIOD
 from zkboot.zookeeper import formats, rewind
 from zkboot.zookeeper.znodes import Depth
 
+ZNODES = 1_000_000
 FIRST = (1 << 32) + 1_000_000
 EPOCH = rewind.EPOCH_MARGIN + 1
 LEAF = f"{tables.TABLES[7]}/pointer"
-JOBS = ("backup", "show", "history", "top", "restore")
+JOBS = ("backup", "show", "history", "restore")
 DISK, SYSTEM = 20 << 30, 3 << 30  # bytes of the default volume, and of the system on it
 WORST = int(TIMER_PERIOD) * tables.RATE  # transactions since the last backup, just before the next one
 LOADING = 1800  # seconds
@@ -90,20 +91,15 @@ def seed(root: Path) -> Machine:
 def work(job: str, root: Path) -> None:
     machine, bucket, cluster = seed(root), Folder(root / "bucket"), IDENTITY.cluster_id
     settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
+    repository = Repository.of(bucket, settings)
     if job == "backup":
         with survey.survey(survey.DataFolders(*[f"{root}/data/version-2"] * 2, LARGEST), 0) as found:
             archive.write(found, time.time(), LARGEST, lambda piece: None)
-        verify.read_back(
-            Repository.of(bucket, settings), Repository.of(bucket, settings).named_or_latest(None, ""), "", print, known=True
-        )
+        verify.read_back(repository, repository.named_or_latest(None, ""), "", print, known=True)
     elif job == "show":
-        assert moment.znodes_at(
-            Repository.of(bucket, settings), moment.find(Repository.of(bucket, settings), moment.END, cluster), LEAF, Depth.NAMES
-        )
+        assert moment.znodes_at(repository, moment.find(repository, moment.END, cluster), LEAF, Depth.NAMES)
     elif job == "history":
-        assert history.read(Repository.of(bucket, settings), cluster, LEAF, below=False).events
-    elif job == "top":
-        assert top.read(Repository.of(bucket, settings), settings, cluster).sessions
+        assert history.read(repository, cluster, LEAF, below=False).events
     else:
         backups, identity, disk = node_backups(bucket, settings), IDENTITY._replace(generation=2), machine.disk
         newest = backups.newest(cluster)
@@ -138,15 +134,14 @@ def loading(root: Path) -> Used:
         machine.server.stop()
 
 
-def measured(root: Path, samples: int, step: Step, server: bool) -> dict[str, list[Used]]:
+def measured(root: Path, samples: int, step: Step) -> dict[str, list[Used]]:
     found = defaultdict[str, list[Used]](list)
     for _ in range(samples):
         for job in JOBS:
             step(job)
             found[job].append(used(sys.executable, "-m", "tests.tools.bench.busy", job, root))
-        if server:
-            found["gunzip"].append(used(shutil.which("gzip"), "-dc", *root.glob("bucket/**/*.gz")))
-            found["load"].append(loading(root))
+        found["gunzip"].append(used(shutil.which("gzip"), "-dc", *root.glob("bucket/**/*.gz")))
+        found["load"].append(loading(root))
         shutil.rmtree(root / "1")
     return found
 
@@ -172,30 +167,20 @@ def fullest(root: Path, streaming: bool) -> float:
     return 100 * max(levels)
 
 
-def of_size(znodes: int, transactions: int, samples: int, step: Step, server: bool) -> Figures:
+def busy(samples: int, step: Step) -> Figures:
     with tempfile.TemporaryDirectory() as folder:
-        generate(Path(folder), znodes, transactions)
-        found = measured(Path(folder), samples, step, server)
-        if server:
-            yield Figure("fullest disk under steady writes (modelled)", "%", (fullest(Path(folder), streaming=True),))
-            yield Figure("  while the bucket is away", "%", (fullest(Path(folder), streaming=False),))
-    size, alone = f"{znodes:,} znodes, {transactions:,} transactions", "ZooKeeper loads the same files"
-    others = {"show": ("gunzip", "gunzip"), "history": ("gunzip", "gunzip"), "top": ("load", alone)} if server else {}
+        generate(Path(folder), ZNODES, WORST)
+        found = measured(Path(folder), samples, step)
+        yield Figure("fullest disk under steady writes (modelled)", "%", (fullest(Path(folder), streaming=True),))
+        yield Figure("  while the bucket is away", "%", (fullest(Path(folder), streaming=False),))
+    size, alone = f"{ZNODES:,} znodes, {WORST:,} transactions", "ZooKeeper loads the same files"
     for job in JOBS:
-        other, against = others.get(job, ("", ""))
-        yield Figure(f"{job}, {size}", "s", *(tuple(one.cpu for one in found[name]) for name in (job, other)), against)
+        other = "gunzip" if job in ("show", "history") else ""
+        yield Figure(f"{job}, {size}", "s", *(tuple(one.cpu for one in found[name]) for name in (job, other)), other)
         yield Figure("  its memory", "MiB", tuple(one.mib for one in found[job]))
-    for clock in ("cpu", "wall") if server else ():
+    for clock in ("cpu", "wall"):
         ours, theirs = ([getattr(one, clock) for one in found[name]] for name in ("restore", "load"))
         yield Figure(f"restore to serving, {clock}", "s", tuple(map(sum, zip(ours, theirs, strict=True))), tuple(theirs), alone)
-
-
-def busy(samples: int, step: Step) -> Figures:
-    return of_size(1_000_000, WORST, samples, step, server=True)
-
-
-def huge(samples: int, step: Step) -> Figures:
-    return of_size(10_000_000, 2_000_000, samples, step, server=False)
 
 
 if __name__ == "__main__":

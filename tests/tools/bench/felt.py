@@ -1,4 +1,4 @@
-"""How a backup slows down writers: their rate and their slowest writes.
+"""How the stream and a backup slow down writers: their rate and their slowest writes.
 
 Writing during a backup is compared with writing alone, and with writing during `nice -n 19 tar czf` of the same files, which an
 operator would do by hand.
@@ -7,6 +7,7 @@ The emulated S3 is on this machine, and the real S3 is not. So the emulated S3 g
 
 import json
 import os
+import signal
 import subprocess
 import sys
 import tempfile
@@ -18,11 +19,13 @@ from typing import NamedTuple
 
 from tests.lab.group import Group
 from tests.lab.machines import CHECKOUT, Machine
-from tests.tools.bench.figures import Figure, Step
-from tests.tools.bench.filled import data_of, files_of, forget, hosts_of
+from tests.lab.region import Region
+from tests.tools.bench.figures import Figure, Figures, Step
+from tests.tools.bench.filled import data_of, files_of, forget
 
 WRITERS = 8
 SETTLED = 5.0  # seconds of writing at least, with or without other work
+STREAMING = 10.0  # seconds: more than one turn of each member
 LOWEST = 19  # nice
 
 
@@ -40,6 +43,32 @@ class Writes(NamedTuple):
     def p99(self) -> float:
         """The 99th percentile in milliseconds."""
         return quantiles(self.latencies, n=100)[98] * 1000
+
+
+def stream(samples: int, step: Step) -> Figures:
+    with_it, without = [], []
+    with Region() as region:
+        zk = region.group(3)
+        zk.wait_serving(3)
+        for _ in range(samples):
+            step("writing with the stream, then without")
+            with_it.append(writing(zk, ["sleep", str(STREAMING)], zk.leader()).rate)
+            with paused(zk):
+                without.append(writing(zk, ["sleep", str(STREAMING)], zk.leader()).rate)
+    what = f"writes of {WRITERS} clients with the stream"
+    yield Figure(what, "1/s", tuple(with_it), tuple(without), "without it (higher is better)")
+
+
+@contextmanager
+def paused(zk: Group) -> Iterator[None]:
+    """Let no member send its transactions."""
+    senders = [pid for machine in zk.living for pid in machine.zkboot_pids() if "stream.log" in os.readlink(f"/proc/{pid}/fd/1")]
+    assert len(senders) == len(zk.living)
+    for pid in senders:
+        os.kill(pid, signal.SIGSTOP)
+    yield
+    for pid in senders:
+        os.kill(pid, signal.SIGCONT)
 
 
 def felt(zk: Group, machine: Machine, name: str, samples: int, step: Step) -> Iterator[Figure]:
@@ -68,7 +97,8 @@ def writing(zk: Group, command: list[str], machine: Machine) -> Writes:
 
     A short command is repeated. The writers always end with this process.
     """
-    writers = ["setpriv", "--pdeathsig", "KILL", sys.executable, "-m", "tests.tools.bench.writers", hosts_of(zk), str(WRITERS)]
+    hosts = ",".join(zk.hosts)
+    writers = ["setpriv", "--pdeathsig", "KILL", sys.executable, "-m", "tests.tools.bench.writers", hosts, str(WRITERS)]
     with subprocess.Popen(writers, cwd=CHECKOUT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         try:
             assert process.stdout is not None

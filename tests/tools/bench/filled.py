@@ -4,7 +4,6 @@ The data directory has one snapshot and the logs after it. The data is text with
 third.
 """
 
-import json
 import random
 import subprocess
 import tempfile
@@ -12,9 +11,9 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from kazoo.client import KazooClient
 from kazoo.exceptions import KazooException
 
+from tests.lab import ensemble
 from tests.lab.backups import prefix
 from tests.lab.errors import LabError
 from tests.lab.group import Group
@@ -28,11 +27,10 @@ ZNODE = 64 << 10
 SETTINGS = {"zookeeper": {"heap": "512m", "snap_count": 1_000_000, "sync_limit": 20}, "backup": {"interval": 0}}
 
 
-def fill(zk: Group, machine: Machine, size: int) -> None:
+def fill(machine: Machine, size: int) -> None:
     """Write until the logs of this node hold so many bytes."""
     words = [f"{number:08x}" for number in random.Random(7).sample(range(1 << 32), 3000)]
-    client = connected(zk)
-    try:
+    with ensemble.client(machine.address, 30) as client:
         client.ensure_path("/fill")
         for number in range(ZNODES):
             with suppress(KazooException):
@@ -43,11 +41,7 @@ def fill(zk: Group, machine: Machine, size: int) -> None:
             for answer in batch:
                 with suppress(KazooException):  # the servers of a busy machine may have an election
                     answer.get(60)
-            number, written = number + 16, sum((data_of(machine).parent / file).stat().st_size for file in files_of(machine))
-            written = min(written, held_by(machine))
-    finally:
-        client.stop()
-        client.close()
+            number, written = number + 16, held_by(machine)
 
 
 def held_by(machine: Machine) -> int:
@@ -58,16 +52,6 @@ def held_by(machine: Machine) -> int:
 def text(words: list[str], seed: int) -> bytes:
     chosen = random.Random(seed).choices(words, k=ZNODE // 9)
     return " ".join(chosen).encode()
-
-
-def connected(zk: Group) -> KazooClient:
-    client = KazooClient(hosts_of(zk), timeout=30)
-    client.start(30)
-    return client
-
-
-def hosts_of(zk: Group) -> str:
-    return ",".join(f"{machine.address}:2181" for machine in zk.living)
 
 
 def data_of(machine: Machine) -> Path:
@@ -87,15 +71,6 @@ def timed(*command: str) -> float:
         if done.returncode not in (0, 1):  # 1 is tar's "file changed as we read it"
             raise LabError(f"{' '.join(command)} ended with {done.returncode}: {done.stderr.decode()}")
         return time.monotonic() - began
-
-
-def keys(zk: Group) -> list[str]:
-    return list(zk.region.objects(prefix(zk)))
-
-
-def marks(zk: Group, ending: str) -> list[dict[str, object]]:
-    s3 = zk.region.client("s3")
-    return [json.loads(s3.get_object(Bucket=BUCKET, Key=key)["Body"].read()) for key in keys(zk) if key.endswith(ending)]
 
 
 def forget(zk: Group) -> None:

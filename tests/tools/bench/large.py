@@ -30,11 +30,11 @@ from tests.lab.settings import merged
 from tests.lab.story import record
 from tests.lab.survivors import all_reported
 from tests.tools.bench import hand, tables
+from tests.tools.bench.ensembles import DEADLINE, typed
 from tests.tools.bench.figures import Figure, Figures, Step
 from tests.tools.bench.silent import SHIPPED
 from zkboot.record.store import report_key
 
-DEADLINE = 1800.0  # seconds
 SHUTDOWN = 60  # seconds that zkboot-shutdown.service has
 LEADS = "LEADING - LEADER ELECTION TOOK"  # a server logs this before it writes the snapshot of a new leader
 AGAINST = "a raw server loads the tree and leads"
@@ -234,12 +234,3 @@ def wait_whole(zk: Group, size: int, generation: int) -> None:
 def wait(zk: Group, condition: Callable[[], object], what: str) -> None:
     """Look seldom, because a look takes CPU time from the servers."""
     zk.wait_until(lambda: condition() or time.sleep(1), what, DEADLINE)
-
-
-def typed(machine: Machine, *words: str) -> str:
-    done = machine.zkboot(*words, timeout=DEADLINE)
-    with (machine.root / "typed.log").open("a") as log:
-        log.write(f"$ zkboot {' '.join(words)}\n{done.stdout}")
-    if done.returncode:
-        raise LabError(f"zkboot {' '.join(words)} ended with {done.returncode}: {done.stdout}")
-    return done.stdout

@@ -2,12 +2,15 @@
 
 from collections import Counter
 
+from tests.lab.machines import Machine
 from tests.lab.region import Region
 from tests.lab.settings import NO_STREAM
+from tests.tools.bench.ensembles import typed
 from tests.tools.bench.figures import Figure, Figures, Step
-from tests.tools.bench.turns import NEVER, turns_light, use
+from zkboot.loop.quick_check import TIMER
 
 HOURS = 730
+NEVER = 3600  # seconds between two runs of recover, so that only the counted turns run
 # How often an hour each command runs on a healthy ensemble of three by default: see the timers and timing.audit_interval.
 AUDITS = 6 + 2 * 1  # the leader's, and the others'
 LOOKS_FOR_BACKUPS = 3 * 60 / 16.5
@@ -24,7 +27,7 @@ def month(samples: int, step: Step) -> Figures:
         zk.wait_serving(3)
         follower = zk.followers()[0]
         zk.wait_until(lambda: not any(machine.zkboot_pids() for machine in zk.living), "no zkboot runs")
-        zk.wait_until(lambda: turns_light(region, follower), "its turns are light")
+        zk.wait_until(lambda: not calls_of(region, follower, *TIMER), "a quick check makes no call")
         works = (
             (BACKUPS, ("backup",)),
             (DRILLS, ("verify", "--drill")),
@@ -34,10 +37,8 @@ def month(samples: int, step: Step) -> Figures:
         )
         for often, command in works:
             step(f"counting the calls of zkboot {' '.join(command)}")
-            before = region.calls(follower)
-            use(follower, "-m", "zkboot", *command)
-            for name, count in region.calls(follower).items():
-                calls[name] += round((count - before.get(name, 0)) * often * HOURS)
+            for name, count in calls_of(region, follower, *command).items():
+                calls[name] += round(count * often * HOURS)
     reads = sum(calls[name] for name in READS)
     for what, count in (
         ("reads of S3", reads),
@@ -45,3 +46,9 @@ def month(samples: int, step: Step) -> Figures:
         ("other calls", sum(n for name, n in calls.items() if not name.startswith("s3:"))),
     ):
         yield Figure(f"{what} of an idle ensemble of three", "a month", (float(count),))
+
+
+def calls_of(region: Region, machine: Machine, *command: str) -> Counter[str]:
+    before = Counter(region.calls(machine))
+    typed(machine, *command)
+    return Counter(region.calls(machine)) - before

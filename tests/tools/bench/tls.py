@@ -22,9 +22,7 @@ KILOBYTE = b"x" * 1024
 SERVES = " - broadcast\n"  # the end of a line that a server logs when it begins to serve
 WHAT = {
     "3 servers to a quorum": "s",
-    "their CPU time until then": "s",
     "a follower's restart": "s",
-    "its CPU time until then": "s",
     "a write of 1 kB": "ms",
     "a read of 1 kB": "ms",
     f"CPU time for each of the first {SESSIONS} connections": "ms",
@@ -50,12 +48,10 @@ def measure(secure: bool) -> tuple[float, ...]:
         for server in three:
             server.prepare([other.line() for other in three])
         quorum = seconds(lambda: start(*three))
-        quorum_cpu = sum(cpu(server) for server in three)
         modes = {server: answer.mode for server in three if (answer := ensemble.ask(server.address))}
         leader, follower = (next(server for server in three if modes[server] == mode) for mode in ("leader", "follower"))
         follower.kill()
         restart = seconds(lambda: start(follower))
-        restart_cpu = cpu(follower)
         before = cpu(leader)
         for _ in range(SESSIONS):
             with ensemble.client(leader.address, **options):
@@ -68,7 +64,7 @@ def measure(secure: bool) -> tuple[float, ...]:
             write = seconds(lambda: [client.set("/a", KILOBYTE) for _ in range(WRITES)]) / WRITES
             read = seconds(lambda: [client.get("/a") for _ in range(WRITES)]) / WRITES
         memory = int((folder_of(leader) / "statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
-        return quorum, quorum_cpu, restart, restart_cpu, 1000 * write, 1000 * read, 1000 * connection, memory / 1e6
+        return quorum, restart, 1000 * write, 1000 * read, 1000 * connection, memory / 1e6
 
 
 def start(*servers: hand.Server) -> None:

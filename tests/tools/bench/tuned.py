@@ -9,7 +9,6 @@ import random
 import statistics
 import tempfile
 from pathlib import Path
-from typing import NamedTuple
 
 from tests.lab.region import LAB
 from tests.lab.settings import zookeeper_home
@@ -28,23 +27,11 @@ RATE = 3000  # requests a second
 OF_ZOOKEEPER = {"tick_time": 2000, "sync_limit": 5, "heap": sizing.heap(MEMORY), "jvm_flags": ()}  # ticks as in zoo_sample.cfg
 
 
-class Measured(NamedTuple):
-    speed: float  # requests a second
-    cpu: float  # microseconds for each request
-    median: float  # milliseconds
-    p99: float
-    p999: float
-    snapshots: int
-
-
-WHAT = (
-    ("requests a second, 30 % of them writes", ""),
-    ("the servers' CPU time for each", "µs"),
-    (f"latency at {RATE:,} a second: the median", "ms"),
-    ("the 99th percentile", "ms"),
-    ("the 99.9th percentile", "ms"),
-    ("snapshots that began meanwhile", ""),
-)
+WHAT = {
+    "requests a second, 30 % of them writes": "",
+    f"the 99.9th percentile at {RATE:,} a second": "ms",
+    "snapshots that began meanwhile": "",
+}
 
 
 def tuned(samples: int, step: Step, znodes: int = ZNODES) -> Figures:
@@ -53,11 +40,13 @@ def tuned(samples: int, step: Step, znodes: int = ZNODES) -> Figures:
     with tempfile.TemporaryDirectory(prefix="bench-", dir=LAB) as folder:
         tables.write_snapshot(snapshot := Path(folder, "snapshot.1"), znodes)
         ours, theirs = (measure(snapshot, znodes, by_zkboot, samples, step) for by_zkboot in (True, False))
-    for (what, unit), one, other in zip(WHAT, ours, theirs, strict=True):
+    for (what, unit), one, other in zip(WHAT.items(), ours, theirs, strict=True):
         yield Figure(f"{znodes:,} znodes: {what}", unit, (one,), (other,) if other else (), "ZooKeeper's defaults, without TLS")
 
 
-def measure(snapshot: Path, znodes: int, by_zkboot: bool, samples: int, step: Step) -> Measured:
+def measure(snapshot: Path, znodes: int, by_zkboot: bool, samples: int, step: Step) -> tuple[float, ...]:
+    """Return the figures in the order of `WHAT`."""
+
     def path(chance: random.Random) -> bytes:
         return b"%s%010d" % (chance.choice(beginnings), chance.randrange(rows))
 
@@ -74,18 +63,15 @@ def measure(snapshot: Path, znodes: int, by_zkboot: bool, samples: int, step: St
         tls.start(*three)
         with load_on([server.address for server in three], path) as load:
             load.at_full_speed(WARMING * samples)
-            used, begun, answered, waits = cpu(three), snapshots(three), 0, []
+            begun, answered, waits = snapshots(three), 0, []
             for _ in range(samples):
                 step(f"{whose} at full speed")
                 answered += load.at_full_speed(AT_FULL_SPEED)
-            used = cpu(three) - used
             for _ in range(samples):
                 step(f"{whose} at a steady rate")
                 waits += load.at_rate(RATE, AT_RATE)
-        permille = [1000 * wait for wait in statistics.quantiles(waits, n=1000)]
-        latencies = permille[499], permille[989], permille[998]
         speed = round(answered / AT_FULL_SPEED / samples)
-        return Measured(speed, 1e6 * used / answered, *latencies, snapshots(three) - begun)
+        return speed, 1000 * statistics.quantiles(waits, n=1000)[-1], snapshots(three) - begun
 
 
 def configure(three: list[hand.Server], size: int, znodes: int) -> None:
@@ -100,10 +86,6 @@ def configure(three: list[hand.Server], size: int, znodes: int) -> None:
         Path(configuration.zoo_cfg(str(server.folder))).write_text(text)
         arguments = jvm.arguments(settings, MEMORY)
         server.zookeeper["jvm_flags"] = arguments[: arguments.index("-cp")]
-
-
-def cpu(three: list[hand.Server]) -> float:
-    return sum(map(tls.cpu, three))
 
 
 def snapshots(three: list[hand.Server]) -> int:

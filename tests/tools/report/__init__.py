@@ -1,1 +1,1 @@
-"""Pages that load nothing: no script, font or picture from elsewhere. They are light or dark like the reader's system."""
+"""What the long runs share: they keep their results, and continue as long as the code is the same."""

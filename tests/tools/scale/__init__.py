@@ -1,1 +1,1 @@
-"""`make scale`: the cost of a turn while the ensemble grows to 255 members, and the bucket to 1,000 clusters."""
+"""`make scale`: the calls of a turn while the ensemble grows to 255 members, and the bucket to 1,000 clusters."""

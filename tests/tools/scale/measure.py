@@ -1,83 +1,76 @@
-"""The calls of a turn, and its cost for the node. The cost is CPU time, because other work on the machine does not change it."""
+"""The calls of a turn to AWS, and the bytes in them."""
 
-import time
-from collections.abc import Callable
-from statistics import median
+from collections import Counter
 from typing import NamedTuple
 from unittest.mock import patch
 
 from tests.lab.sim.quick import in_turn
-from tests.tools.scale.world import Ensemble
+from tests.tools.bench.figures import Figure, Figures, Step
+from tests.tools.scale.world import Ensemble, ensemble, other_clusters
 from zkboot import parallel
-from zkboot.loop.turn import Turn, turn
+from zkboot.loop.turn import turn
 from zkboot.model import Action
-from zkboot.policy import decide
 from zkboot.record import documents
 from zkboot.world import World
 
 SIZES = (3, 7, 15, 31, 63, 127, 255)
 CLUSTERS = (1, 10, 100, 1000)
-SAMPLES = 3
 
 
 class Cost(NamedTuple):
-    """The cost of one turn. Times are milliseconds of CPU."""
+    """The cost of one turn."""
 
-    calls: dict[str, int]
+    calls: Counter[str]
     bytes: int  # bytes of the objects that were read and written
-    turn: float  # with AWS's client, but without AWS, which is an emulator here
-    decide: float  # the policy's part of the turn
 
     @property
     def called(self) -> int:
-        return sum(self.calls.values())
+        return self.calls.total()
 
 
 class Row(NamedTuple):
-    members: int
     record: int  # bytes
-    parse: float  # milliseconds of CPU
     healthy: Cost  # the leader's audit
     alone: Cost  # without a quorum, when every member's report is read
 
 
-def measure(of: Ensemble, samples: int = SAMPLES) -> Row:
-    """Measure both kinds of turns. With 0 `samples`, no time is measured, and all times are 0."""
-    body = documents.record_to_json(of.record)
-    parse = timed(lambda: documents.record_of_json(body, "record"), samples)
-    return Row(len(of.servers), len(body), parse, cost(of, True, samples), cost(of, False, samples))
+def scale(samples: int, step: Step) -> Figures:
+    """Counts do not vary, so one sample is enough."""
+    for size in SIZES:
+        step(f"{size} members")
+        with ensemble(size) as of:
+            row = measure(of)
+        yield from calls_of(f"{size} members", row)
+        yield Figure("  the record", "B", (row.record,))
+    with ensemble(3) as of:
+        for count in CLUSTERS:
+            step(f"{count:,} clusters")
+            other_clusters(count - 1)
+            yield from calls_of(f"{count:,} clusters in the bucket", measure(of))
 
 
-def cost(of: Ensemble, serves: bool, samples: int = SAMPLES) -> Cost:
-    """Measure the turns after the first two, because these find facts that the next ones use, and write this node's own report.
+def calls_of(what: str, row: Row) -> Figures:
+    yield Figure(f"{what}: a healthy turn", "calls", (row.healthy.called,))
+    yield Figure("  without a quorum", "calls", (row.alone.called,))
 
-    The calls are counted once, and the time is measured several times.
-    """
+
+def measure(of: Ensemble) -> Row:
+    return Row(len(documents.record_to_json(of.record)), cost(of, serves=True), cost(of, serves=False))
+
+
+def cost(of: Ensemble, serves: bool) -> Cost:
+    """Measure the third turn, because the first two find facts that the next ones use, and write this node's own report."""
     world, asked = of.world(serves)
-    took_turn(of, world)
-    took_turn(of, world)
-    before, bytes_before = of.node.region.calls(of.node.machine), asked.bytes
-    seen = took_turn(of, world).observation
-    assert seen is not None
-    after, bytes_after = of.node.region.calls(of.node.machine), asked.bytes
-    calls = {name: count - before.get(name, 0) for name, count in sorted(after.items()) if count > before.get(name, 0)}
+    take_turn(of, world)
+    take_turn(of, world)
+    before, bytes_before = Counter(of.node.region.calls(of.node.machine)), asked.bytes
+    take_turn(of, world)
+    calls = Counter(of.node.region.calls(of.node.machine)) - before
     assert calls, "the turn has not reached the lab's AWS"
-    took = timed(lambda: took_turn(of, world), samples)
-    return Cost(calls, bytes_after - bytes_before, took, timed(lambda: decide(seen), samples))
+    return Cost(calls, asked.bytes - bytes_before)
 
 
-def took_turn(of: Ensemble, world: World) -> Turn:
-    with patch.object(parallel, "read", in_turn):  # run in the thread whose time is measured
+def take_turn(of: Ensemble, world: World) -> None:
+    with patch.object(parallel, "read", in_turn):  # one thread, because `Asked` counts without a lock
         found = turn(world, of.node.settings)
     assert found.decision.action in (Action.HEALTHY, Action.WAIT) and found.observation is not None, found.sentence
-    return found
-
-
-def timed(what: Callable[[], object], samples: int) -> float:
-    """Return the median of so many runs, in milliseconds of CPU."""
-    times = []
-    for _ in range(samples):
-        began = time.thread_time()
-        what()
-        times.append((time.thread_time() - began) * 1000)
-    return round(median(times or [0.0]), 3)
