@@ -2,11 +2,16 @@
 
 import threading
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from types import TracebackType
 from typing import Any, NamedTuple
+
+from kazoo.client import KazooClient
+from kazoo.exceptions import KazooException, NoNodeError
+from kazoo.handlers.threading import KazooTimeoutError
+from kazoo.retry import KazooRetry
 
 from tests.lab.ensemble import QUIET
 from tests.lab.errors import LabError, NotReached
@@ -62,9 +67,8 @@ class Ledger:
         self.report: Report | None = None
         self.kept: set[int] = set()  # the numbers of the writes that the last check found
         self._earlier = earlier if earlier is not None else []
-        self._hosts: Callable[[], list[str]] = lambda: group.hosts
+        self._group = group
         self._options = group.client_options
-        self._wait = group.wait_until
         self._file = file or group.region.path / f"ledger-{self.name}"
         self._began = time.monotonic()
         self._acknowledged: list[int] = []
@@ -82,7 +86,7 @@ class Ledger:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        ended = self._now()
+        ended = self.seconds
         self._ended.set()
         if kind is not KeyboardInterrupt:  # the writer may wait long for a machine that is off
             self._thread.join()
@@ -106,12 +110,12 @@ class Ledger:
     @property
     def seconds(self) -> float:
         """The seconds since the ledger's beginning."""
-        return self._now()
+        return time.monotonic() - self._began
 
     def wait_writing(self, deadline: float = DEADLINE) -> None:
         """Wait until the ensemble acknowledges a write that begins after this call."""
-        begun = self._now()
-        self._wait(lambda: self._since(begun) >= 2, "the ledger's writes are acknowledged", deadline)
+        begun = self.seconds
+        self._group.wait_until(lambda: self._since(begun) >= 2, "the ledger's writes are acknowledged", deadline)
 
     def stop(self) -> None:
         """Close the client now. The end of the block still reads everything back."""
@@ -126,9 +130,9 @@ class Ledger:
     @contextmanager
     def event(self, name: str) -> Iterator[None]:
         """Name this block in the report."""
-        began = self._now()
+        began = self.seconds
         yield
-        self._events.append((name, began, self._now()))
+        self._events.append((name, began, self.seconds))
 
     def gap(self, began: float, ended: float) -> float:
         """Return the longest time between two acknowledged writes that overlaps this window."""
@@ -140,9 +144,6 @@ class Ledger:
 
     def _since(self, instant: float) -> int:
         return sum(moment >= instant for moment in self._times[-100:])
-
-    def _now(self) -> float:
-        return time.monotonic() - self._began
 
     # Writing
 
@@ -158,7 +159,7 @@ class Ledger:
                     with self._pen:
                         acknowledged = self._write_one(client, number)
                     if acknowledged:
-                        self._times.append(self._now())
+                        self._times.append(self.seconds)
                         self._acknowledged.append(number)
                         file.write(f"{number}\n")
                         file.flush()
@@ -169,9 +170,6 @@ class Ledger:
 
     def _write_one(self, client: Any, number: int) -> bool:
         """Write one znode, and return whether the ensemble acknowledged it."""
-        from kazoo.exceptions import KazooException, NoNodeError
-        from kazoo.handlers.threading import KazooTimeoutError
-
         try:
             client.create_async(self._path(number), self._value(number)).get(timeout=ANSWER * self._slower)
         except NoNodeError:
@@ -182,17 +180,12 @@ class Ledger:
         return True
 
     def _make_root(self, client: Any) -> None:
-        from kazoo.exceptions import KazooException
-        from kazoo.handlers.threading import KazooTimeoutError
-
-        try:
+        with suppress(KazooException, KazooTimeoutError):
             client.create_async(f"{ROOT}/{self.name}", makepath=True).get(timeout=ANSWER * self._slower)
-        except (KazooException, KazooTimeoutError):
-            return
 
     def _follow(self, client: Any) -> None:
         """Give the client the addresses of the machines that live now."""
-        hosts = ",".join(self._hosts())
+        hosts = ",".join(self._group.hosts)
         if hosts not in ("", self._followed):
             client.set_hosts(hosts)
             self._followed = hosts
@@ -205,11 +198,8 @@ class Ledger:
 
     @contextmanager
     def _client(self) -> Iterator[Any]:
-        from kazoo.client import KazooClient
-        from kazoo.retry import KazooRetry
-
         again = KazooRetry(max_tries=-1, delay=RECONNECT * self._slower, backoff=1, interrupt=self._ended.is_set)
-        while not (hosts := self._hosts()) and not self._ended.wait(PAUSE):
+        while not (hosts := self._group.hosts) and not self._ended.wait(PAUSE):
             pass
         client = KazooClient(
             ",".join(hosts) or "127.0.0.1:1",
@@ -232,14 +222,10 @@ class Ledger:
 
         Answers count only after a write. A leader without its followers still answers a sync, but acknowledges no write.
         """
-        from kazoo.client import KazooClient
-        from kazoo.exceptions import KazooException
-        from kazoo.handlers.threading import KazooTimeoutError
-
         deadline = time.monotonic() + READ_BACK * self._slower
         why: BaseException | None = None
         while time.monotonic() < deadline:
-            client = KazooClient(",".join(self._hosts()), timeout=SESSION * self._slower, logger=QUIET, **self._options)
+            client = KazooClient(",".join(self._group.hosts), timeout=SESSION * self._slower, logger=QUIET, **self._options)
             try:
                 client.start(timeout=15 * self._slower)
                 client.create_async(f"{ROOT}/{self.name}-read", makepath=True, sequence=True).get(timeout=10 * self._slower)
@@ -253,8 +239,6 @@ class Ledger:
         raise NotReached(f"{self.acknowledged} acknowledged writes could not be read back within the time limit: {why!r}")
 
     def _missing(self, client: Any) -> Iterator[int]:
-        from kazoo.exceptions import NoNodeError
-
         answers = [(number, client.get_async(self._path(number))) for number in self._acknowledged]
         for number, answer in answers:
             try:
@@ -267,8 +251,6 @@ class Ledger:
 
     def _lose_sight(self, client: Any) -> int:
         """Return how many of the `kept` writes are missing now, and no longer look for these."""
-        from kazoo.exceptions import NoNodeError
-
         try:
             there = {int(name) for name in client.get_children_async(f"{ROOT}/{self.name}").get(timeout=30 * self._slower)}
         except NoNodeError:

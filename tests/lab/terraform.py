@@ -141,9 +141,9 @@ def resources(folder: Path = MODULE) -> dict[str, Mapping[str, Any]]:
     return {f"{kind}.{name}": body for kind, named in blocks("resource", folder) for name, body in named.items()}
 
 
-def local_values(folder: Path = MODULE) -> dict[str, Any]:
+def local_values() -> dict[str, Any]:
     """Return every local value, as it is written."""
-    found = [block for path in sorted(folder.glob("*.tf")) for block in read(path).get("locals", ())]
+    found = [block for path in sorted(MODULE.glob("*.tf")) for block in read(path).get("locals", ())]
     return {name: value for block in found for name, value in block.items()}
 
 

@@ -31,9 +31,8 @@ def levels(zk: Group) -> list[int]:
 
 def client_file(zk: Group) -> str:
     """Write the clients' certificate file, which every client has, into the region's folder."""
-    value = zk.region.client("ssm").get_parameter(Name=f"/zkboot/{zk.plan.cluster}/client", WithDecryption=True)
     path = zk.region.path / "client.pem"
-    path.write_text(value["Parameter"]["Value"])
+    path.write_text(parameter(zk, f"/zkboot/{zk.plan.cluster}/client"))
     return str(path)
 
 
@@ -53,8 +52,7 @@ def has_switched(zk: Group, wish: str) -> bool:
 
 def password(zk: Group) -> str:
     """Return the super user's password."""
-    found = zk.region.client("ssm").get_parameter(Name=f"/zkboot/{zk.plan.cluster}/super", WithDecryption=True)
-    return str(found["Parameter"]["Value"])
+    return parameter(zk, f"/zkboot/{zk.plan.cluster}/super")
 
 
 def authorities(zk: Group) -> Authorities:

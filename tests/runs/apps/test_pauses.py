@@ -1,21 +1,16 @@
-"""What many clients of each library notice when a host dies silently. With `-s` it prints the figures of the manual.
+"""Many clients of each library keep their sessions when a host dies silently. `make apps` measures their pauses.
 
 DNS does not change meanwhile. In place of the load balancer, one name leads to a random member at each attempt: a Network Load
 Balancer does that until its health check fails, and passes a host's silence on. HAProxy would hide that silence.
 """
 
-import os
 import random
-import re
 import socket
-import statistics
 import threading
 import time
-from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
-from itertools import pairwise, product
 from pathlib import Path
 from typing import Any, NamedTuple
 from unittest.mock import patch
@@ -27,7 +22,6 @@ from kazoo.handlers.threading import KazooTimeoutError
 from tests.lab import ensemble
 from tests.lab.errors import NotPossibleHere
 from tests.lab.group import Group
-from tests.lab.machines import Machine
 from tests.lab.network import Namespaces
 from tests.lab.region import Region
 from tests.lab.settings import NO_STREAM
@@ -36,17 +30,15 @@ from tests.tools.apps.faults import calm, three
 from tests.tools.apps.libraries import BRISK, Java
 from tests.tools.apps.program import Failed, Place, Program, built
 from zkboot.policy.names import name_of
-from zkboot.zookeeper.fourletter import send_word
 
 NAMES, BALANCER = "numbered names", "load balancer"
 NAME = "zk.orders.internal"
 WITH_LINES = (libraries.Java, libraries.Curator, libraries.KazooWriter)
-DEFAULTS = (libraries.JavaDefaults, libraries.CuratorDefaults, libraries.KazooDefaults, libraries.GoDefaults, libraries.C)
 Kind = tuple[type[Program], str]  # a library, and its way to the members
 COPIES: Mapping[Kind, int] = {
     **{(library, NAMES): 9 for library in WITH_LINES},
     **{(library, BALANCER): 6 for library in WITH_LINES},
-    **{(library, NAMES): 3 for library in (libraries.Go, libraries.ShortC, *DEFAULTS)},
+    **{(library, NAMES): 3 for library in (libraries.Go, libraries.ShortC)},
 }
 DEATHS = ("follower", "leader", "leader", "leader", "leader")  # a member that has just come back has no clients
 
@@ -54,14 +46,6 @@ DEATHS = ("follower", "leader", "leader", "leader", "leader")  # a member that h
 class Write(NamedTuple):
     at: float
     session: int
-
-
-class Sample(NamedTuple):
-    """One client at one death."""
-
-    of_dead_host: bool
-    pause: float
-    lost: bool
 
 
 Clients = Mapping[Kind, list[list[Write]]]
@@ -122,48 +106,19 @@ def have_written(clients: list[list[Write]], since: float) -> bool:
     return all(len(writes) > 1 and writes[-2].at > since for writes in clients)
 
 
-def die(zk: Group, machine: Machine, clients: Clients) -> dict[Kind, list[Sample]]:
-    everyone = [writes for copies in clients.values() for writes in copies]
-
-    def all_write() -> None:
-        since = time.monotonic()
-        for (library, way), copies in clients.items():
-            zk.wait_until(partial(have_written, copies, since), f"{library.title} writes, by the {way}")
-
-    all_write()
-    (connections,) = send_word(b"cons", [(machine.address, ensemble.CLIENT_PORT)], 30.0).values()
-    its_own = {int(session, 16) for session in re.findall(r"sid=(\w+)", connections or "")}
-    first = {id(writes): len(writes) - 1 for writes in everyone}
-    machine.power_cut()
-    all_write()
-
-    def sample(writes: list[Write]) -> Sample:
-        seen = writes[first[id(writes)] :]
-        pause = max(after.at - before.at for before, after in pairwise(seen)) - BRISK
-        return Sample(seen[0].session % 2**64 in its_own, pause, seen[0].session != seen[-1].session)
-
-    return {key: list(map(sample, copies)) for key, copies in clients.items()}
+def wait_writing(zk: Group, clients: Clients) -> None:
+    since = time.monotonic()
+    for (library, way), copies in clients.items():
+        zk.wait_until(partial(have_written, copies, since), f"{library.title} writes, by the {way}")
 
 
-def cell(samples: list[Sample]) -> str:
-    pauses = [sample.pause for sample in samples]
-    return f"{statistics.median(pauses):.1f} ({max(pauses):.1f}), n={len(pauses)}" if pauses else ""
-
-
-def table(found: Mapping[Kind, Mapping[str, list[Sample]]]) -> Iterator[str]:
-    yield "\nSeconds of pause: median (longest)"
-    yield "| client | by | the leader dies: its clients | others | a follower dies: its clients | others | sessions lost |"
-    for (library, way), by_role in found.items():
-        columns = product(("leader", "follower"), (True, False))
-        cells = [cell([one for one in by_role.get(role, ()) if one.of_dead_host == own]) for role, own in columns]
-        lost = [one.lost for some in by_role.values() for one in some]
-        yield f"| {library.title} | {way} | {' | '.join(cells)} | {sum(lost)} of {len(lost)} |"
+def sessions(clients: Clients) -> dict[Kind, list[int]]:
+    return {kind: [writes[-1].session for writes in copies] for kind, copies in clients.items()}
 
 
 @pytest.mark.long
 @pytest.mark.timeout(1800)
 def test_with_the_manuals_lines_no_session_is_lost_when_a_host_dies(tmp_path: Path) -> None:
-    found: dict[Kind, dict[str, list[Sample]]] = defaultdict(lambda: defaultdict(list))
     with ExitStack() as stack:
         try:
             for source in {library.source for library, _ in COPIES} - {""}:
@@ -171,20 +126,15 @@ def test_with_the_manuals_lines_no_session_is_lost_when_a_host_dies(tmp_path: Pa
             region = stack.enter_context(Region(Namespaces()))
         except NotPossibleHere as error:
             pytest.skip(f"SKIPPED, NOT PROVED: {error}")
-        zk = three(region, {"zookeeper": {"max_client_cnxns": 0, "extra": {"4lw.commands.whitelist": "cons"}}} | NO_STREAM)
+        zk = three(region, {"zookeeper": {"max_client_cnxns": 0}} | NO_STREAM)
         clients = stack.enter_context(writing(zk, tmp_path))
-        stack.callback(lambda: print(*table(found), sep="\n", flush=True))
         for role in DEATHS:
             calm(zk)
             machine = zk.leader() if role == "leader" else zk.followers()[0]
-            samples = die(zk, machine, clients)
-            least = min(one.pause for some in samples.values() for one in some)
-            print(
-                f"the {role}'s host died: the shortest pause was {least:.1f} s, at a load of {os.getloadavg()[0]:.0f}", flush=True
-            )
-            for key, some in samples.items():
-                found[key][role] += some
+            wait_writing(zk, clients)
+            before = sessions(clients)
+            machine.power_cut()
+            wait_writing(zk, clients)
+            assert sessions(clients) == before, f"the {role}'s host has died"
             machine.power_on()
             zk.wait_serving(3)
-    for (library, way), by_role in found.items():
-        assert library in DEFAULTS or not any(one.lost for some in by_role.values() for one in some), (library.title, way)

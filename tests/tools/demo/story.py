@@ -20,11 +20,10 @@ from tests.lab.machines import CHECKOUT, Machine
 from tests.lab.narrator import SHORT, Narrator
 from tests.lab.region import Region
 from tests.lab.settings import FASTER, WITH_TLS
-from tests.lab.story import record
+from tests.lab.streamed import stored
 from tests.lab.witness import Witness
 from tests.tools.apps.lab import hosted, judged
 from zkboot.backup import manifest
-from zkboot.backup.place import stream_prefix
 from zkboot.settings.keys import Timing, Zookeeper
 from zkboot.stream import segments
 
@@ -349,6 +348,4 @@ def reached(zk: Group) -> int:
     """Return the last transaction that the stream in the bucket reaches from the newest backup without a gap."""
     key = f"backups/{zk.plan.cluster}/{max(names(zk, VERIFIED))}{manifest.MANIFEST}"
     begin = manifest.of_json(zk.region.objects(key)[key], key).last
-    prefix = stream_prefix(f"backups/{zk.plan.cluster}/")
-    found = segments.listed(((key, 0.0) for key in zk.region.objects(prefix)), prefix, record(zk)["cluster_id"])
-    return max((segment.last for segment in segments.chain(found, begin)), default=begin)
+    return max((segment.last for segment in segments.chain(stored(zk), begin)), default=begin)
