@@ -3,6 +3,7 @@
 It also prints a failure when it happens, and not only at the end of the run. In CI it lets a skipped test fail.
 """
 
+import gc
 from pathlib import Path
 from typing import Any
 
@@ -29,6 +30,18 @@ TOGETHER = (
 def scope(nodeid: str) -> str:
     """Return the folder or the file whose tests one worker takes."""
     return next((folder for folder in TOGETHER if nodeid.startswith(folder)), nodeid.partition("::")[0])
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Any:
+    """What is imported stays to the end. The garbage collector would search these millions of objects again and again."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.collect()
+        gc.freeze()
+        gc.enable()
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

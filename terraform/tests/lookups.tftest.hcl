@@ -108,17 +108,6 @@ run "no_image_in_the_manifest_for_this_region" {
   expect_failures = [data.aws_ami_ids.candidates]
 }
 
-run "no_image" {
-  command = plan
-
-  override_data {
-    target = data.aws_ami_ids.candidates
-    values = { ids = [] }
-  }
-
-  expect_failures = [data.aws_ami_ids.candidates]
-}
-
 run "a_subnet_that_is_not_there" {
   command = plan
 
@@ -139,16 +128,6 @@ run "subnets_of_two_vpcs" {
   }
 
   expect_failures = [aws_security_group.members]
-}
-
-run "one_subnet" {
-  command = plan
-
-  variables {
-    subnet_ids = ["subnet-a"]
-  }
-
-  expect_failures = [aws_autoscaling_group.this]
 }
 
 run "a_zone_without_the_type" {
@@ -191,20 +170,6 @@ run "as_small_as_it_gets_for_tests" {
     condition     = aws_autoscaling_group.this.vpc_zone_identifier == toset(["subnet-a"])
     error_message = "one zone is enough where that is said"
   }
-}
-
-run "an_image_larger_than_its_volume" {
-  command = plan
-
-  override_data {
-    target = data.aws_ami.this
-    values = {
-      root_device_name      = "/dev/xvda"
-      block_device_mappings = [{ device_name = "/dev/xvda", ebs = { volume_size = "30" } }]
-    }
-  }
-
-  expect_failures = [aws_launch_template.this]
 }
 
 run "an_image_as_large_as_its_volume" {

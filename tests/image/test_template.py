@@ -97,7 +97,7 @@ FREE = {
 }
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def packer() -> str:
     path = need("packer")
     has = run(path, "validate", PACKER)

@@ -31,6 +31,8 @@ NO_AUTO_RESTORE = {"ensemble": {"auto_restore": 0}}
 NO_STREAM = {"backup": {"stream": "off"}}
 # For a story that an extra election or an abandoned server start would change. Both can happen on a busy machine.
 PATIENT = {"zookeeper": {"sync_limit": 20}, "timing": {"start_limit": 120, "ask_timeout": 5}}
+# None of them is ZooKeeper's default.
+PORTS = {"client_port": 12181, "quorum_port": 12888, "election_port": 13888}
 SMALL_JVM = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:CICompilerCount=1", "-XX:-UsePerfData")
 
 

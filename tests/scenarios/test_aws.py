@@ -12,6 +12,7 @@ import pytest
 from tests.lab.faults import Fault
 from tests.lab.group import Group
 from tests.lab.region import Region
+from tests.lab.settings import PORTS
 from tests.lab.story import LONG, created_once, every_write_kept, hear, launched, record, says, serves_again
 from tests.lab.survivors import ensemble_of, written
 
@@ -109,7 +110,7 @@ def test_the_secret_is_gone_and_a_person_puts_another(zk: Group) -> None:
 
 def test_a_zone_is_lost_and_a_successor_is_let_in(region: Region) -> None:
     """EC2 then refuses to describe a group with an instance in the zone. It describes only single instances in other zones."""
-    zk = ensemble_of(region, 3)
+    zk = ensemble_of(region, 3, settings={"zookeeper": PORTS})
     with every_write_kept(zk) as ledger:
         new = launched(zk)
         with region.lose_zone("c") as disrupted:

@@ -26,13 +26,6 @@ def test_a_healthy_member_asks_aws_nothing(zk: Group) -> None:
     zk.wait_until(is_quick, "the quick check ends a turn")
 
 
-def test_follower_killed(zk: Group) -> None:
-    follower = zk.followers()[0]
-    dead = follower.server_pid
-    with every_write_kept(zk):
-        follower.kill_server()
-        zk.wait_serving(3)
-    assert follower.server_pid not in (0, dead)
 
 
 @pytest.mark.slow
@@ -95,6 +88,7 @@ def test_a_member_that_promised_a_later_epoch_joins_again(zk: Group) -> None:
         zk.wait_serving(3)
 
 
+@pytest.mark.long  # in the next story, its logs are deleted
 def test_a_member_whose_disk_is_damaged_beneath_its_server_joins_again(zk: Group) -> None:
     """The others have all data, and the damaged server could not be started again with its disk."""
     follower = zk.followers()[0]

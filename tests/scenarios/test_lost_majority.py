@@ -168,6 +168,7 @@ def test_the_survivors_volume_mounts_late(zk: Group) -> None:
         replaced(zk, 3, generation + 1)
 
 
+@pytest.mark.long  # a clause of the simulation has the promise too
 def test_a_disk_promised_empty_comes_back_while_aws_is_out(zk: Group) -> None:
     """The promise on the root disk keeps the server stopped until the record's revision was raised."""
     third, *off = zk.living

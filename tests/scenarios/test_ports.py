@@ -4,26 +4,20 @@ from typing import Any
 
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.lab.story import created_once, every_write_kept, launched
+from tests.lab.settings import PORTS
+from tests.lab.story import created_once, every_write_kept
 
-PORTS = {"client_port": 12181, "quorum_port": 12888, "election_port": 13888}
 
-
-def test_three_create_a_fourth_joins_and_one_is_replaced_at_the_ports_of_the_settings(region: Region) -> None:
-    zk = region.group(3, settings={"zookeeper": PORTS})
+def test_one_creates_and_one_joins_at_the_ports_of_the_settings(region: Region) -> None:
+    """In test_aws.py, a member is replaced at these ports."""
+    zk = region.group(2, settings={"zookeeper": PORTS})
     with every_write_kept(zk):
-        zk.wait_serving(3)
-        zk.scale(4)
-        zk.wait_serving(4)
-        new = launched(zk)
-        region.lose(zk.followers()[0])
-        zk.wait_until(new, "a replacement is launched")
-        zk.wait_serving(4)
+        zk.wait_serving(2)
     created_once(zk)
     servers = zk.wait_until(lambda: found_healthy(zk.leader()), "the leader finds all healthy")
     refused = zk.leader().zkboot("--set", "zookeeper.client_port=2181", "status")
     assert refused.returncode == 2 and "has port 12181 for" in refused.stdout and "set it to 12181" in refused.stdout
-    assert [{name: server[name] for name in PORTS} for server in servers] == [PORTS] * 4
+    assert [{name: server[name] for name in PORTS} for server in servers] == [PORTS] * 2
 
 
 def found_healthy(machine: Machine) -> list[dict[str, Any]]:

@@ -28,6 +28,7 @@ from zkboot.model import Configuration
 from zkboot.zookeeper import configuration, pending, txnlog
 
 
+@pytest.mark.long  # all lose power in a story of the record
 def test_two_of_three_lose_power_and_return(zk: Group) -> None:
     stories.two_of_three_lose_power_and_return(zk)
 

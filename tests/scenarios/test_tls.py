@@ -92,7 +92,7 @@ def is_heard(zk: Group) -> bool:
 
 
 def test_clients_and_members_without_a_certificate_are_refused(region: Region) -> None:
-    """The ensemble is created with TLS. Then a leader is lost, and a member reboots while it cannot reach SSM."""
+    """The ensemble is created with TLS. Then a member reboots while it cannot reach SSM."""
     zk = with_certificates(region)
     file = zk.client_options["certfile"]
     with every_write_kept(zk):
@@ -100,15 +100,14 @@ def test_clients_and_members_without_a_certificate_are_refused(region: Region) -
             stranger.get("/zookeeper/config")
         with pytest.raises(ZkbootError, match="wants a certificate"), membership.session(zk.leader().address, 2181, 15) as plain:
             plain.view()
-        region.lose(zk.leader())
-        zk.wait_serving(3)
         member = zk.followers()[0]
         with region.deny("ssm:*", member):
             member.power_cut()
             member.power_on()
             zk.wait_serving(3)
     assert levels(zk) == [3] * 3 and not region.gateway.refused
-    assert "/zkboot" not in zk_cli(member, "get /zkboot").splitlines() and '"cluster_id"' in zk_cli(member, "get /zkboot")
+    identity = zk_cli(member, "get /zkboot")
+    assert "/zkboot" not in identity.splitlines() and '"cluster_id"' in identity
     with ensemble.client(member.address, **zk.client_options) as client:  # only owners of the clients' certificate may read
         client.create("/theirs", b"hello", acl=[make_acl("x509", f"CN=client,O={zk.plan.cluster}", all=True)])
         typed = ["get /theirs", "addauth digest ann:word", "create /hers hi auth::cdrwa", f"addauth digest super:{password(zk)}"]

@@ -3,23 +3,15 @@
 Without Terraform or the AWS provider, the tests that need it are skipped with a clear message.
 """
 
-import json
 from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
 from tests.lab.terraform import NoTerraform, Stack, copied
+from tests.terraform.plans import plans
 
-PLAN = """
-mock_provider "aws" {
-  source = "./tests/mocks"
-}
-
-variables {
-  advice     = false
-  cluster     = "orders"
-  subnet_ids  = ["subnet-a", "subnet-b", "subnet-c"]
+VARIABLES = """
   data_volume = { size = 20 }
   dashboard   = true
   settings = {
@@ -27,11 +19,6 @@ variables {
     zookeeper = { jvm_flags = ["-Dodd=\\"%'"], extra = { "preAllocSize" = 2000, "ssl.quorum.hostnameVerification" = false } }
     backup    = { copy_bucket = "copies" }
   }
-}
-
-run "planned" {
-  command = plan
-}
 """
 
 
@@ -49,10 +36,6 @@ def stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
 @pytest.fixture(scope="session")
 def planned(stack: Stack) -> dict[str, dict[str, Any]]:
     """The values of each planned resource by address, for the cluster `orders`."""
-    folder = stack.folder / "agreement"
-    folder.mkdir()
-    (folder / "plan.tftest.hcl").write_text(PLAN)
-    done = stack.run("test", "-json", "-verbose", "-test-directory=agreement")
-    lines = [json.loads(line) for line in done.stdout.splitlines()]
-    changes = next(line["test_plan"]["resource_changes"] for line in lines if line["type"] == "test_plan")
-    return {change["address"]: change["change"]["after"] for change in changes}
+    errors, resources = plans(stack, "agreement", {"plan": (VARIABLES, "")}, "-verbose")["plan"]
+    assert resources, errors
+    return resources

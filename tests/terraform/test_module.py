@@ -10,7 +10,6 @@ import pytest
 
 from tests.lab.terraform import EXAMPLES, MODULE, OBJECTS, Stack, as_text, blocks, local_values, read, resources
 
-TESTS = sorted(path.name for path in MODULE.glob("tests/*.tftest.hcl"))
 APPLIED = ("new-vpc", "small")  # tests/image/full/ applies these examples
 BESIDE = [path for path in EXAMPLES if path.name != "pipeline"]  # test_pipeline.py has the example with a git URL
 
@@ -23,16 +22,15 @@ def test_every_file_is_formatted() -> None:
     assert (done.returncode, done.stdout) == (0, "")
 
 
-def test_the_module_is_valid_without_a_warning(stack: Stack) -> None:
-    done = stack.run("validate")
-    assert done.returncode == 0, done.stderr
-    assert "Warning" not in done.stdout
+def passes_its_tests(stack: Stack, folder: str = ".") -> None:
+    """`terraform test` validates too. All files share one start of Terraform, which takes as long as three plans."""
+    done = stack.run("test", folder=folder)
+    assert done.returncode == 0 and "Warning" not in done.stdout + done.stderr, done.stdout + done.stderr
+    assert " 0 passed" not in done.stdout
 
 
-@pytest.mark.parametrize("name", TESTS)
-def test_terraform_test(stack: Stack, name: str) -> None:
-    done = stack.run("test", f"-filter=tests/{name}")
-    assert done.returncode == 0, done.stdout + done.stderr
+def test_the_module_passes_its_tests_without_a_warning(stack: Stack) -> None:
+    passes_its_tests(stack)
 
 
 @pytest.mark.parametrize(
@@ -43,16 +41,12 @@ def test_the_example_is_valid_and_plans(stack: Stack, example: str) -> None:
     folder = f"examples/{example}"
     initialised = stack.init(folder)
     assert initialised.returncode == 0, initialised.stderr
-    for command in ("validate", "test"):
-        done = stack.run(command, folder=folder)
-        assert done.returncode == 0, done.stdout + done.stderr
-        assert "Warning" not in done.stdout + done.stderr
+    passes_its_tests(stack, folder)
 
 
 def test_the_module_for_copies(stack: Stack) -> None:
     assert stack.init("copy").returncode == 0
-    done = stack.run("test", folder="copy")
-    assert done.returncode == 0 and "Warning" not in done.stdout, done.stdout + done.stderr
+    passes_its_tests(stack, "copy")
 
 
 @pytest.mark.slow

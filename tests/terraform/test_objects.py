@@ -2,12 +2,12 @@
 
 import json
 import re
-from collections import defaultdict
 from typing import Any
 
 import pytest
 
 from tests.lab.terraform import MODULE, OBJECTS, Stack, blocks, read
+from tests.terraform.plans import Outcome, plans
 
 TYPED = {name: body for block in read(OBJECTS / "variables.tf")["variable"] for name, body in block.items()}
 OFF_BY_NULL = {"alarms", "instance_refresh"}
@@ -25,64 +25,32 @@ CASES: dict[str, dict[str, Any]] = {
         **{name: dict.fromkeys(re.findall(r"(\w+) = ", body["type"])) for name, body in TYPED.items() if body["default"] == {}},
     },
 }
-FILE = """
-mock_provider "aws" {{
-  source = "./tests/mocks"
-}}
-
-variables {{
-  advice     = false
-  cluster    = "orders"
-  subnet_ids = ["subnet-a", "subnet-b", "subnet-c"]
-}}
-
-run "case" {{
-  command = plan
-
-  variables {{
-    {variables}
-  }}
-}}
-"""
 
 
 @pytest.fixture(scope="module")
-def events(stack: Stack) -> dict[str, list[Any]]:
-    """Return what Terraform says, by case. It runs only once for all of them."""
-    folder = stack.folder / "words"
-    folder.mkdir()
-    for case, given in CASES.items():
-        variables = "\n".join(f"{name} = {json.dumps(value)}" for name, value in given.items())
-        (folder / f"{case}.tftest.hcl").write_text(FILE.format(variables=variables))
-    found = defaultdict(list)
-    for event in map(json.loads, stack.run("test", "-json", "-verbose", "-test-directory=words").stdout.splitlines()):
-        found[event.get("@testfile", "").removeprefix("words/").removesuffix(".tftest.hcl")].append(event)
-    return found
+def outcomes(stack: Stack) -> dict[str, Outcome]:
+    texts = {case: "\n".join(f"{name} = {json.dumps(value)}" for name, value in given.items()) for case, given in CASES.items()}
+    return plans(stack, "words", {case: (variables, "") for case, variables in texts.items()}, "-verbose")
 
 
-def said(events: list[Any]) -> str:
-    return "\n".join(sorted(event["diagnostic"]["detail"] for event in events if event["type"] == "diagnostic"))
+def said(outcome: Outcome) -> str:
+    return "\n".join(error["detail"] for error in outcome.errors)
 
 
-def plan(events: list[Any]) -> dict[str, Any]:
-    plans = [event["test_plan"]["resource_changes"] for event in events if event["type"] == "test_plan"]
-    assert plans, said(events)
-    return {change["address"]: change["change"]["after"] for change in plans[0]}
-
-
-def test_a_misspelt_key_of_any_object_is_refused_with_its_name(events: dict[str, list[Any]]) -> None:
-    text = said(events["misspelt"])
+def test_a_misspelt_key_of_any_object_is_refused_with_its_name(outcomes: dict[str, Outcome]) -> None:
+    text = said(outcomes["misspelt"])
     assert [name for name in TYPED if f"{name} has no key {name}_typo. Its keys are " not in text] == []
 
 
-def test_a_required_key_must_not_be_null(events: dict[str, list[Any]]) -> None:
-    text = said(events["missing"])
+def test_a_required_key_must_not_be_null(outcomes: dict[str, Outcome]) -> None:
+    text = said(outcomes["missing"])
     assert [(name, key) for name, keys in REQUIRED_KEYS.items() for key in keys if f"{name}.{key} is required" not in text] == []
 
 
 @pytest.mark.parametrize("case", ["nulls", "null-keys"])
-def test_null_means_the_default(events: dict[str, list[Any]], case: str) -> None:
-    assert plan(events[case]) == plan(events["defaults"])
+def test_null_means_the_default(outcomes: dict[str, Outcome], case: str) -> None:
+    assert outcomes[case].resources, said(outcomes[case])
+    assert outcomes[case].resources == outcomes["defaults"].resources
 
 
 def test_no_argument_with_a_default_takes_null_for_a_value() -> None:

@@ -1,16 +1,15 @@
 """The error messages for wrong variables of the stack. Each names the wrong value and says what to change."""
 
 import json
-from collections import defaultdict
 from typing import NamedTuple
 
 import pytest
 
 from tests.lab.terraform import Stack
+from tests.terraform.plans import Outcome, plans
 from zkboot.settings import problems
 from zkboot.settings.keys import Aws, Settings, Zookeeper
 
-FOLDER = "sentences"
 # The plan refuses these as the node does. They are sorted by name, as in Terraform.
 EXTRA = {
     "4lw.commands.whitelist": "ruok, conf",
@@ -232,48 +231,14 @@ WRONG = {
     ),
 }
 
-FILE = """
-mock_provider "aws" {{
-  source = "./tests/mocks"
-}}
-
-variables {{
-  advice     = false
-  cluster    = "orders"
-  subnet_ids = ["subnet-a", "subnet-b", "subnet-c"]
-}}
-
-run "wrong" {{
-  command = plan
-
-  variables {{
-    {variables}
-  }}
-
-  {found}
-}}
-"""
-
 
 @pytest.fixture(scope="module")
-def said(stack: Stack) -> dict[str, list[str]]:
-    """Return all errors by their case. Terraform runs only once for all of them."""
-    folder = stack.folder / FOLDER
-    folder.mkdir()
-    for name, wrong in WRONG.items():
-        (folder / f"{name}.tftest.hcl").write_text(FILE.format(variables=wrong.variables, found=wrong.found))
-    done = stack.run("test", "-json", f"-test-directory={FOLDER}")
-    found: dict[str, list[str]] = defaultdict(list)
-    for line in map(json.loads, done.stdout.splitlines()):
-        if line["type"] == "diagnostic":
-            name = line["@testfile"].removeprefix(f"{FOLDER}/").removesuffix(".tftest.hcl")
-            found[name].append(line["diagnostic"]["detail"])
-            shown = line["diagnostic"]["detail"], line["diagnostic"].get("snippet", {}).get("values")
-            assert "tulips" not in str(shown), "Terraform prints a password"
-    return found
+def outcomes(stack: Stack) -> dict[str, Outcome]:
+    return plans(stack, "sentences", {name: (wrong.variables, wrong.found) for name, wrong in WRONG.items()})
 
 
 @pytest.mark.parametrize("name", WRONG)
-def test_the_sentence_says_what_to_change(said: dict[str, list[str]], name: str) -> None:
-    assert len(said[name]) == 1
-    assert WRONG[name].sentence in said[name][0]
+def test_the_sentence_says_what_to_change(outcomes: dict[str, Outcome], name: str) -> None:
+    (error,) = outcomes[name].errors
+    assert WRONG[name].sentence in error["detail"]
+    assert "tulips" not in str((error["detail"], error.get("snippet", {}).get("values"))), "Terraform prints a password"
