@@ -362,11 +362,6 @@ class Region:
         """Carry out the next matching call, and lose its answer."""
         return self._fault(faults.lose_answer, machines, calls, times)
 
-    def conflict409(self, *machines: Machine, times: int = 1) -> Fault:
-        """Let S3 answer the next conditional write with ConditionalRequestConflict."""
-        fault = Fault(faults.conflict, tuple(m.instance_id for m in machines), "s3:PutObject", times, faults.is_conditional)
-        return self.gateway.add(fault)
-
     def unlisted(self, machine: Machine, *askers: Machine) -> Fault:
         """Leave that machine's instance out of DescribeInstances for `askers`."""
         return self._fault(faults.leaving_out(machine.instance_id), askers, "ec2:DescribeInstances")

@@ -7,7 +7,6 @@ import json
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from pathlib import Path
 from typing import Any, NamedTuple
 
 from kazoo.exceptions import KazooException
@@ -106,11 +105,6 @@ def written(zk: Group) -> set[str]:
         return []
 
     return {name for name in zk.wait_until(read, "a member serves", LONG) if not name.startswith("looked-")}
-
-
-def acknowledged_by(file: Path) -> set[int]:
-    """Return the numbers of the writes that the ledger with this file has seen acknowledged so far."""
-    return set(map(int, file.read_text().split()))
 
 
 # --- sentences in the logs

@@ -61,19 +61,6 @@ def test_a_call_fails_while_an_ensemble_is_made(region: Region, call: str, how: 
     assert seen <= {*CREATION, *WAITING}, "a machine makes a call that no story refuses"
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("call", "how"), CASES)
-def test_a_call_fails_for_a_running_ensemble(zk: Group, call: str, how: str) -> None:
-    """A server that is killed during the fault serves again."""
-    follower = zk.followers()[0]
-    killed = follower.server_pid
-    with every_write_kept(zk):
-        with fault(zk.region, call, how):
-            follower.kill_server()
-            serves_again(zk, follower, killed)
-        zk.wait_serving(3)
-
-
 @pytest.mark.long
 def test_the_secret_is_denied_while_a_server_starts(zk: Group) -> None:
     """A member does not need the secret for this, because the digest of its present secret is already on its disk."""

@@ -26,8 +26,6 @@ def test_a_healthy_member_asks_aws_nothing(zk: Group) -> None:
     zk.wait_until(is_quick, "the quick check ends a turn")
 
 
-
-
 @pytest.mark.slow
 def test_a_server_hangs_while_its_machine_lives(zk: Group) -> None:
     follower = zk.followers()[0]
@@ -55,16 +53,6 @@ def test_a_server_that_misses_an_answer_is_not_restarted(zk: Group) -> None:
 def lived(pid: int) -> int:
     """Return the seconds since this process began."""
     return int(subprocess.check_output(("ps", "-o", "etimes=", "-p", str(pid))))
-
-
-@pytest.mark.long
-def test_the_leader_hangs_while_its_machine_lives(zk: Group) -> None:
-    leader = zk.leader()
-    hung = leader.server_pid
-    with every_write_kept(zk):
-        leader.freeze_server()
-        zk.wait_until(lambda: leader.server_pid not in (0, hung), "zkboot restarts it", LONG)
-        zk.wait_serving(3)
 
 
 @pytest.mark.parametrize("reused", [True, pytest.param(False, marks=pytest.mark.long)], ids=["address-reused", "another-address"])

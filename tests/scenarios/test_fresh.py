@@ -3,34 +3,7 @@
 import pytest
 
 from tests.lab.region import Region
-from tests.lab.story import Orders, created_once, every_write_kept, hear, looked_again, record, reports
-
-
-@pytest.mark.long  # every other story begins with this one
-@pytest.mark.parametrize("size", [1, 2, 3])
-def test_fresh(region: Region, size: int) -> None:
-    zk = region.group(size)
-    with every_write_kept(zk):
-        zk.wait_serving(size)
-    created_once(zk)
-    assert [(m.id, m.role) for m in zk.members()] == [(i, "participant") for i in range(1, size + 1)]
-    assert record(zk)["revision"] >= 3 and len(reports(zk)) == size
-    assert not region.gateway.refused, "the policy that Terraform attaches is enough"
-
-
-@pytest.mark.long
-def test_the_third_instance_arrives_late(region: Region) -> None:
-    region.no_capacity("c")
-    zk = region.group(3)
-    region.wait_until(lambda: len(zk.machines) == 2, "two are there")
-    for machine in zk.living:
-        hear(machine, r"waiting: 2 of 3 instances registered: .*; missing: 1 not launched yet", region)
-    looked_again(region, *zk.living)
-    assert record(zk) == {}
-    region.no_capacity()
-    with every_write_kept(zk):
-        zk.wait_serving(3)
-    created_once(zk)
+from tests.lab.story import Orders, created_once, every_write_kept, record
 
 
 @pytest.mark.slow

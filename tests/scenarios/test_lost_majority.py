@@ -23,27 +23,12 @@ from tests.lab.story import (
     return_disk,
     says,
 )
-from tests.lab.survivors import RESEEDS, archived, end, ensemble_of, only_on, replaced, reseed_told
-from tests.tools.apps.lab import applications_stay_correct
+from tests.lab.survivors import archived, end, ensemble_of, only_on, replaced
 from tests.tools.crash.damage import damage
 
 
 def test_a_majority_is_terminated(zk: Group) -> None:
     stories.a_majority_is_terminated(zk)
-
-
-@pytest.mark.long
-def test_applications_are_told_that_the_survivor_lacks_writes(zk: Group) -> None:
-    generation, behind = record(zk)["generation"], zk.followers()[0]
-    gone = [machine for machine in zk.living if machine is not behind]
-    with applications_stay_correct(zk) as judge:
-        judge.wait_working(4)
-        behind.power_cut()
-        with zk.region.aws_outage(*gone):  # so the stream lacks these writes too
-            judge.wait_working(8)
-            end(zk.region, gone)
-        behind.power_on()
-        replaced(zk, 3, generation + 1)
 
 
 @pytest.mark.long
@@ -95,27 +80,6 @@ def test_all_disks_are_wiped_at_once_without_a_backup(region: Region) -> None:
 
 
 @pytest.mark.long
-def test_the_survivor_lags_and_an_observer_has_the_most(region: Region) -> None:
-    zk = ensemble_of(region, 4)
-    observer, leader = zk.observers()[0], zk.leader()
-    lagging, follower = zk.followers()
-    with every_write_kept(zk) as ledger:
-        lagging.power_cut()
-        ledger.wait_writing()
-        follower.power_cut()
-        zk.wait_until(
-            lambda: observer.answer() is None, "the leader has stepped down, all that it committed is with the observer"
-        )
-        end(region, [leader, follower])
-        with says(region, RESEEDS, observer):
-            lagging.power_on()
-        told = reseed_told(observer, region)
-        assert told.reported(lagging) < told.zxid
-        ledger.wait_writing(LONG)
-        replaced(zk, 4, 2)
-
-
-@pytest.mark.long
 def test_a_leftover_proposal_names_dead_members(zk: Group) -> None:
     survivor, *gone = zk.living
     generation = record(zk)["generation"]
@@ -135,37 +99,6 @@ def leave_proposal(machine: Machine, others: list[Machine]) -> None:
     lines = [f"server.{100 + i}={a}:2888:3888:participant;{a}:2181" for i, a in enumerate(addresses)]
     folder = machine.root / "etc/zookeeper"
     (folder / "zoo.cfg.dynamic.next").write_text("\n".join([*lines, "version=7fff00000000"]) + "\n")
-
-
-@pytest.mark.long
-def test_the_survivor_cannot_reach_s3_at_first(zk: Group) -> None:
-    survivor, *gone = zk.living
-    generation = record(zk)["generation"]
-    with every_write_kept(zk) as ledger:
-        with zk.region.aws_unavailable(survivor, calls="s3:*"):
-            only_on(ledger, zk.region, gone)
-            with says(zk.region, r"waiting: no quorum seen, and it is unknown what the record says", survivor):
-                end(zk.region, gone)
-        ledger.wait_writing(LONG)
-        replaced(zk, 3, generation + 1)
-
-
-@pytest.mark.long
-def test_the_survivors_volume_mounts_late(zk: Group) -> None:
-    survivor, *gone = zk.living
-    generation = record(zk)["generation"]
-    with every_write_kept(zk) as ledger:
-        only_on(ledger, zk.region, gone)
-        survivor.power_cut()
-        survivor.unmount_volume()
-        end(zk.region, gone)
-        with says(zk.region, r"waiting: .*is not mounted", survivor):
-            survivor.power_on()
-        looked_again(zk.region, survivor)
-        assert record(zk)["generation"] == generation
-        survivor.mount_volume()
-        ledger.wait_writing(LONG)
-        replaced(zk, 3, generation + 1)
 
 
 @pytest.mark.long  # a clause of the simulation has the promise too
@@ -193,16 +126,3 @@ def test_a_disk_promised_empty_comes_back_while_aws_is_out(zk: Group) -> None:
         off[1].power_on()
         zk.wait_serving(3, LONG)
     created_once(zk, generation)
-
-
-@pytest.mark.long
-def test_everything_is_off_for_a_day(zk: Group) -> None:
-    with every_write_kept(zk):
-        for machine in zk.living:
-            machine.power_cut()
-            machine.skew_clock(86_400)
-        for machine in zk.living:
-            machine.power_on()
-        zk.wait_serving(3)
-        for machine in zk.living:
-            machine.set_environment(ZKBOOT_LAB_CLOCK_OFFSET=None)

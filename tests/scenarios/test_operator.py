@@ -42,19 +42,6 @@ def test_without_the_clusters_name_or_over_a_live_ensemble_nothing_is_done(zk: G
 
 
 @pytest.mark.long
-def test_reseed_over_a_live_ensemble_goes_on_from_the_chosen_node(zk: Group) -> None:
-    before, chosen, count = record(zk), zk.followers()[0], zk.tree_count()
-    done = chosen.zkboot("reseed", "--replace-live", *CONFIRM, timeout=LONG)
-    assert done.returncode == 0, done.stdout
-    zk.wait_serving(3, LONG)
-    created_once(zk, before["generation"] + 1)
-    assert record(zk)["intent"] is None and record(zk)["seed"] == chosen.instance_id
-    assert zk.tree_count() >= count
-    others = [m for m in zk.living if m is not chosen]
-    assert all(list((m.root / "vol/archive").glob(f"{before['generation']}-*/archive.json")) for m in others)
-
-
-@pytest.mark.long
 def test_a_member_that_read_the_record_right_before_the_command_is_woken_again(zk: Group) -> None:
     """The member's turn ends after the first wake, with the old record.
 

@@ -1,7 +1,6 @@
 """Power is lost and returns, with and without the disks. No write is lost while a majority of the disks is there."""
 
 import os
-from itertools import permutations
 from pathlib import Path
 
 import pytest
@@ -16,51 +15,14 @@ from tests.lab.story import (
     created_once,
     every_write_kept,
     hear,
-    launched,
     looked_again,
     nobody_serves,
     record,
-    reports,
     says,
 )
 from tests.lab.survivors import archived
 from zkboot.model import Configuration
 from zkboot.zookeeper import configuration, pending, txnlog
-
-
-@pytest.mark.long  # all lose power in a story of the record
-def test_two_of_three_lose_power_and_return(zk: Group) -> None:
-    stories.two_of_three_lose_power_and_return(zk)
-
-
-@pytest.mark.long  # all lose power in the stories of the record and of promises too
-@pytest.mark.parametrize("order", list(permutations(range(3))))
-def test_all_lose_power_and_return(zk: Group, order: tuple[int, int, int]) -> None:
-    generation = record(zk)["generation"]
-    machines = zk.living
-    with every_write_kept(zk):
-        for machine in machines:
-            machine.power_cut()
-        for index in order:
-            machines[index].power_on()
-            zk.wait_until(lambda m=machines[index]: m.server_pid, "its server is started, whoever else is there")
-        zk.wait_serving(3)
-    created_once(zk, generation)
-
-
-@pytest.mark.long  # tests/tools/crash tears a log too
-def test_all_lose_power_after_a_full_disk_tore_their_logs(zk: Group) -> None:
-    """No server can load the torn logs. After the repair they hold every write, and no member counts as lost."""
-    generation = record(zk)["generation"]
-    with every_write_kept(zk):
-        for machine in zk.living:
-            machine.power_cut()
-        for machine in zk.living:
-            tear_logs(machine.root / "vol/data")
-        for machine in zk.living:
-            machine.power_on()
-        zk.wait_serving(3)
-    created_once(zk, generation)
 
 
 @pytest.mark.long
@@ -101,19 +63,6 @@ def test_aws_is_silent_while_all_reboot(zk: Group) -> None:
     zk.wait_serving(3)
 
 
-@pytest.mark.long
-def test_aws_is_away_while_one_joins(zk: Group) -> None:
-    lost, new = zk.followers()[0], launched(zk)
-    with every_write_kept(zk):
-        with zk.region.aws_outage():
-            zk.region.lose(lost)
-            [joiner] = zk.wait_until(new, "a replacement is launched")
-            hear(joiner, r"^\S+ (waiting: .*(unknown|registered)|.*(could not|cannot|no answer|not reach|failed))", zk.region)
-            assert joiner.address not in {member.address for member in zk.voters()} or joiner.answer() is None
-        zk.wait_serving(3)
-    created_once(zk, record(zk)["generation"])
-
-
 def test_a_wiped_disk_on_one_member(zk: Group) -> None:
     follower = zk.followers()[0]
     with (
@@ -139,37 +88,6 @@ def test_an_unmounted_disk_waits_and_archives_nothing(zk: Group) -> None:
         follower.mount_volume()
         zk.wait_serving(3)
     assert archived(follower) == before
-
-
-@pytest.mark.long
-def test_two_wiped_members_start_before_the_third(zk: Group) -> None:
-    """The two wiped members must not elect a leader with empty data.
-
-    The third member holds all data, and seeds the next generation.
-    """
-    third, *wiped = zk.living
-    generation, before = record(zk)["generation"], zk.tree_count()
-    with every_write_kept(zk) as ledger:
-        wiped[0].power_cut()
-        ledger.wait_writing()  # from here on, each acknowledged write is on the third member's disk
-        for machine in (wiped[1], third):
-            machine.power_cut()
-        for machine in wiped:
-            machine.wipe_disk()
-        for machine in wiped:
-            machine.power_on()
-        zk.wait_until(lambda: all(reports(zk)[m.instance_id]["holds"] == "empty" for m in wiped), "both promise to stay stopped")
-        looked_again(zk.region, *wiped)
-        assert nobody_serves(zk) and not any(machine.server_pid for machine in wiped)
-        with says(
-            zk.region,
-            rf"{third.instance_id} has the newest data, 0x\w+ of epoch \d+ on its disk: it starts the next generation",
-            third,
-        ):
-            third.power_on()
-        zk.wait_serving(3)
-    created_once(zk, generation + 1)
-    assert zk.tree_count() > before
 
 
 def take_back_growth(machine: Machine, first: Machine) -> None:

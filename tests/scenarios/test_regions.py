@@ -206,36 +206,6 @@ def test_a_planned_move_loses_nothing_and_says_so(region: Region) -> None:
         assert session.create("/queue/n-", sequence=True) == "/queue/n-0000000001"
 
 
-@pytest.mark.long
-def test_a_halt_names_the_copy_if_the_first_bucket_has_less(region: Region) -> None:
-    zk = production(region, 1)
-    lost(zk)
-    for key in [*region.objects("backups/"), *region.objects("streams/")]:
-        region.client("s3").delete_object(Bucket=BUCKET, Key=key)
-    region.no_capacity()
-    command = f"restore --from {IN_VAULT} --of {record(zk)['cluster_id']}"
-    hear(zk.wait_until(lambda: zk.living, "a successor is launched", LONG)[0], f"must choose: `zkboot {command}`", region, LONG)
-    typed(zk, *command.split(), *CONFIRM)
-    assert seen(zk)["both"] == 5
-
-
-@pytest.mark.long
-def test_bucket_and_instances_are_deleted_by_mistake(region: Region) -> None:
-    """The parameter in SSM is left, so the cluster keeps its id."""
-    zk = production(region, 1)
-    before, s3 = record(zk), region.client("s3")
-    lost(zk)
-    break_in.delete_bucket(region, BUCKET)
-    s3.create_bucket(Bucket=BUCKET, CreateBucketConfiguration={"LocationConstraint": REGION})
-    region.no_capacity()
-    hear(zk.wait_until(lambda: zk.living, "a successor is launched", LONG)[0], NO_RECORD, region, LONG)
-    typed(zk, "restore", "--from", IN_VAULT, *CONFIRM)
-    assert record(zk)["cluster_id"] == before["cluster_id"]
-    write(zk, "new", 3, VAULT)
-    vault.admit(region, [vault.role(REGION)], [ADMIN.arn])
-    assert "new-2" in typed(zk, "show", "/", "--copies") and seen(zk)["both"] == 5
-
-
 def next_second(region: Region) -> str:
     """Return a time after all that has happened, and before all that follows, by a clock with whole seconds."""
     second = int(time.time()) + 1

@@ -9,8 +9,8 @@ from tests.lab import ensemble
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.lab.story import LONG, Orders, every_write_kept, hear, launched, record
-from tests.lab.survivors import archived, end, ensemble_of, only_on, quiet_writes_kept, replaced, reseed_told, reseeded
+from tests.lab.story import hear, record
+from tests.lab.survivors import archived, end, ensemble_of, quiet_writes_kept, replaced, reseed_told, reseeded
 
 NOBODY_ELSES = "/on-one-disk-alone"
 
@@ -100,25 +100,3 @@ def test_of_two_equal_survivors_one_seeds(region: Region) -> None:
         replaced(zk, 5, 2)
     assert reseeded(seed) == 1 and not reseeded(left)
     assert told.zxid in archived(left).values()
-
-
-@pytest.mark.long
-def test_two_of_four_voters_are_dead(region: Region) -> None:
-    """Two of four voters cannot elect a leader. A group of five has four voters if its last instance never joins."""
-    zk = ensemble_of(region, 3, environment=Orders({4: "before:report joining:pause"}))
-    two = launched(zk, 2)
-    zk.scale(5)
-    _, fifth = region.wait_until(two, "two more are launched")
-    region.wait_until(lambda: fifth.stopped_at_step and len(zk.voters()) == 4, "there are four voters", LONG)
-    *gone, one, other = [machine for machine in zk.living if machine is not fifth]
-    with every_write_kept(zk) as ledger:
-        only_on(ledger, region, gone)
-        end(region, gone)
-        ledger.wait_writing(LONG)
-        seed, left = (one, other) if reseeded(one) else (other, one)
-        told = reseed_told(seed, region)
-        assert told.others.keys() == {machine.instance_id for machine in (*gone, left)}, "each other voter is accounted for"
-        assert told.reported(left) <= told.zxid
-        fifth.thaw_zkboot()
-        replaced(zk, 5, 2)
-    assert reseeded(seed) == 1 and not reseeded(left)

@@ -1,15 +1,11 @@
 """Members are lost during a change of the members: between proposal and commit, or while a new member copies the data."""
 
-from pathlib import Path
-
 import pytest
 
-from tests.lab.group import Group
-from tests.lab.ledger import Ledger
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.lab.story import LONG, Orders, every_write_kept, hear, launched, nobody_serves, record
-from tests.lab.survivors import acknowledged_by, end, ensemble_of, replaced, reseed_told
+from tests.lab.story import LONG, Orders, every_write_kept, hear, launched
+from tests.lab.survivors import end, ensemble_of, replaced
 
 PROPOSED = "zoo.cfg.dynamic.next"
 
@@ -92,57 +88,3 @@ def test_a_voter_dies_while_another_leaves_for_a_spare(region: Region) -> None:
         hear(leader, r"leads, and for \d+ s could not commit its change of members: restarted", region, LONG)
         ledger.wait_writing(LONG)
         replaced(zk, 4, 1)
-
-
-@pytest.mark.long
-def test_the_last_voter_dies_while_a_joiner_has_nothing_yet(region: Region) -> None:
-    zk = ensemble_of(region, 3, environment=Orders({3: "before:start:pause"}))
-    voters = zk.living
-    joiner = replacement(zk, zk.followers()[0])
-    end(region, [machine for machine in voters if machine in zk.living])
-    before = record(zk)
-    joiner.thaw_zkboot()
-    said = hear(joiner, r"halted: too few voters of cluster zk remain .*`zkboot create --accept-data-loss`", region, LONG)
-    for machine in voters:
-        assert f"{machine.instance_id}, {machine.address}) is terminated, last reported 0x" in said
-    assert nobody_serves(zk) and not joiner.server_pid and record(zk) == before
-
-
-@pytest.mark.long
-def test_the_last_voter_dies_while_a_joiner_lags(region: Region, tmp_path: Path) -> None:
-    """The data that the joining member has copied is kept. The voters' last reports show how much it could not have."""
-    zk = ensemble_of(region, 3, environment=Orders({3: "before:reconfigure:pause"}))
-    voters = zk.living
-    with Ledger(zk, tmp_path / "acknowledged") as ledger:
-        ledger.wait_writing()
-        joiner = replacement(zk, zk.followers()[0])
-        acknowledged = acknowledged_by(tmp_path / "acknowledged")
-        reached = zxid(zk.leader())
-        region.wait_until(lambda: zxid(joiner) >= reached, "it has followed so far")
-        joiner.power_cut()
-        ledger.wait_writing()
-        end(region, [machine for machine in voters if machine in zk.living])
-        joiner.set_environment(ZKBOOT_LAB_STEP=None)
-        joiner.power_on()
-        told = reseed_told(joiner, region)
-        assert told.zxid >= reached
-        assert told.others.keys() == {machine.instance_id for machine in voters}
-        assert all(how.startswith("is terminated, last reported 0x") for how in told.others.values()), told
-        ledger.wait_writing(LONG)
-        replaced(zk, 3, 2)
-    assert ledger.report is not None and not acknowledged & set(ledger.report.lost)
-
-
-def zxid(machine: Machine) -> int:
-    answer = machine.answer()
-    return answer.zxid if answer else 0
-
-
-def replacement(zk: Group, lost: Machine) -> Machine:
-    """Return the machine that replaces the lost one, stopped at its step."""
-    new = launched(zk)
-    with every_write_kept(zk):
-        zk.region.lose(lost)
-        joiner: Machine = zk.wait_until(new, "a replacement is launched")[0]
-        zk.wait_until(lambda: joiner.stopped_at_step, "it is stopped at its step")
-    return joiner

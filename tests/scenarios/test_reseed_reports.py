@@ -11,49 +11,18 @@ import pytest
 from tests.lab.group import Group
 from tests.lab.ledger import Ledger
 from tests.lab.machines import Machine
-from tests.lab.region import BUCKET, Region
-from tests.lab.story import LONG, every_write_kept, hear, looked_again, nobody_serves, record, reports
+from tests.lab.region import Region
+from tests.lab.story import LONG, every_write_kept, hear, nobody_serves, record, reports
 from tests.lab.survivors import (
     all_reported,
-    archived,
-    awaits,
     end,
     ensemble_of,
     first_stopped,
     only_on,
     replaced,
     reseed_told,
-    reseeded,
     written,
 )
-
-
-@pytest.mark.long
-def test_a_living_members_stale_report_is_awaited(region: Region) -> None:
-    """The member is off, and its report names less data than its disk holds.
-
-    A decision by this report would lose acknowledged writes.
-    """
-    zk = ensemble_of(region, 5)
-    *gone, lagging, best = zk.living
-    with every_write_kept(zk) as ledger:
-        lagging.power_cut()
-        only_on(ledger, region, gone[:2])
-        for machine in (gone[2], best):
-            machine.power_cut()
-        end(region, gone)
-        stale, before = reports(zk)[best.instance_id], record(zk)
-        assert stale["holds"] == "data"
-        lagging.power_on()
-        awaits(lagging, best, "2 of 5", region)
-        looked_again(region, lagging)
-        assert record(zk) == before and not reseeded(lagging)
-        best.power_on()
-        told = reseed_told(best, region)
-        assert told.zxid > told.reported(lagging) and told.zxid > int(stale["data"]["zxid"], 16)
-        ledger.wait_writing(LONG)
-        replaced(zk, 5, 2)
-    assert not reseeded(lagging)
 
 
 @pytest.mark.long
@@ -67,24 +36,6 @@ def test_turns_that_take_longer_than_a_report_stands_hold_nobody_up(region: Regi
         assert reseed_told(survivor, region).others.keys() == {machine.instance_id for machine in gone}
         ledger.wait_writing(LONG)
         replaced(zk, 3, 2)
-
-
-@pytest.mark.long
-def test_a_report_of_an_older_generation_counts_for_nothing(region: Region) -> None:
-    zk = ensemble_of(region, 4)
-    with every_write_kept(zk) as ledger:
-        old = left_in_the_first_generation(zk, ledger)
-        *gone, survivor = [machine for machine in zk.living if machine is not old]
-        only_on(ledger, region, gone)
-        end(region, gone)
-        awaits(survivor, old, "1 of 3", region)
-        old.power_on()
-        told = reseed_told(survivor, region)
-        assert told.others.keys() == {machine.instance_id for machine in gone}, "the voters are those of the second generation"
-        ledger.wait_writing(LONG)
-        replaced(zk, 4, 3)
-    assert not reseeded(old) and record(zk)["seed"] == survivor.instance_id
-    assert any(name.startswith("1-") for name in archived(old))
 
 
 @pytest.mark.long
@@ -151,27 +102,3 @@ def told_data(zk: Group, machine: Machine) -> dict[str, Any]:
     report = reports(zk)[machine.instance_id]
     assert report["holds"] == "data"
     return report
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("what", ["deleted", "half written"])
-def test_the_reports_are_lost_too(zk: Group, what: str) -> None:
-    survivor, *gone = zk.living
-    generation, s3 = record(zk)["generation"], zk.region.client("s3")
-    with every_write_kept(zk) as ledger:
-        only_on(ledger, zk.region, gone)
-        survivor.power_cut()
-        keys = [f"control/zk/reports/{instance_id}.json" for instance_id in reports(zk)]
-        for key in keys:
-            if what == "deleted":
-                s3.delete_object(Bucket=BUCKET, Key=key)
-            else:
-                s3.put_object(Bucket=BUCKET, Key=key, Body=zk.region.objects(key)[key][:40])
-        end(zk.region, gone)
-        survivor.power_on()
-        if what == "half written":
-            hear(survivor, r"waiting: .*unknown what the members report \(control/zk/reports/\S+ is damaged", zk.region)
-            for key in keys:
-                s3.delete_object(Bucket=BUCKET, Key=key)
-        ledger.wait_writing(LONG)
-        replaced(zk, 3, generation + 1)

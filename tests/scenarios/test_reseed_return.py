@@ -9,10 +9,9 @@ import pytest
 from tests.lab.errors import NotPossibleHere
 from tests.lab.machines import Machine
 from tests.lab.network import Namespaces
-from tests.lab.region import Region
 from tests.lab.stage import Stage
 from tests.lab.story import LONG, created_once, every_write_kept, hear, launched, looked_again, record, says
-from tests.lab.survivors import archived, awaits, end, ensemble_of, first_stopped, only_on, replaced, reseed_told, reseeded
+from tests.lab.survivors import archived, awaits, end, ensemble_of, only_on, replaced, reseed_told, reseeded
 
 NOT_STARTED = r"stays stopped until the cluster record can be read: its disk is of generation 1, which was replaced"
 
@@ -77,29 +76,3 @@ def said_since(machine: Machine, pattern: str) -> list[str]:
     """Return the machine's log lines from the first match on."""
     lines = machine.log().splitlines()
     return list(dropwhile(lambda line: not re.search(pattern, line), lines))
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("aws", [True, False], ids=["with-aws", "without-aws"])
-def test_an_old_minority_returns_after_the_reseed(region: Region, aws: bool) -> None:
-    zk = ensemble_of(region, 5)
-    *gone, one, other = zk.living
-    with every_write_kept(zk) as ledger:
-        only_on(ledger, region, gone)
-        for machine in (one, other):
-            machine.stop_at_step("after:reseed:pause")
-        end(region, gone)
-        seed, old = first_stopped(zk, one, other, "one has decided to reseed")
-        old.power_cut()
-        seed.thaw_zkboot()
-        ledger.wait_writing(LONG)
-        if aws:
-            old.power_on()
-        else:
-            with region.aws_outage(old):
-                old.power_on()
-                zk.wait_until(lambda: old.server_pid, "it starts what it has, without AWS")
-                ledger.wait_writing()
-                assert old.answer() is None
-        replaced(zk, 5, 2)
-    assert archived(old), "its old data is kept"

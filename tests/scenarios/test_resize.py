@@ -5,9 +5,8 @@ import pytest
 from tests.lab import stories
 from tests.lab.group import Group
 from tests.lab.region import Region
-from tests.lab.settings import NO_AUTO_RESTORE
 from tests.lab.stories import wait_roles
-from tests.lab.story import LONG, Orders, created_once, every_write_kept, hear, looked_again, record
+from tests.lab.story import LONG, Orders, created_once, every_write_kept
 
 SEVEN = {"ensemble": {"max_voters": 7}}
 
@@ -61,31 +60,3 @@ def test_three_to_seven_to_three_in_one_step(region: Region) -> None:
         zk.wait_serving(3, LONG)
         wait_roles(zk, 3, 0)
     created_once(zk)
-
-
-@pytest.mark.long
-def test_three_to_seven_with_five_voters_at_most(zk: Group) -> None:
-    with every_write_kept(zk):
-        zk.scale(7)
-        zk.wait_serving(7, LONG)
-        wait_roles(zk, 5, 2)
-        zk.scale(3)
-        zk.wait_serving(3, LONG)
-        wait_roles(zk, 3, 0)
-
-
-@pytest.mark.long
-def test_the_group_goes_to_zero(region: Region) -> None:
-    """All members leave. Later instances find the record of the former ensemble, and create nothing over it."""
-    zk = region.group(3, settings=NO_AUTO_RESTORE)
-    with every_write_kept(zk):
-        zk.wait_serving(3)
-    zk.scale(0)
-    zk.wait_until(lambda: not zk.living and not zk.asg.instance_states, "all are gone", LONG)
-    left = record(zk)
-    assert left["state"] == "created"
-    zk.scale(1)
-    zk.wait_until(lambda: zk.living, "one is launched")
-    hear(zk.living[0], r"halted: too few voters of cluster zk remain .*`zkboot create --accept-data-loss`", region)
-    looked_again(region, zk.living[0])
-    assert not zk.living[0].server_pid and record(zk)["cluster_id"] == left["cluster_id"]

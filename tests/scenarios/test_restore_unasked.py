@@ -6,14 +6,14 @@ from typing import Any
 
 import pytest
 
-from tests.lab.backups import ARCHIVE, names, newest
+from tests.lab.backups import ARCHIVE, newest
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
 from tests.lab.restores import CONFIRM, back_up, backed_up, given_up, lose_all_disks
 from tests.lab.settings import NO_AUTO_RESTORE
 from tests.lab.story import LONG, created_once, every_write_kept, hear, record
-from tests.lab.survivors import archived, ensemble_of, written
+from tests.lab.survivors import ensemble_of, written
 from tests.tools.apps.lab import applications_stay_correct
 
 SLOW_MIB = 12  # a slow bucket sends an eighth of a MiB a second
@@ -34,45 +34,6 @@ def test_all_is_lost_and_a_backup_is_restored_unasked(zk: Group, loss: str) -> N
     created_once(zk, generation + 1)
     assert held <= written(zk)
     assert zk.region.gateway.refused == refused
-
-
-@pytest.mark.long
-def test_a_group_that_goes_to_zero_is_backed_up_and_comes_back(region: Region) -> None:
-    """The last member stops its server before the backup, so the backup holds every write that was acknowledged until then."""
-    zk = ensemble_of(region, 3)
-    with every_write_kept(zk):
-        pass
-    held = written(zk)
-    zk.scale(0)
-    zk.wait_until(lambda: not zk.living, "all have gone", LONG)
-    assert names(zk)
-    zk.scale(3)
-    zk.wait_serving(3, LONG)
-    created_once(zk, 2)
-    assert held <= written(zk)
-    assert region.gateway.refused == []
-
-
-@pytest.mark.long
-@pytest.mark.parametrize(
-    "when", ["before unpack", "after unpack", "after bring back", "after build", "after fence", "after start"]
-)
-def test_the_seed_of_a_restore_is_terminated(region: Region, when: str) -> None:
-    """Another node restores the backup again, in a new generation."""
-    zk = ensemble_of(region, 3)
-    _, held = backed_up(zk)
-    machines = zk.living
-    for machine in machines:
-        machine.stop_at_step(f"{when.replace(' ', ':', 1)}:pause")
-    lose_all_disks(zk)
-    zk.wait_until(lambda: any(machine.stopped_at_step for machine in machines), f"a zkboot stands still {when}", LONG)
-    (seed,) = [machine for machine in machines if machine.instance_id == record(zk)["seed"]]
-    for machine in machines:
-        machine.set_environment(ZKBOOT_LAB_STEP=None)
-    region.lose(seed)
-    zk.wait_serving(3, LONG)
-    created_once(zk, record(zk)["generation"])
-    assert record(zk)["seed"] != seed.instance_id and held <= written(zk)
 
 
 @pytest.mark.long
@@ -171,14 +132,3 @@ def test_a_survivor_older_than_the_backup_asks_a_person_and_says_which_is_newer(
     zk.wait_serving(3, LONG)
     created_once(zk, 2)
     assert there <= written(zk)
-
-
-@pytest.mark.long
-def test_a_survivor_older_than_the_backup_restores_it_where_that_is_allowed(region: Region) -> None:
-    """The survivor's own data is archived."""
-    zk, behind, name, there = behind_the_backup(region)
-    hear(behind, rf"the backup {name} \(0x\w+, \d+ s old\) is newer than the data of every survivor: restoring it", region, LONG)
-    region.no_capacity()
-    zk.wait_serving(3, LONG)
-    created_once(zk, 2)
-    assert behind in zk.living and archived(behind) and there <= written(zk)

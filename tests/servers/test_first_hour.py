@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from threading import Thread
 
 import pytest
-from kazoo.client import KazooClient
 
-from tests.lab.servers import Machine, machines, new_address, wait_for
+from tests.lab.ensemble import client
+from tests.lab.servers import DEADLINE, Machine, machines, new_address, wait_for
 from zkboot.host import localhost
 from zkboot.monitoring import figures
 from zkboot.zookeeper import fourletter
@@ -40,12 +40,9 @@ def test_the_server_answers_at_localhost_too(machine: Machine) -> None:
     assert endpoint == (machine.address, PORT)
     Thread(target=asyncio.run, args=[localhost.serve(*endpoint, (here,))], daemon=True).start()
     assert b"Mode: leader" in wait_for("an answer at localhost", lambda: said(here))
-    client = KazooClient(f"{here}:{PORT}")
-    client.start()
-    client.create("/large", b"x" * 900_000)
-    assert client.get("/large")[0] == b"x" * 900_000
-    client.stop()
-    client.close()
+    with client(here, DEADLINE, PORT) as zk:
+        zk.create("/large", b"x" * 900_000)
+        assert zk.get("/large")[0] == b"x" * 900_000
 
 
 def test_a_server_that_listens_at_localhost_itself_keeps_it(machine: Machine) -> None:
@@ -54,12 +51,8 @@ def test_a_server_that_listens_at_localhost_itself_keeps_it(machine: Machine) ->
 
 
 def test_a_session_that_begins_and_ends_leaves_no_line_in_the_log(machine: Machine) -> None:
-    client = KazooClient(f"{machine.address}:{PORT}", auth_data=[("digest", "user:password")])
-    client.start()
-    assert client.client_id
-    session = f"{client.client_id[0]:x}"
-    client.stop()
-    client.close()
+    with client(machine.address, DEADLINE, PORT, auth_data=[("digest", "user:password")]) as zk:
+        session = f"{zk.client_id[0]:x}"
     assert session not in machine.log() and "auth packet" not in machine.log()
 
 

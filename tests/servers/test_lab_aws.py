@@ -91,55 +91,14 @@ def test_metadata_can_be_down(region: Region, machine: Machine) -> None:
     assert told(machine, "/latest/meta-data/instance-id")[0] == 200
 
 
-def test_the_policy_allows_a_node_its_work(region: Region, machine: Machine) -> None:
-    s3, ssm = client_of(machine, "s3"), client_of(machine, "ssm")
-    with refused("NoSuchKey"):
-        s3.get_object(Bucket=BUCKET, Key="control/zk/nothing-here")
-    etag = s3.put_object(Bucket=BUCKET, Key=RECORD, Body=b"1", IfNoneMatch="*")["ETag"]
-    s3.put_object(Bucket=BUCKET, Key=RECORD, Body=b"2", IfMatch=etag)
-    with refused("PreconditionFailed"):
-        s3.put_object(Bucket=BUCKET, Key=RECORD, Body=b"3", IfMatch=etag)
-    assert s3.list_objects_v2(Bucket=BUCKET, Prefix="control/zk/")["KeyCount"] == 1
-    with refused("ParameterNotFound"):
-        ssm.get_parameter(Name="/zkboot/zk/super", WithDecryption=True)
-    ssm.put_parameter(Name="/zkboot/zk/super", Value="secret", Type="SecureString")
-    with refused("ParameterAlreadyExists"):
-        ssm.put_parameter(Name="/zkboot/zk/super", Value="other", Type="SecureString", Overwrite=False)
-    asg = client_of(machine, "autoscaling")
-    assert asg.describe_auto_scaling_groups(AutoScalingGroupNames=["zk"])["AutoScalingGroups"][0]["DesiredCapacity"] == 2
-    assert client_of(machine, "ec2").describe_instances(InstanceIds=[machine.instance_id])["Reservations"]
-    asg.describe_scaling_activities(AutoScalingGroupName="zk")
-    hook = {"AutoScalingGroupName": "zk", "LifecycleHookName": "zkboot-launch", "InstanceId": machine.instance_id}
-    asg.record_lifecycle_action_heartbeat(**hook)
-    asg.complete_lifecycle_action(**hook, LifecycleActionResult="CONTINUE")
-
-
-def test_the_policy_denies_everything_else(region: Region, machine: Machine) -> None:
-    s3 = client_of(machine, "s3")
+def test_what_the_policy_denies_is_noted(region: Region, machine: Machine) -> None:
+    """tests/terraform/test_policy.py has all that is allowed and denied."""
     before = len(region.gateway.refused)
-    denied = [
-        lambda: s3.delete_object(Bucket=BUCKET, Key=RECORD),
-        lambda: s3.delete_object(Bucket=BUCKET, Key="backups/zk/x", VersionId="null"),
-        lambda: s3.delete_object(Bucket=BUCKET, Key="backups/other/x"),
-        lambda: s3.put_object(Bucket=BUCKET, Key="control/other/record.json", Body=b""),
-        lambda: s3.get_object(Bucket=BUCKET, Key="control/other/record.json"),
-        lambda: s3.list_objects_v2(Bucket=BUCKET, Prefix="control/other/"),
-        lambda: s3.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration={"Status": "Suspended"}),
-        lambda: client_of(machine, "ssm").get_parameter(Name="/zkboot/other/super"),
-        lambda: client_of(machine, "ssm").delete_parameter(Name="/zkboot/zk/super"),
-        lambda: client_of(machine, "autoscaling").set_desired_capacity(AutoScalingGroupName="zk", DesiredCapacity=0),
-        lambda: client_of(machine, "cloudwatch").put_metric_data(Namespace="zkboot", MetricData=[]),
-    ]
-    for call in denied:
-        with refused("AccessDenied"):
-            call()
+    with refused("AccessDenied"):
+        client_of(machine, "s3").delete_object(Bucket=BUCKET, Key=RECORD)
     with refused("UnauthorizedOperation"):
         client_of(machine, "ec2").terminate_instances(InstanceIds=[machine.instance_id])
-    with refused("AccessDenied"):
-        client_of(machine, "autoscaling").complete_lifecycle_action(
-            AutoScalingGroupName="other", LifecycleHookName="h", InstanceId=machine.instance_id, LifecycleActionResult="CONTINUE"
-        )
-    assert len(region.gateway.refused) == before + len(denied) + 2
+    assert len(region.gateway.refused) == before + 2
 
 
 def test_made_up_credentials_are_refused(machine: Machine) -> None:
@@ -195,15 +154,6 @@ def test_a_lost_answer_was_carried_out(region: Region, machine: Machine) -> None
     assert region.objects("control/zk/lost") == {"control/zk/lost": b"done"}
     with refused("PreconditionFailed"):
         s3.put_object(Bucket=BUCKET, Key="control/zk/lost", Body=b"done", IfNoneMatch="*")
-
-
-def test_a_conflict_meets_conditional_writes_alone(region: Region, machine: Machine) -> None:
-    s3 = client_of(machine, "s3")
-    with region.conflict409(machine):
-        s3.put_object(Bucket=BUCKET, Key="control/zk/free", Body=b"1")
-        with refused("ConditionalRequestConflict"):
-            s3.put_object(Bucket=BUCKET, Key="control/zk/free", Body=b"2", IfMatch='"x"')
-        assert region.objects("control/zk/free") == {"control/zk/free": b"1"}
 
 
 def test_calls_are_counted_by_machine_and_operation(region: Region, machine: Machine) -> None:

@@ -7,7 +7,6 @@ import subprocess
 import sys
 import textwrap
 from collections import Counter
-from collections.abc import Iterator
 
 import pytest
 
@@ -20,12 +19,6 @@ from tests.lab.region import BUCKET, Region
 
 # Prints its arguments. `recover` and `stream` go on running for a while, so that a test can freeze or kill them.
 TALKS = ("/bin/sh", "-c", 'echo "$0 in boot $ZKBOOT_LAB_BOOT"; case $0 in recover | stream) exec sleep 60 ;; esac')
-
-
-@pytest.fixture
-def region() -> Iterator[Region]:
-    with Region() as region:
-        yield region
 
 
 def talking(region: Region, size: int, **options: object) -> Group:
@@ -215,18 +208,6 @@ def test_frozen_and_killed_zkboot(region: Region) -> None:
     assert machine.kill_zkboot() == 2
     region.wait_until(lambda: "recover ended with -9" in machine.log(), "init notices")
     region.wait_until(lambda: machine.log().count("recover in boot") == 2, "the next tick runs it again")
-
-
-def test_a_volume_can_be_unmounted_mounted_and_wiped(region: Region) -> None:
-    machine = talking(region, 1).living[0]
-    marker, data = machine.root / "vol/.zkboot-volume", machine.root / "vol/data"
-    data.mkdir()
-    machine.unmount_volume()
-    assert not marker.exists() and not data.exists()
-    machine.mount_volume()
-    assert marker.exists() and data.exists()
-    machine.wipe_disk()
-    assert marker.exists() and not data.exists()
 
 
 def test_everything_ends_with_a_region_that_is_killed() -> None:

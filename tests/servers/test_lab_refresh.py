@@ -3,7 +3,6 @@
 These are refreshes, rebalancing, deleted hooks and termination policies.
 """
 
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -15,12 +14,6 @@ from tests.lab.region import REGION, Region
 
 NOTHING = ("/bin/true",)
 GROUP = {"AutoScalingGroupName": "zk"}
-
-
-@pytest.fixture
-def region() -> Iterator[Region]:
-    with Region() as region:
-        yield region
 
 
 def in_service(region: Region, size: int) -> Group:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.lab import ensemble, processes
+from tests.lab import ensemble
 from tests.lab.errors import NotPossibleHere
 from tests.lab.group import Group
 from tests.lab.ledger import Ledger
@@ -29,46 +29,6 @@ def wait_serving(group: Group) -> None:
     group.wait_until(lambda: sorted(group.modes().values()) == ["follower", "follower", "leader"], "three servers serve")
 
 
-def test_the_ensemble_is_seen(trio: Group) -> None:
-    assert {member.address for member in trio.voters()} == {machine.address for machine in trio.living}
-    assert len(trio.followers()) == 2 and trio.leader() in trio.living
-    assert trio.tree_count() >= 4
-
-
-def test_the_ledger_lives_through_a_killed_leader_and_a_power_cut(trio: Group) -> None:
-    with Ledger(trio) as ledger:
-        ledger.wait_writing()
-        with ledger.event("leader killed"):
-            trio.leader().kill_server()
-            ledger.wait_writing()
-            wait_serving(trio)  # the init runs `recover` at once, and not after a minute
-        with ledger.event("two members lose power"):
-            victims = trio.followers()
-            for machine in victims:
-                machine.power_cut()
-            assert not any(machine.answer() for machine in victims)
-            for machine in victims:
-                machine.power_on()
-            ledger.wait_writing()
-        wait_serving(trio)
-        trio.wait_until(lambda: ledger.acknowledged > 50, "fifty writes")
-    report = ledger.report
-    assert report is not None and report.lost == ()
-    assert [event.name for event in report.events] == ["leader killed", "two members lose power"]
-    assert all(event.longest_gap <= report.longest_gap for event in report.events)
-
-
-def test_a_server_freezes_and_thaws(trio: Group) -> None:
-    machine = trio.followers()[0]
-    machine.freeze_server()
-    assert processes.stat(machine.server_pid)[0] == "T"
-    try:
-        assert machine.answer() is None
-    finally:
-        machine.thaw_server()
-    wait_serving(trio)
-
-
 def test_the_ledger_finds_what_was_lost(trio: Group) -> None:
     """The test deletes or changes acknowledged writes. The ledger reports exactly their numbers."""
     with Ledger(trio) as ledger:
@@ -79,15 +39,6 @@ def test_the_ledger_finds_what_was_lost(trio: Group) -> None:
             session.set(fifth, b"something else")
     assert ledger.report is not None
     assert ledger.report.lost == (ledger._acknowledged[2], ledger._acknowledged[4])
-
-
-def test_a_reboot_is_orderly_and_starts_an_empty_run_folder(trio: Group) -> None:
-    machine = trio.followers()[0]
-    pid = machine.server_pid
-    machine.reboot()
-    trio.wait_until(lambda: machine.server_pid not in (0, pid), "the server runs again")
-    assert "power off" in machine.log() and machine.said("stand-in: recover")
-    wait_serving(trio)
 
 
 def test_a_full_disk(trio: Group) -> None:

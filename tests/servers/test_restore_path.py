@@ -1,13 +1,12 @@
 """A deleted znode comes back into an ensemble that serves, while clients write on."""
 
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
 
 import pytest
-from kazoo.client import KazooClient
 from kazoo.exceptions import NoAuthError
 from kazoo.security import OPEN_ACL_UNSAFE, make_digest_acl
 
+from tests.lab import ensemble
 from tests.lab.servers import PASSWORD, Machine, machines
 from zkboot.backup import progress
 from zkboot.errors import Ended, Stale, UsageError, ZkbootError
@@ -36,15 +35,8 @@ def living(server: Machine, limit: int = 1 << 20) -> Living:
     return Living(lambda: membership.session(server.address, 2181, 15, PASSWORD), limit)
 
 
-@contextmanager
-def client(server: Machine) -> Iterator[KazooClient]:
-    connected = KazooClient(f"{server.address}:2181", auth_data=[("digest", "app:secret")])
-    connected.start(30)
-    try:
-        yield connected
-    finally:
-        connected.stop()
-        connected.close()
+def client(server: Machine) -> ensemble.client:
+    return ensemble.client(server.address, 30, auth_data=[("digest", "app:secret")])
 
 
 def tree(server: Machine) -> dict[str, Znode]:

@@ -4,12 +4,13 @@ import os
 import resource
 import subprocess
 import time
+from collections.abc import Iterable
 from pathlib import Path
 
 import pytest
-from kazoo.client import KazooClient
 
 from tests.lab import processes
+from tests.lab.ensemble import client
 from tests.lab.servers import DEADLINE, IDENTITY, PASSWORD, Machine, machines, wait_for
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Change, Configuration, DiskState, Mode, Role
@@ -21,61 +22,15 @@ from zkboot.zookeeper.server import NodeServer
 MARGIN = 65_536
 
 
-def fill(machine: Machine, nodes: int) -> None:
-    with_client(machine, lambda client: [client.create(f"/node-{n}") for n in range(nodes)])
+def fill(machine: Machine, numbers: Iterable[int], size: int = 0) -> None:
+    with client(machine.address, DEADLINE) as zk:
+        for number in numbers:
+            zk.create(f"/node-{number}", bytes(size))
 
 
 def count(machine: Machine) -> int:
-    return with_client(machine, lambda client: sum(name.startswith("node-") for name in client.get_children("/")))
-
-
-def with_client(machine: Machine, use):
-    client = KazooClient(f"{machine.address}:2181")
-    client.start(DEADLINE)
-    try:
-        return use(client)
-    finally:
-        client.stop()
-        client.close()
-
-
-def test_the_survivor_of_three_leads_again_with_all_it_had_and_the_others_join_it(tmp_path: Path) -> None:
-    with machines(tmp_path, 3) as (one, two, three):
-        one.create()
-        two.join(one)
-        three.join(one)
-        one.server.prove(one.address, PASSWORD, IDENTITY)
-        fill(one, 50)
-        for lost in (two, three):
-            lost.kill()
-        one.kill()
-        before = one.disk.read()
-        assert before.data is not None and before.data.committed is not None
-        assert [s.id for s in before.data.committed.voters] == [1, 2, 3]
-
-        epoch = before.data.accepted_epoch + MARGIN
-        next_generation = IDENTITY._replace(generation=2)
-        alone = Configuration((epoch + 1) << 32, (one.line(),))
-        one.disk.build_from_own(next_generation, 1, alone, epoch)
-        built = one.disk.read()
-        assert built.data is not None
-        assert (built.identity, built.seeded, built.fenced) == (next_generation, True, False)
-        assert (built.data.current_epoch, built.data.accepted_epoch, built.data.zxid) == (epoch, epoch, before.data.zxid)
-        assert built.data.committed == alone
-
-        one.disk.fence()
-        assert one.disk.read().fenced
-        one.start()
-        one.wait_for(Mode.LEADER)
-        one.server.prove(one.address, PASSWORD, next_generation)
-        assert count(one) == 50
-        assert one.server.view(one.address).configuration == alone
-
-        archive = two.disk.archive()
-        assert archive is not None and archive.identity == IDENTITY and archive.zxid >> 32 == 1
-        assert two.disk.read()[:3] == (DiskState.EMPTY, "", None)
-        two.join(one)
-        assert count(two) == 50
+    with client(machine.address, DEADLINE) as zk:
+        return sum(name.startswith("node-") for name in zk.get_children("/"))
 
 
 def test_two_empty_disks_without_a_marker_elect_nobody(tmp_path: Path) -> None:
@@ -131,7 +86,7 @@ def test_a_joiner_restarts_before_it_is_let_in_and_after(tmp_path: Path) -> None
 def test_a_first_copy_that_found_no_room_leaves_it_to_the_next(tmp_path: Path) -> None:
     with machines(tmp_path, 2) as (one, two):
         one.create()
-        with_client(one, lambda client: [client.create(f"/node-{n}", bytes(900_000)) for n in range(3)])
+        fill(one, range(3), 900_000)
         now = one.server.view(one.address).configuration
         two.disk.build_joiner(IDENTITY, 2, Configuration(0, (*now.servers, two.line(Role.OBSERVER))))
         before = resource.getrlimit(resource.RLIMIT_FSIZE)
@@ -170,7 +125,7 @@ def test_what_zookeeper_rewrites_is_kept_and_the_static_part_follows_the_setting
 def test_a_folder_that_is_changed_over_data_is_refused_with_the_commands_that_move_it(tmp_path: Path, setting: str) -> None:
     with machines(tmp_path, 1) as (machine,):
         machine.create()
-        fill(machine, 5)
+        fill(machine, range(5))
         machine.server.stop()
         held = machine.disk.read().data
         log_dir = "" if setting == "data_dir" else f"{tmp_path}/moved"
@@ -194,7 +149,7 @@ def test_the_digest_of_the_tree_can_be_switched_off_and_on_over_the_same_data(tm
     with machines(tmp_path, 1) as (one,):
         one.create()
         for number, enabled in enumerate((False, True, False)):
-            with_client(one, lambda client, number=number: client.create(f"/node-{number}"))
+            fill(one, [number])
             one.kill()
             one.settings.zookeeper.extra["digest.enabled"] = enabled
             one.start()

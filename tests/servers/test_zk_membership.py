@@ -11,11 +11,11 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
-from kazoo.client import KazooClient
 from kazoo.exceptions import NoAuthError
 from kazoo.security import make_digest_acl
 
 from tests.lab import processes
+from tests.lab.ensemble import client
 from tests.lab.servers import DEADLINE, IDENTITY, PASSWORD, Machine, machines, wait_for
 from zkboot.errors import Stale, UnknownFact, ZkbootError
 from zkboot.model import Change, Configuration, Identity, Mode, Role, Server
@@ -261,10 +261,7 @@ def test_the_identity_is_world_readable_and_the_super_users_to_write_and_never_g
             one.server.prove(one.address, PASSWORD, IDENTITY)
         with pytest.raises(ZkbootError, match=r"c0ffee.*another"):
             one.server.prove(one.address, PASSWORD, Identity("another", 9))
-        anyone = KazooClient(f"{one.address}:2181")
-        anyone.start(DEADLINE)
-        assert b"c0ffee" in anyone.get("/zkboot")[0]
-        with pytest.raises(NoAuthError):
-            anyone.set("/zkboot", b"")
-        anyone.stop()
-        anyone.close()
+        with client(one.address, DEADLINE) as anyone:
+            assert b"c0ffee" in anyone.get("/zkboot")[0]
+            with pytest.raises(NoAuthError):
+                anyone.set("/zkboot", b"")

@@ -269,6 +269,7 @@ FORBIDDEN: dict[str, tuple[str, str, dict[str, Any]]] = {
     "write another cluster's log": ("logs", "create_log_stream", {"logGroupName": "/zkboot/other", "logStreamName": "x"}),
     "read another cluster's log": ("logs", "filter_log_events", {"logGroupName": "/zkboot/other"}),
     "delete its log": ("logs", "delete_log_group", {"logGroupName": LOG_GROUP}),
+    "send a metric": ("cloudwatch", "put_metric_data", {"Namespace": "zkboot", "MetricData": []}),
     "change its own policy": ("iam", "delete_role_policy", {"RoleName": "zkboot-eu-west-1-zk", "PolicyName": "node"}),
 }
 

@@ -5,11 +5,11 @@ from collections.abc import Iterator
 import pytest
 
 from tests.image.cloudinit.members import LET_IN, OVERTAKEN, end_of, server_id, three_from_nothing
-from tests.image.cloudinit.story import any_of, hold_to, log_of, may, says
+from tests.image.cloudinit.story import any_of, hold_to, may, says
 from tests.lab.group import Group
 from tests.lab.region import Region
 from tests.lab.settings import FASTER, PATIENT
-from tests.lab.story import serves_again
+from tests.lab.story import newest
 
 EVERY = f"recovery every {FASTER['timing']['recover_interval']} s"
 
@@ -29,57 +29,36 @@ def test_three_from_nothing(zk: Group) -> None:
     three_from_nothing(zk)
 
 
-def test_a_replacement(zk: Group) -> None:
-    dead = zk.followers()[0]
-    gone = server_id(dead, zk)
-    stay = sorted({1, 2, 3} - {gone})
-    zk.region.terminate(dead)
-    zk.wait_until(lambda: len(zk.machines) == 4, "a replacement is launched")
-    new = list(zk.machines.values())[-1]
-    zk.wait_serving(3)
+def joined(zk: Group, size: int, count: int, how: str, role: str) -> None:
+    """Check the log of the machine with this count, which joins until `size` members serve."""
+    zk.wait_until(lambda: len(zk.machines) == count, "one more is launched")
+    new = newest(zk)
+    zk.wait_serving(size)
     end_of(new, zk)
-    me = server_id(new, zk)
-    voters = ", ".join(map(str, sorted({*stay, me})))
+    me, voters = server_id(new, zk), ", ".join(str(voter.id) for voter in zk.voters())
     hold_to(
         new,
         any_of(*OVERTAKEN),
         says(rf"joining the ensemble led by server \d: server {me} started"),
         any_of(*OVERTAKEN, rf"waiting: server {me} copies the data from server \d"),
-        says(rf"joined as server {me}, replacing {gone} \({dead.instance_id} is terminated\); voters now {voters}"),
+        says(rf"joined as server {me}, {how}; voters now {voters}"),
         any_of(*OVERTAKEN, rf"waiting: server {me} runs but does not serve yet"),
         says(LET_IN.format(me)),
-        says(rf"serving as (follower|leader), server {me}; the voters are {voters}; {EVERY}"),
+        says(rf"serving as {role}, server {me}; the voters are {voters}; {EVERY}"),
     )
+
+
+def test_a_replacement(zk: Group) -> None:
+    dead, count = zk.followers()[0], len(zk.machines) + 1
+    gone = server_id(dead, zk)
+    zk.region.terminate(dead)
+    joined(zk, 3, count, rf"replacing {gone} \({dead.instance_id} is terminated\)", "(follower|leader)")
 
 
 def test_a_spare(zk: Group) -> None:
+    count = len(zk.machines) + 1
     zk.scale(4)
-    zk.wait_until(lambda: len(zk.living) == 4, "a fourth is launched")
-    new = list(zk.machines.values())[-1]
-    zk.wait_serving(4)
-    end_of(new, zk)
-    me = server_id(new, zk)
-    voters = ", ".join(str(voter.id) for voter in zk.voters())
-    hold_to(
-        new,
-        any_of(*OVERTAKEN),
-        says(rf"joining the ensemble led by server \d: server {me} started"),
-        any_of(*OVERTAKEN, rf"waiting: server {me} copies the data from server \d"),
-        says(rf"joined as server {me}, a spare: 3 voters serve the target of 3; voters now {voters}"),
-        any_of(*OVERTAKEN, rf"waiting: server {me} runs but does not serve yet"),
-        says(LET_IN.format(me)),
-        says(rf"serving as observer, server {me}; the voters are {voters}; {EVERY}"),
-    )
-
-
-def test_a_reboot_repeats_nothing_of_the_first_boot(zk: Group) -> None:
-    follower = zk.followers()[0]
-    before, pid = log_of(follower), follower.server_pid
-    follower.reboot()
-    serves_again(zk, follower, pid)
-    zk.wait_serving(len(zk.living))
-    assert log_of(follower) == before, "cloud-init's commands are the first boot's"
-    assert follower.said("started with its data")
+    joined(zk, 4, count, "a spare: 3 voters serve the target of 3", "observer")
 
 
 def test_a_first_boot_of_a_machine_that_holds_data_while_aws_is_away(zk: Group) -> None:

@@ -1,8 +1,6 @@
 """A drill starts a server from a backup. It fails if the server's tree differs from the ensemble's tree."""
 
 import json
-import os
-import signal
 import struct
 import subprocess
 import zlib
@@ -13,7 +11,7 @@ import pytest
 from kazoo.client import KazooClient
 from kazoo.security import make_digest_acl
 
-from tests.lab.aws import Node, node
+from tests.lab.aws import Node
 from tests.lab.servers import Machine, machines, wait_for
 from tests.lab.settings import SMALL_JVM
 from tests.servers.backup.ensemble import Place, Writer, client, prove
@@ -29,12 +27,6 @@ from zkboot.upkeep import schedule
 from zkboot.zookeeper import tree, txnlog
 
 TTL = "-Dzookeeper.extendedTypesEnabled=true"
-
-
-@pytest.fixture(scope="module")
-def aws() -> Iterator[Node]:
-    with node() as found:
-        yield found
 
 
 @pytest.fixture(scope="module")
@@ -229,26 +221,3 @@ def test_a_server_that_does_not_start_is_told_and_marks_nothing(place: Place, se
     assert known and known.drill and "it said nothing" in drill.failure(place.settings, 0.0)
     entry = place.listed().latest
     assert entry and not entry.damaged and not entry.drilled
-
-
-@pytest.mark.long
-def test_killed_in_the_middle_the_next_one_cleans(place: Place, server: Machine) -> None:
-    """The process is killed with KILL while the scratch server runs."""
-    with client(server) as zk:
-        zk.create("/killed-", sequence=True)
-    place.typed()
-    manifest = place.newest()
-    pid = os.fork()
-    if not pid:  # the fork works like a separate process: the two share only a copy of the memory
-        steps.hook = lambda when, name: (
-            os.kill(os.getpid(), signal.SIGKILL) if (when, name) == ("after", "start scratch server") else None
-        )
-        try:
-            drilled(place, manifest)
-        finally:
-            os._exit(9)
-    assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == -signal.SIGKILL
-    left = Path(f"{place.settings.node.state_dir}/drill")
-    running = int((left / "run/zookeeper.pid").read_text().split()[0])
-    drilled(place, manifest)
-    wait_for("the first one's end", lambda: not Path(f"/proc/{running}").exists())

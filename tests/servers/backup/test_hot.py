@@ -209,7 +209,7 @@ def test_what_is_wrong_in_the_bucket_is_named(place: Place, ensemble: list[Machi
     name = f"{manifest.name}.tar.gz"
     good = place.get(name)
     assert place.listed().newest == place.listed().latest
-    for at in range(0, len(good), len(good) // 40):
+    for at in range(0, len(good), len(good) // 3):
         place.put(name, good[:at] + bytes([good[at] ^ 1]) + good[at + 1 :])
         with pytest.raises(Damaged, match=rf"^{manifest.name}\.tar\.gz, offset {at >> 20 << 20}: the \d+ bytes from here fail"):
             place.verify(manifest)

@@ -12,7 +12,7 @@ from kazoo.client import KazooClient
 from kazoo.security import make_acl
 
 from tests.lab import ensemble
-from tests.lab.aws import Node, node
+from tests.lab.aws import Node
 from tests.lab.servers import machines, new_address, wait_for
 from tests.lab.settings import SMALL_JVM, zookeeper_home
 from tests.lab.zk_data import own, tree, write_snapshot
@@ -30,12 +30,6 @@ from zkboot.zookeeper import own_load, txnlog
 from zkboot.zookeeper.jvm import MAIN
 
 ZNODES = 60
-
-
-@pytest.fixture(scope="module")
-def aws() -> Iterator[Node]:
-    with node() as found:
-        yield found
 
 
 @pytest.fixture

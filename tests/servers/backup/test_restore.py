@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.aws import BUCKET, Node, node
+from tests.lab.aws import BUCKET, Node
 from tests.lab.servers import PASSWORD, Machine, machines
 from tests.lab.stream import node_backups
 from tests.servers.backup.ensemble import PREFIX, Place, client, held, prove
@@ -25,12 +25,6 @@ from zkboot.restore import unpack
 from zkboot.restore.unpack import expect_room
 
 ZNODES = 40
-
-
-@pytest.fixture(scope="module")
-def aws() -> Iterator[Node]:
-    with node() as found:
-        yield found
 
 
 @pytest.fixture(scope="module")

@@ -2,14 +2,13 @@
 
 import json
 import time
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from tests.lab import faults
-from tests.lab.aws import BUCKET, CLUSTER, Node, node
+from tests.lab.aws import BUCKET, CLUSTER, Node
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.stream import repository
 from zkboot.aws import backups as aws_backups
@@ -29,12 +28,6 @@ from zkboot.world import World
 
 PREFIX = f"backups/{CLUSTER}/"
 DAY = 86_400.0
-
-
-@pytest.fixture(scope="module")
-def aws() -> Iterator[Node]:
-    with node() as found:
-        yield found
 
 
 class Shelf:

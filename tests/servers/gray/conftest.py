@@ -10,12 +10,6 @@ from tests.lab.watched import Lines, Watched
 
 
 @pytest.fixture
-def region() -> Iterator[Region]:
-    with Region() as found:
-        yield found
-
-
-@pytest.fixture
 def watched(region: Region) -> Iterator[Watched]:
     with tempfile.TemporaryDirectory() as folder, closing(Lines(Path(folder) / "journal")) as lines:
         yield Watched(region, lines)

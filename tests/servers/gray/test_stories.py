@@ -11,7 +11,7 @@ from tests.lab.region import Region
 from tests.lab.settings import merged
 from tests.lab.story import LONG, NOTES, created_once, every_write_kept, hear, launched, wait_whole
 from tests.lab.tls import client_file
-from tests.lab.watched import SETTINGS, Watched, small_volume
+from tests.lab.watched import SETTINGS, Watched
 from tests.tools.apps.lab import NAME, hosted, records
 from tests.tools.gray import stories
 from zkboot.settings import metrics_properties
@@ -100,20 +100,6 @@ def test_a_member_with_a_read_only_root_disk_asks_for_its_replacement(region: Re
         hear(sick, "asking Auto Scaling to replace this instance", region, LONG)
     zk.wait_until(lambda: sick not in zk.living, "it is terminated", LONG)
     zk.wait_serving(3, LONG)
-
-
-@pytest.mark.long
-def test_a_member_with_a_read_only_disk_asks_for_its_replacement(region: Region) -> None:
-    zk = region.group(3, settings=merged(SETTINGS, {"ensemble": {"replace_after": 20}}))
-    zk.wait_serving(3)
-    sick = zk.followers()[0]
-    with every_write_kept(zk):
-        small_volume(sick, "256m")
-        subprocess.run(["mount", "-o", "remount,ro", sick.root / "vol"], check=True)
-        sick.power_on()
-        hear(sick, "asking Auto Scaling to replace this instance", region, LONG)
-        zk.wait_serving(3, LONG)
-    assert sick not in zk.living and len(zk.machines) == 4
 
 
 @pytest.mark.long

@@ -1,6 +1,5 @@
 """Everything is lost at once, under writes: the bucket has all acknowledged writes up to a few seconds before."""
 
-from collections.abc import Iterator
 from itertools import pairwise
 
 import pytest
@@ -13,12 +12,6 @@ from tests.lab.story import LONG, Orders, every_write_kept, record
 from tests.lab.streamed import STREAM, kept, lost
 
 pytestmark = pytest.mark.slow
-
-
-@pytest.fixture
-def region() -> Iterator[Region]:
-    with Region() as region:
-        yield region
 
 
 def test_three_voters_lose_less_than_four_seconds(region: Region) -> None:

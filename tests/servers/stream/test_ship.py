@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.aws import BUCKET, CLUSTER, Node, node
+from tests.lab.aws import BUCKET, CLUSTER, Node
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.servers import IDENTITY, machines
 from tests.servers.backup.ensemble import Place, client, prove
@@ -17,12 +17,6 @@ from zkboot.upkeep import schedule
 from zkboot.zookeeper import formats, txnlog
 
 PREFIX = stream_prefix(f"backups/{CLUSTER}/")
-
-
-@pytest.fixture(scope="module")
-def aws() -> Iterator[Node]:
-    with node() as found:
-        yield found
 
 
 @pytest.fixture
