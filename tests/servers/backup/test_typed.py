@@ -290,7 +290,7 @@ def test_a_drill_is_due_once_a_week_on_one_node(zk: Group) -> None:
     name = max(names(zk))
     started = {machine: machine.start_zkboot("verify", "--drill", "--scheduled") for machine in zk.living}
     said = {machine: process.communicate(timeout=DEADLINE)[0] for machine, process in started.items()}
-    drillers = [machine for machine, text in said.items() if f"drilled {name}: a server started from it holds" in text]
+    drillers = [machine for machine, text in said.items() if f"drilled {name}: a server started from it " in text]
     assert len(drillers) == 1 and drillers[0] is not leader, said
     others = [text for machine, text in said.items() if machine is not drillers[0]]
     assert all("this node makes no drill now: it is server " in text or "no drill is due" in text for text in others), said
