@@ -102,7 +102,8 @@ def test_a_known_cluster_goes_back_to_its_own_newest_unless_it_may_be_a_rehearsa
 def test_a_cluster_without_a_backup_takes_the_only_others_in_when_told_to(settings: Settings) -> None:
     with pytest.raises(Refused, match=rf"backup {EU} is of cluster orders \(eu\), but this cluster is new: nothing was done"):
         choose(settings, BOTH[:2], "new", None, None, False)
-    assert choose(settings, BOTH[:2], "new").manifest.name == EU
+    chosen = choose(settings, BOTH[:2], "new")
+    assert chosen.manifest.name == EU and all("no backup of this cluster, new" in text for text in (chosen.effect, chosen.done))
 
 
 def test_the_age_of_the_copies_is_that_of_ones_own(settings: Settings) -> None:
