@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import ModuleType
 
-__version__ = "0.9.0"
+__version__ = "0.10.0"
 
 
 def old_names(module: str) -> Callable[[str], object]:
