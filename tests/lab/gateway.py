@@ -52,6 +52,7 @@ class Gateway:
         self._lock = threading.Lock()
         # moto checks a condition and then writes, so two writes could both succeed. Its IAM fails if calls overlap.
         self._alone = threading.Lock()
+        self._answered: dict[str, Answer] = {}  # see `_once`
         self._server = make_server(address, port, self, threaded=True, request_handler=QuietHandler)
         self.url = f"http://{address}:{self._server.port}"
         self._thread = threading.Thread(target=self._server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True)
@@ -74,11 +75,19 @@ class Gateway:
 
     def __call__(self, environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
         try:
-            answer = self._answer(environ)
+            answer = self._once(environ)
         except Dropped:
             drop(environ)
         start_response(answer.status, answer.headers)
         return answer.pieces or [answer.body]
+
+    def _once(self, environ: dict[str, Any]) -> Answer:
+        """On a busy machine, Go's SDK may drop an answer and repeat the call. That must not create anything twice."""
+        call = environ.get("HTTP_AMZ_SDK_INVOCATION_ID", "") if "aws-sdk-go" in environ.get("HTTP_USER_AGENT", "") else ""
+        answer = self._answered.get(call) or self._answer(environ)
+        if call and answer.status.startswith("2"):
+            self._answered[call] = answer
+        return answer
 
     def _answer(self, environ: dict[str, Any]) -> Answer:
         if environ["PATH_INFO"].startswith(CONTROL):
