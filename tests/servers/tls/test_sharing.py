@@ -41,7 +41,7 @@ def test_an_application_keeps_to_its_root_and_history_leads_to_it(monkeypatch: p
                 own.create("/billing/more")
         zk.wait_until(lambda: "session" in member.zkboot("history", paths[0]).stdout, "the bucket has the write", LONG)
         session = re.search(r"session (0x\w+)", member.zkboot("history", paths[0]).stdout)
-        assert member.zkboot("recover").returncode == 0
+        zk.wait_until(lambda: member.zkboot("recover").returncode == 0, "a check has run, beside the timer's own", LONG)
         (log,) = (file.read_text() for file in member.root.rglob("zookeeper.log"))
     assert session and "/zkboot/none" not in log and "Authenticated Id" not in log
     lines = [line for line in log.splitlines() if f"session={session[1]}" in line]
