@@ -40,7 +40,7 @@ def test_an_interrupt_keeps_the_figures_and_leaves_nothing_running() -> None:
     assert not [pid for pid in started if processes.alive(pid)]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_large_counts_the_changes_of_leader_and_times_the_last_report(tmp_path: Path) -> None:
     with closing(Namespaces()) as network:
         next(network.prefixes())  # the test skips without root

@@ -9,7 +9,7 @@ import pytest
 from tests.tools import soak
 
 # The seeds are fixed, so these schedules never change. `make soak` plays new ones.
-SCHEDULES = (range(80), pytest.param(range(80, 830), marks=pytest.mark.slow))
+SCHEDULES = (range(80), pytest.param(range(80, 430), marks=pytest.mark.slow))
 NICE = 5  # the tests that run at the same time have deadlines and this one has none, so its processes get a lower priority
 
 

@@ -11,9 +11,9 @@ SLOW = (
     "alone move:serving move-back",
     "alone rehearsal:serving copy-late:serving region-lost",
     "zone-lost",  # and then one more instance may fail
-    "joining/process killed/leader",
 )
 LONG = (
+    "joining/process killed/leader",
     "broken-request:serving",
     "container majority-dies",
     "alone backups-deleted all-terminated",
