@@ -6,7 +6,7 @@ from xml.etree import ElementTree
 import pytest
 
 from tests.lab import faults
-from tests.lab.aws import REGION, Node, cut_short, garbled, in_pages_of, node, node_of
+from tests.lab.aws import IDLE, REGION, Node, cut_short, garbled, in_pages_of, node, node_of
 from tests.lab.faults import Answer, Fault
 from tests.lab.iam import ACCOUNT, Call
 from zkboot.aws import session
@@ -318,3 +318,14 @@ def test_no_request_names_more_instances_than_ec2_takes(found: Node) -> None:
 
 def test_the_group_knows_how_many_zones_its_subnets_span(found: Node) -> None:
     assert found.autoscaling.describe(frozenset()).zones == 3
+
+
+def test_an_observer_ends_the_launch_of_a_voter(found: Node) -> None:
+    """It may be the only instance that lives."""
+    region = found.region
+    far = region.group(1, name="zk.observers", cluster=found.settings.cluster, command=IDLE)
+    (machine,) = region.wait_until(lambda: far.living, "the observer is launched")
+    observer = node_of(region, far, machine, {"region": REGION, "group": "zk"}).autoscaling
+    voter = next(one for one in found.group.living if region.lifecycle(one) == "Pending:Wait")
+    assert observer.describe(frozenset()).observers == {machine.instance_id}
+    assert observer.abandon("zkboot-launch", voter.instance_id) and observer.complete("zkboot-launch")

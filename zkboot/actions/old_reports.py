@@ -28,12 +28,13 @@ def end_their_hooks(world: World, settings: Settings, view: ClusterView) -> None
 
 
 def end_dead_launches(world: World, settings: Settings, view: ClusterView) -> None:
-    """Let Auto Scaling replace the instances of this node's group that were terminated during their launch.
+    """Let Auto Scaling replace the instances that were terminated during their launch.
 
-    It would count each until the launch hook's time is over. Every node does this, because nobody may lead. Raises UnknownFact.
+    It would count each until the launch hook's time is over. Every node does this for both groups, because nobody may lead, and
+    only an observer may be left. Raises UnknownFact.
     """
     for i in view.group.instances.values() if view.group else ():
-        if (i.state, i.lifecycle) == ("terminated", "Pending:Wait") and (i.id in view.observers) == view.observes:
+        if (i.state, i.lifecycle) == ("terminated", "Pending:Wait"):
             with step("forget"):
                 world.group.abandon(settings.aws.launch_hook, i.id)
 

@@ -39,7 +39,7 @@ class AutoScaling:
     def __init__(self, settings: Settings, metadata: Metadata) -> None:
         self._metadata = metadata
         self._clients = clients(settings.aws)
-        self._observes = False  # this instance is in the observers' group
+        self._observers = frozenset[str]()  # the instances of the observers' group, as `describe` has found them
 
     def describe(self, instance_ids: frozenset[str]) -> Group:
         me = self._metadata.me().instance_id
@@ -94,7 +94,7 @@ class AutoScaling:
             self._client.set_instance_health(InstanceId=me, HealthStatus="Unhealthy", ShouldRespectGracePeriod=False)
 
     def _end_wait(self, hook: str, result: str, instance_id: str) -> bool:
-        with asking("autoscaling:CompleteLifecycleAction", f"the hook {hook} of {self._own}"):
+        with asking("autoscaling:CompleteLifecycleAction", f"the hook {hook} of {self._group_of(instance_id)}"):
             return self._of_hook(self._client.complete_lifecycle_action, hook, instance_id, LifecycleActionResult=result)
 
     def heartbeat(self, hook: str) -> None:
@@ -143,8 +143,7 @@ class AutoScaling:
                 region = self._client.meta.region_name
                 raise UnknownFact(f"there is no Auto Scaling group {self._name} in {region}:", "correct aws.group or aws.region")
             members = [(name, _member(m)) for name, group in groups.items() for m in group["Instances"]]
-            observers = frozenset(member.id for name, member in members if name != self._name)
-            self._observes = self._metadata.me().instance_id in observers
+            observers = self._observers = frozenset(member.id for name, member in members if name != self._name)
             template = template_of(groups[self._own])
             own, instances = groups[self._name], {member.id: member for _, member in members}
             zones = len(set(own["AvailabilityZones"]))
@@ -179,7 +178,7 @@ class AutoScaling:
         """Make a call for a lifecycle hook of this instance, or of that one. Returns whether the hook was waiting for it."""
         try:
             call(
-                AutoScalingGroupName=self._own,
+                AutoScalingGroupName=self._group_of(instance_id),
                 LifecycleHookName=hook,
                 InstanceId=instance_id or self._metadata.me().instance_id,
                 **more,
@@ -200,8 +199,11 @@ class AutoScaling:
 
     @property
     def _own(self) -> str:
-        """The group that this instance is in, as `describe` has found it. Its hooks wait for this instance."""
-        return self._name + OBSERVERS if self._observes else self._name
+        return self._group_of("")
+
+    def _group_of(self, instance_id: str) -> str:
+        """The group whose hooks wait for that instance, or for this one."""
+        return self._name + OBSERVERS if (instance_id or self._metadata.me().instance_id) in self._observers else self._name
 
 
 def _member(m: Mapping[str, Any]) -> Instance:
