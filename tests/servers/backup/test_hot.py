@@ -457,9 +457,9 @@ def test_the_time_that_it_took_begins_with_its_name(
     passed = [0.0]
     survey = making.survey
 
-    def slow(source: DataFolders, wanted: int) -> contextlib.AbstractContextManager[Survey]:
+    def slow(source: DataFolders, wanted: int, doubting: bool) -> contextlib.AbstractContextManager[Survey]:
         passed[0] += 1000
-        return survey(source, wanted)
+        return survey(source, wanted, doubting)
 
     monkeypatch.setattr(making, "time", SimpleNamespace(monotonic=lambda: passed[0]))
     monkeypatch.setattr(making, "survey", slow)
