@@ -17,6 +17,7 @@ def first_with_a_bad_setting(zk: Group) -> Machine:
     return newest(zk)
 
 
+@pytest.mark.slow
 def test_a_bad_setting_stops_at_the_first_instance_and_the_former_setting_takes_it_back(region: Region) -> None:
     zk = region.group(3)
     zk.wait_serving(3)

@@ -73,6 +73,7 @@ def test_the_best_survivor_reseeds_after_a_majority_was_terminated(sim: Simulati
     assert any("[reseed]" in line and "it starts the next generation" in line for line in sim.story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [name for name in STORIES if "adopts" in name])
 @pytest.mark.parametrize("fault", ("kill", "power cut", "wait"))
 def test_an_adoption_cut_short_anywhere_is_finished_by_typing_it_again(fault: str, name: str) -> None:

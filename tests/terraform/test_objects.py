@@ -37,16 +37,19 @@ def said(outcome: Outcome) -> str:
     return "\n".join(error["detail"] for error in outcome.errors)
 
 
+@pytest.mark.slow
 def test_a_misspelt_key_of_any_object_is_refused_with_its_name(outcomes: dict[str, Outcome]) -> None:
     text = said(outcomes["misspelt"])
     assert [name for name in TYPED if f"{name} has no key {name}_typo. Its keys are " not in text] == []
 
 
+@pytest.mark.slow
 def test_a_required_key_must_not_be_null(outcomes: dict[str, Outcome]) -> None:
     text = said(outcomes["missing"])
     assert [(name, key) for name, keys in REQUIRED_KEYS.items() for key in keys if f"{name}.{key} is required" not in text] == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", ["nulls", "null-keys"])
 def test_null_means_the_default(outcomes: dict[str, Outcome], case: str) -> None:
     assert outcomes[case].resources, said(outcomes[case])

@@ -237,6 +237,7 @@ def outcomes(stack: Stack) -> dict[str, Outcome]:
     return plans(stack, "sentences", {name: (wrong.variables, wrong.found) for name, wrong in WRONG.items()})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", WRONG)
 def test_the_sentence_says_what_to_change(outcomes: dict[str, Outcome], name: str) -> None:
     (error,) = outcomes[name].errors

@@ -111,6 +111,7 @@ def plan_errors(stack: Stack, folder: Path, given: list[dict[str, Any]]) -> dict
     return {int(event["@testfile"].partition(".")[0]): event["diagnostic"]["detail"] for event in errors}
 
 
+@pytest.mark.slow
 def test_the_plan_and_a_node_refuse_the_same(stack: Stack, tmp_path: Path) -> None:
     given, toml = list(all_cases()), tmp_path / "zkboot.toml"
     errors = plan_errors(stack, tmp_path, given)
