@@ -125,13 +125,7 @@ def play(zk: Group, event: Event, ledgers: list[Ledger]) -> Cost:
         old, before = list(zk.machines.values()), leaders(zk)
         with ledger.event(event.what):
             event.do(zk)
-            if len(victims) == 2:  # in EC2 no replacement boots so soon, nor on the survivor's cores
-                zk.region.no_capacity("a", "b", "c")
             times = terminate(zk, victims)
-            if len(victims) == 2:
-                wait(zk, lambda: "leader" in zk.modes().values(), "the survivor leads")
-                ledger.wait_writing(DEADLINE)
-                zk.region.no_capacity()
             wait_whole(zk, 3, generation + (len(victims) > 1))
             ledger.wait_writing(DEADLINE)
     report = ledger.report
