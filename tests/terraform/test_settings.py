@@ -12,6 +12,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from tests.lab import settings_cases as cases
 from tests.lab.settings import merged
 from tests.lab.terraform import CHECKOUT, MODULE, Stack, local_values
