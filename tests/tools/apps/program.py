@@ -118,7 +118,8 @@ def ask(process: "subprocess.Popen[str]", line: str) -> list[str]:
     assert process.stdin and process.stdout
     try:
         print(line, file=process.stdin, flush=True)
-        answer = process.stdout.readline()
+        while (answer := process.stdout.readline()) and not answer.startswith(("ok ", "failed ")):
+            print(f"not an answer: {answer}", end="")  # such as a JVM's warning; it would shift all later answers
     except (OSError, ValueError):  # it was stopped
         answer = ""
     if not answer.startswith("ok "):

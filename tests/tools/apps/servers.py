@@ -158,6 +158,7 @@ class HBase(Store):
             "hbase.localcluster.assign.random.ports": "false",
             "hbase.master.port": self.ports[0],
             "hbase.regionserver.port": self.ports[1],
+            "hbase.master.start.timeout.localHBaseCluster": 150_000,  # a busy machine needs more than the usual 30 s
             "hbase.master.info.port": -1,
             "hbase.regionserver.info.port": -1,
             "hbase.wal.provider": "filesystem",
