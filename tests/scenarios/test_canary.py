@@ -11,7 +11,7 @@ from tests.tools.aws_check.operating import BAD
 
 def first_with_a_bad_setting(zk: Group) -> Machine:
     """Begin to replace all three machines, and return the first new one."""
-    zk.new_version({"zookeeper": {"extra": BAD}, "timing": {"client_timeout": 3}})
+    zk.new_version({"zookeeper": {"extra": BAD}, "timing": {"client_timeout": 3, "canary": 60}})
     zk.refresh()
     zk.wait_until(lambda: len(zk.machines) == 4, "the first successor is launched")
     return newest(zk)

@@ -32,6 +32,7 @@ def environment(region: FullRegion) -> dict[str, str]:
     provider = region.path / "terraform.rc"
     provider.write_text(NO_REGISTRY.format(copy.folder / ".terraform/providers"))
     settings: dict[str, Any] = merged({"aws": {"endpoint_url": region.endpoint}, "zookeeper": {"heap": HEAP}}, FASTER)
+    settings = merged(settings, {"timing": {"canary": 20}})  # the story `back` needs several comparisons
     variables = {"emulated": True, "cidr": CIDR, "settings": settings, **({"data_volume": None} if region.no_volumes else {})}
     return {
         **copy.environment,

@@ -9,8 +9,8 @@ from tests.tools.aws_check.laptop import OPERATOR, RESCUER, VIEWER
 from tests.tools.aws_check.scene import Scene, ids
 from zkboot.errors import FAILED, HALTED
 
-# With these properties a server follows the leader, but only the first two clients get a session.
-BAD = {"connection_throttle_tokens": 2, "connection_throttle_fill_time": 2_000_000_000}
+# With these properties a server gives only six sessions: enough to join, also at a later try, but not for a canary's comparisons.
+BAD = {"connection_throttle_tokens": 6, "connection_throttle_fill_time": 2_000_000_000}
 SERVES_AGAIN = 600.0  # seconds after a failed story
 ODD = """/it's "a" $(b) $HOME %n {{ c }}"""  # a shell, systemd or Systems Manager would change this path
 
