@@ -39,7 +39,7 @@ def test_one_command_renews_the_super_password(monkeypatch: pytest.MonkeyPatch) 
                 assert zkboot("restart", "--new-password", *CONFIRM).code and password(zk) == old and "restart" not in record(zk)
             with region.signed_in("rescuer"):
                 said = done("restart", "--new-password", *CONFIRM)
-                assert "WARNING" not in said and (new := password(zk)) not in said + old
+                assert "s for a new leader" in said and "WARNING" not in said and (new := password(zk)) not in said + old
                 assert zkboot("restart", "--new-password", *CONFIRM).code == 3
                 zk.wait_until(lambda: leader.server_pid != servers[leader], "the leader restarts", LONG)
                 assert all(machine.server_pid != pid for machine, pid in servers.items())

@@ -7,8 +7,10 @@ from tests.lab.sim.node import Link, Node
 from tests.sim.shared import leader_last, levels, replace_oldest, server
 from zkboot.errors import ZkbootError
 from zkboot.loop import pause
+from zkboot.model import Mode
 from zkboot.operator import restart
 from zkboot.record import store as records
+from zkboot.world import Peer
 
 STEPS = ("begin restart", "stop", "configure", "end restart")
 
@@ -60,6 +62,12 @@ def test_each_restarts_once_and_the_leader_last(directed: Director, nodes: list[
     assert "under way already" in typed(nodes[-1])
     finished(directed)
     assert len(stopped) == len(set(stopped)) == len(nodes) and stopped[-1] is nodes[-1]
+
+
+@pytest.mark.parametrize(("seconds", "said"), [(None, "one election and one snapshot"), (0.2, "about 2 s"), (11.5, "about 13 s")])
+def test_it_says_the_pause_beforehand_and_warns_of_a_long_one(seconds: float | None, said: str) -> None:
+    felt = restart.pause_of_writes([None, Peer(Mode.FOLLOWER, 1), Peer(Mode.LEADER, 1, snapshot_seconds=seconds)])
+    assert said in felt and ("WARNING: clients may give up sessions of 13 s" in felt) == (seconds == 11.5)
 
 
 @pytest.mark.parametrize("point", ["before begin restart", "before stop", "before end restart"])
