@@ -11,6 +11,8 @@ from tests.lab.full.region import FullRegion
 from tests.lab.iam import ACCOUNT
 from tests.tools.aws_check.stack import CHECKS
 
+pytestmark = [pytest.mark.long, pytest.mark.timeout(2400)]
+
 
 def reports(region: FullRegion) -> set[Path]:
     """Return the reports of this region's checks. Other tests write theirs into the same folder."""
@@ -59,8 +61,6 @@ def failed_check(region: FullRegion, ami: str, only: str) -> Path:
     return file
 
 
-@pytest.mark.long
-@pytest.mark.timeout(2400)
 def test_the_cause_of_a_broken_boot_is_on_the_disk(full_region: FullRegion, tmp_path: Path) -> None:
     """zkboot does not start, so the log group stays empty. `status --wait` gives up after ten minutes."""
     assert full_region.image is not None
@@ -77,8 +77,6 @@ def test_the_cause_of_a_broken_boot_is_on_the_disk(full_region: FullRegion, tmp_
     assert re.search("Failed units: .*cloud-final.service", file.read_text())
 
 
-@pytest.mark.long
-@pytest.mark.timeout(2400)
 def test_after_a_failed_story_it_goes_on_to_the_load_balancer(
     full_region: FullRegion, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
