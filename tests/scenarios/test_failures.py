@@ -26,7 +26,7 @@ def test_a_healthy_member_asks_aws_nothing(zk: Group) -> None:
     zk.wait_until(is_quick, "the quick check ends a turn")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_server_hangs_while_its_machine_lives(zk: Group) -> None:
     follower = zk.followers()[0]
     hung = follower.server_pid

@@ -7,7 +7,7 @@ from tests.lab.region import Region
 from tests.lab.story import LONG, created_once, every_write_kept, launched, record, wait_whole
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_observers_join_and_never_vote(region: Region) -> None:
     far = region.group(2, name="zk.observers", cluster="zk")
     zk = region.group(3)

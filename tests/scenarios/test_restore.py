@@ -62,7 +62,7 @@ def test_an_older_backup_is_named_by_its_time(region: Region) -> None:
     assert held <= written(zk) and not later & written(zk)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_backup_that_is_damaged_or_archived_is_refused_and_nothing_is_touched(zk: Group) -> None:
     """This is also true for a backup that was verified before.
 
@@ -145,7 +145,7 @@ def test_of_two_restores_at_once_one_wins_and_the_other_says_so(zk: Group) -> No
     assert held <= written(zk)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_another_clusters_backup_is_refused_or_adopted(zk: Group) -> None:
     before = record(zk)
     name, held = backed_up(zk)

@@ -139,10 +139,8 @@ def test_a_first_start_waits_for_its_certificate(region: Region) -> None:
     assert levels(zk) == [Level.ALONE] * 3
 
 
-@pytest.mark.parametrize(
-    ("before", "level"),
-    [pytest.param("off", Level.PLAIN, marks=pytest.mark.slow), pytest.param("", Level.ALONE, marks=pytest.mark.long)],
-)
+@pytest.mark.long
+@pytest.mark.parametrize(("before", "level"), [("off", Level.PLAIN), ("", Level.ALONE)])
 def test_without_the_setting_an_ensemble_keeps_what_it_has(region: Region, before: str, level: Level) -> None:
     """A new ensemble uses TLS, and clients that know no TLS still write. A stack of the first release stays in plain text.
 

@@ -36,7 +36,7 @@ def runs(pid: int) -> bool:
     return stat.exists() and stat.read_text().rpartition(")")[2].split()[0] != "Z"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_killed_soak_leaves_no_process_and_goes_on_where_it_was(tmp_path: Path) -> None:
     state = tmp_path / "soak.json"
     parent = subprocess.Popen(soaking(state, 1_000_000), cwd=soak.ROOT, stdout=subprocess.DEVNULL)

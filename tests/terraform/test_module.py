@@ -10,7 +10,7 @@ import pytest
 
 from tests.lab.terraform import EXAMPLES, MODULE, OBJECTS, Stack, as_text, blocks, local_values, read, resources
 
-APPLIED = ("new-vpc", "small")  # tests/image/full/ applies these examples
+MARKS = {"new-vpc": pytest.mark.slow, "small": pytest.mark.long}  # the typed tutorial applies `small`
 BESIDE = [path for path in EXAMPLES if path.name != "pipeline"]  # test_pipeline.py has the example with a git URL
 
 
@@ -33,10 +33,7 @@ def test_the_module_passes_its_tests_without_a_warning(stack: Stack) -> None:
     passes_its_tests(stack)
 
 
-@pytest.mark.parametrize(
-    "example",
-    [pytest.param(path.name, marks=pytest.mark.long if path.name in APPLIED else ()) for path in BESIDE],
-)
+@pytest.mark.parametrize("example", [pytest.param(path.name, marks=MARKS.get(path.name, ())) for path in BESIDE])
 def test_the_example_is_valid_and_plans(stack: Stack, example: str) -> None:
     folder = f"examples/{example}"
     initialised = stack.init(folder)

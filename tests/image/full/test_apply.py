@@ -19,6 +19,8 @@ from tests.lab.region import REGION
 from tests.lab.story import LONG, created_once, every_write_kept, hear, record
 from zkboot.errors import DONE
 
+pytestmark = pytest.mark.long  # CI applies the module in the tutorial
+
 LOG = "/var/lib/zookeeper/log"
 
 
@@ -102,7 +104,6 @@ def waited_for(story: list[tuple[float, str]]) -> list[str]:
     return [sentence for _, sentence in story if re.search(r"zkboot-terminate (completed|timed out|is deleted)", sentence)]
 
 
-@pytest.mark.long
 def test_scaled_to_zero_with_a_last_backup_and_up_again(full_region: FullRegion, stack: Callable[[str], Applied]) -> None:
     """The members leave by themselves, and the last one makes a backup.
 
@@ -119,7 +120,6 @@ def test_scaled_to_zero_with_a_last_backup_and_up_again(full_region: FullRegion,
     applied.destroyed()
 
 
-@pytest.mark.long
 def test_scaled_to_zero_without_a_backup_and_up_again(full_region: FullRegion, stack: Callable[[str], Applied]) -> None:
     applied = stack("empty")
     applied.change(min_size=0, settings={"backup": {"interval": 0}})
@@ -147,7 +147,6 @@ def empty(applied: Applied) -> None:
     assert left == going, f"{going - left} did not leave on their own"
 
 
-@pytest.mark.long
 def test_a_later_apply_meets_what_destroy_left_and_asks(full_region: FullRegion, stack: Callable[[str], Applied]) -> None:
     applied = stack("later")
     applied.change(settings={"ensemble": {"auto_restore": 0}})
@@ -175,7 +174,6 @@ def test_a_later_apply_meets_what_destroy_left_and_asks(full_region: FullRegion,
     assert {"/zkboot/later/super", "/zkboot/later/cluster-id"} <= kept
 
 
-@pytest.mark.long
 def test_a_new_image_and_new_settings_replace_the_instances_one_by_one(
     full_region: FullRegion, stack: Callable[[str], Applied]
 ) -> None:
@@ -194,7 +192,6 @@ def test_a_new_image_and_new_settings_replace_the_instances_one_by_one(
     applied.destroyed()
 
 
-@pytest.mark.long
 def test_the_log_moves_to_a_volume_of_its_own_under_writes(full_region: FullRegion, stack: Callable[[str], Applied]) -> None:
     if full_region.no_volumes:
         pytest.skip(f"SKIPPED, NOT PROVED: {full_region.no_volumes}")

@@ -6,7 +6,7 @@ from tests.lab.full.stories import STORIES, Story
 from tests.lab.group import Group
 from tests.lab.story import created_once
 
-SHORT = ("reboot", "all")  # the stories that `make test-slow` plays
+SHORT = ("all",)  # the stories that `make test-slow` plays
 
 
 def test_fresh(zk: Group) -> None:

@@ -157,7 +157,7 @@ def test_each_distribution_of_the_template_is_a_base() -> None:
     assert tuple(re.findall(r"(\S+) += \{ title = ", template)) == DISTRIBUTIONS
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_builder_as_ec2_sees_it(login: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The real Terraform and Packer, with credentials of `aws login`. EC2 refuses the launch, and everything is removed."""
     launches = []

@@ -17,10 +17,8 @@ from tests.tools.gray import stories
 from zkboot.settings import metrics_properties
 
 
-@pytest.mark.parametrize(
-    "name",
-    [pytest.param(name, marks=pytest.mark.slow if name == "stuck-leader" else pytest.mark.long) for name in stories.FAULTS],
-)
+@pytest.mark.long  # CI plays a stuck leader in the demo
+@pytest.mark.parametrize("name", stories.FAULTS)
 def test_the_right_server_is_restarted(region: Region, name: str) -> None:
     zk = region.group(3, settings=SETTINGS)
     zk.wait_serving(3)

@@ -14,7 +14,7 @@ from tests.lab.restores import back_up
 from tests.lab.story import LONG, created_once
 from tests.lab.streamed import Killed, kept
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 SETTINGS = {"backup": {"stream": "on"}, "ensemble": {"auto_restore": 3600}}
 
 
