@@ -75,7 +75,7 @@ def test_the_best_survivor_reseeds_after_a_majority_was_terminated(sim: Simulati
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [name for name in STORIES if "adopts" in name])
-@pytest.mark.parametrize("fault", ("kill", "power cut", "wait"))
+@pytest.mark.parametrize("fault", ("power cut", *(pytest.param(fault, marks=pytest.mark.long) for fault in ("kill", "wait"))))
 def test_an_adoption_cut_short_anywhere_is_finished_by_typing_it_again(fault: str, name: str) -> None:
     """A member's data is adopted and never archived."""
     ends_well(name, fault)

@@ -46,7 +46,7 @@ def test_the_module_for_copies(stack: Stack) -> None:
     passes_its_tests(stack, "copy")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_archive_of_a_release_plans_by_itself(stack: Stack, tmp_path: Path) -> None:
     archive, folder = tmp_path / "module.tar.gz", tmp_path / "alone"
     subprocess.run([sys.executable, MODULE / "archive.py", archive], check=True)

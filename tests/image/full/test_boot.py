@@ -3,6 +3,8 @@
 import re
 from typing import Any
 
+import pytest
+
 from tests.image.cloudinit.members import end_of, three_from_nothing
 from tests.image.cloudinit.story import hold_to, log_of, says
 from tests.image.full.units import RECOVER, TIMER, shown, stop_turns
@@ -62,6 +64,7 @@ def test_a_reboot_in_the_middle_of_the_first_boot(full_region: FullRegion) -> No
     group.scale(0)
 
 
+@pytest.mark.long
 def test_a_boot_with_a_wrong_setting_and_what_happens_once_it_is_mended(full_region: FullRegion) -> None:
     # The timer has the image's interval, because no other interval could be read.
     settings = {"zookeeper": {"tick_time": "300"}, "timing": {"recover_interval": 60}}

@@ -5,11 +5,9 @@ import pytest
 from tests.tools.sequences import chaos, draw
 from tests.tools.sequences.play import IMPOSSIBLE, RIGHT, play
 
-SLOW = (
-    "alone import:done all-terminated",  # the imported tree comes back, and status still tells of the restore
-    "late majority-terminated:serving all-terminated",  # a seed that serves alone leaves a last report
-)
+SLOW = ("late majority-terminated:serving all-terminated",)  # a seed that serves alone leaves a last report
 LONG = (
+    "alone import:done all-terminated",  # the imported tree comes back, and status still tells of the restore
     "alone move:serving move-back",
     "alone rehearsal:serving copy-late:serving region-lost",
     "zone-lost",  # and then one more instance may fail

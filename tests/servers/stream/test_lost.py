@@ -21,6 +21,7 @@ def test_three_voters_lose_less_than_four_seconds(region: Region) -> None:
     assert not region.gateway.refused
 
 
+@pytest.mark.long
 def test_one_voter_loses_less_than_four_seconds(region: Region) -> None:
     zk = region.group(1, settings=STREAM)
     zk.wait_serving(1)

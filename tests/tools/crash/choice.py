@@ -34,7 +34,7 @@ IN_EACH_STORY = list(sequences(everywhere=True))
 
 
 # CI plays these stories: an ensemble's life, and its ways back. `make test-long` plays the others.
-IN_CI = ("create", "leave", "reseed", "certificate", "backup", "copy", "restore")
+IN_CI = ("create", "reseed", "certificate", "backup", "copy", "restore")
 
 
 def once(stories: Iterable[str]) -> list[Any]:
