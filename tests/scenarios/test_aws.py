@@ -95,6 +95,7 @@ def test_the_secret_is_gone_and_a_person_puts_another(zk: Group) -> None:
         zk.wait_serving(4)
 
 
+@pytest.mark.slow
 def test_a_zone_is_lost_and_a_successor_is_let_in(region: Region) -> None:
     """EC2 then refuses to describe a group with an instance in the zone. It describes only single instances in other zones."""
     zk = ensemble_of(region, 3, settings={"zookeeper": PORTS})

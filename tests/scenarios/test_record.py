@@ -22,6 +22,7 @@ from tests.lab.story import (
 )
 
 
+@pytest.mark.slow
 def test_the_record_deleted_under_a_live_ensemble_is_written_again(zk: Group) -> None:
     before = record(zk)
     with every_write_kept(zk):

@@ -29,6 +29,7 @@ def passes_its_tests(stack: Stack, folder: str = ".") -> None:
     assert " 0 passed" not in done.stdout
 
 
+@pytest.mark.slow
 def test_the_module_passes_its_tests_without_a_warning(stack: Stack) -> None:
     passes_its_tests(stack)
 
