@@ -44,7 +44,9 @@ def out_of_memory(machine: FullMachine) -> None:
     machine.run("systemctl", "restart", SERVER)
 
 
-@pytest.mark.parametrize("end", [pytest.param(killed, marks=pytest.mark.long), ended_by_itself], ids=lambda end: end.__name__)
+@pytest.mark.parametrize(
+    "end", [ended_by_itself, *(pytest.param(end, marks=pytest.mark.long) for end in (killed, out_of_memory))]
+)
 def test_an_end_that_nobody_asked_for_is_healed_at_once(
     zk: Group, follower: FullMachine, end: Callable[[FullMachine], None]
 ) -> None:
