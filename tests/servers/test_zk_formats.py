@@ -48,10 +48,12 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Made]:
 
 def write_past_a_snapshot(client: KazooClient, folder: Path) -> None:
     """Write until a new log begins, wait for the snapshot that belongs to it, and write too little for another one."""
-    log, snapshot = logs(folder)[-1], snapshots(folder)[-1]
+    log = logs(folder)[-1]
     while logs(folder)[-1] == log:
         client.create("/more-", sequence=True)
-    wait_for("the next snapshot", lambda: snapshots(folder)[-1] != snapshot)
+    # The write that ended the former log began the snapshot, which may lack that write, and may be finished already.
+    least = formats.zxid_of_name(logs(folder)[-1].name, formats.LOG) - 2
+    wait_for("its snapshot", lambda: formats.zxid_of_name(snapshots(folder)[-1].name, formats.SNAPSHOT) >= least)
     for _ in range(AFTER_SNAPSHOT):
         client.create("/more-", sequence=True)
 
