@@ -3,17 +3,21 @@
 import struct
 from pathlib import Path
 
+import pytest
+
 from tests.lab.zk_data import LOG_HEADER, own, record, text, tree, write_snapshot, znode
 from zkboot.zookeeper import transactions
 from zkboot.zookeeper.tree import of_files
 
 
-def test_a_znode_that_an_old_snapshot_has_already_counts_once(tmp_path: Path) -> None:
-    """ZooKeeper 3.5 does not write into a snapshot how far it reaches beyond the transaction in its name."""
-    snapshot = write_snapshot(tmp_path, 5, version="3.4", content=tree(*own(b""), znode("/six")))
+@pytest.mark.parametrize(("version", "digest_of", "held"), [("3.4", None, 3), ("3.9", 5, 0), ("3.9", 5, 1), ("3.9", 7, 3)])
+def test_a_znode_that_a_snapshot_has_already_counts_once(tmp_path: Path, version: str, digest_of: int | None, held: int) -> None:
+    """A snapshot may hold one transaction beyond that of its digest, and any number if it has no digest."""
+    paths = ["/six", "/seven", "/eight", "/nine"]
+    snapshot = write_snapshot(tmp_path, 5, digest_of, version=version, content=tree(*own(b""), *map(znode, paths[:held])))
     log = tmp_path / "log.6"
-    log.write_bytes(LOG_HEADER + created(6, "/six") + created(7, "/seven") + bytes(1000))
-    assert of_files(str(snapshot), [str(log)], 1000).nodes == len(own(b"")) + 2
+    log.write_bytes(LOG_HEADER + b"".join(created(zxid, path) for zxid, path in enumerate(paths, 6)) + bytes(1000))
+    assert of_files(str(snapshot), [str(log)], 1000).nodes == len(own(b"")) + len(paths)
 
 
 def created(zxid: int, path: str) -> bytes:

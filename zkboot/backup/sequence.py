@@ -69,8 +69,8 @@ class Sequence:
     `largest` is the longest payload of a record, in bytes. If the snapshot was verified before, `known` has its facts: then only
     its checksum is compared.
 
-    Afterwards `first` is the snapshot's zxid, `fuzzy_end` is the last transaction that may be in the snapshot, and `last` is the
-    last transaction that a start from these files reaches. The methods raise Damaged with file and offset.
+    Afterwards `first` is the snapshot's zxid, `fuzzy_end` is that of `formats.Snapshot`, and `last` is the last transaction that
+    a start from these files reaches. The methods raise Damaged with file and offset.
     """
 
     def __init__(self, largest: int, known: formats.Snapshot | None = None) -> None:
@@ -159,7 +159,7 @@ class Sequence:
         return self._seen_after <= zxid and self._changed <= zxid <= self.last
 
     def end(self, path: str) -> None:
-        """Finish: there is no further file. The logs must contain every transaction that may be in the snapshot."""
+        """Finish: there is no further file. The logs must reach the end of the snapshot's fuzzy range."""
         if self.first < 0:
             raise Damaged(f"{path}: no snapshot, without which no server starts")
         if self.last < self.fuzzy_end:

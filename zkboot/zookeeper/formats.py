@@ -62,7 +62,8 @@ class Named(NamedTuple):
 class Snapshot(NamedTuple):
     """A whole snapshot.
 
-    `zxid` is the zxid in its name. `fuzzy_end` is the last transaction that may have changed the snapshot while it was written.
+    `zxid` is the zxid in its name. `fuzzy_end` is the last transaction that the server had finished when the tree was written.
+    The snapshot may also hold changes of the next one.
     """
 
     zxid: int

@@ -84,9 +84,10 @@ def _digest(snapshot: formats.Snapshot) -> Digest | None:
 def of_files(snapshot: str, logs: Iterable[str], largest: int) -> Tree:
     """The tree that a server would load from these files, counted without a server. `largest` is the longest payload, in bytes.
 
-    The snapshot may already contain the transactions from its zxid to the end of its fuzzy range. So for each path that these
-    transactions create or delete, the last of them decides whether the path exists. A snapshot without a digest, as ZooKeeper 3.4
-    and 3.5 write it, does not tell where its range ends. Then this holds for all transactions.
+    The snapshot may already contain the transactions from its zxid to the end of its fuzzy range, and the next one: a server
+    changes its tree before it notes the zxid. So for each path that these transactions create or delete, the last of them decides
+    whether the path exists. A snapshot without a digest, as ZooKeeper 3.4 and 3.5 write it, does not tell where its range ends.
+    Then this holds for all transactions.
 
     Raises Damaged (with file and offset), OSError.
     """
@@ -100,12 +101,12 @@ def of_files(snapshot: str, logs: Iterable[str], largest: int) -> Tree:
         for record in txnlog.read_log(log, largest):
             if record.zxid <= reached:
                 continue
-            reached = record.zxid
+            fuzzy, reached = reached <= fuzzy_end, record.zxid
             effect = effect_of(record, log)
             digest = effect.digest or (None if record.changes else digest)
             counted = counted and not (record.changes and is_old_close(record.payload))
             for path, there in effect.paths:
-                if record.zxid <= fuzzy_end:
+                if fuzzy:
                     touched[path.encode()] = there
                 else:
                     more += 1 if there else -1
