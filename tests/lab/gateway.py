@@ -74,6 +74,8 @@ class Gateway:
         return fault
 
     def __call__(self, environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
+        if len(read_body(environ)) < int(environ.get("CONTENT_LENGTH") or 0):  # the caller died while it sent the request
+            drop(environ)
         try:
             answer = self._once(environ)
         except Dropped:
