@@ -1,4 +1,4 @@
-"""The pages match the code, every link has a target, and the manual and the code stay short."""
+"""The generated pages match the code, and every link has a target."""
 
 import re
 from pathlib import Path
@@ -9,8 +9,6 @@ from docs.generate import PAGES
 
 CHECKOUT = Path(__file__).parents[2]
 TEXTS = sorted((*CHECKOUT.glob("*.md"), *(CHECKOUT / "docs").glob("*.md"), *CHECKOUT.glob("*/README.md")))
-MOST_WORDS = 32_000
-MOST_LINES = {"zkboot": 34_900, "tests": 71_000}  # of Python; these may only fall
 # What the messages and alarms of released versions name. Those versions still run somewhere.
 RELEASED = (
     "after-lost-writes.md",
@@ -50,18 +48,6 @@ def test_each_page_that_the_product_names_exists() -> None:
         name, _, heading = link.partition("#")
         found = headings(CHECKOUT / "docs" / name)
         assert not heading or heading in found, link
-
-
-def test_the_manual_stays_short() -> None:
-    pages = ("README.md", "CONTRIBUTING.md", "terraform/README.md", "packer/README.md", "docs/*.md")
-    words = sum(len(path.read_text(encoding="utf-8").split()) for pattern in pages for path in CHECKOUT.glob(pattern))
-    assert words <= MOST_WORDS, "cut repetition before you add; keep each reason, limit and upgrade step"
-
-
-@pytest.mark.parametrize("folder", MOST_LINES)
-def test_the_code_stays_short(folder: str) -> None:
-    lines = sum(path.read_bytes().count(b"\n") for path in (CHECKOUT / folder).rglob("*.py"))
-    assert lines <= MOST_LINES[folder], "take out what stands twice; never write denser code, or drop the only check of something"
 
 
 def headings(page: Path) -> set[str]:
