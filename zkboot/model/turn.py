@@ -107,6 +107,7 @@ class Code(StrEnum):
 
     NONE = ""
     BAD_CANARY = "bad_canary"  # `Decision.detail` says what is worse on it
+    BLOCKED = "blocked"  # the node cannot go on; the detail is the cause (`zkboot.loop.blockers`)
     CRASH_LOOP = "crash_loop"
     OTHER_TREE = "other_tree"  # than the leader's
 
