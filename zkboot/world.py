@@ -360,6 +360,16 @@ class Tls:
         """
         return ""
 
+    def refresh_secrets(self) -> str:
+        """Bring a serving member's certificates and SASL users up to date. Returns an addition to the turn's message.
+
+        A secret that cannot be used is named in that text, and is remembered for `status` and the metrics.
+        """
+        return self.prepare(None)
+
+    def check_secrets(self) -> None:
+        """Raise UnknownFact if a server that starts now would keep former certificates or passwords. The server's files stay."""
+
     def to_connect(self) -> Mapping[str, Any]:
         """The TLS options of a client that connects to a member as this node; empty without TLS."""
         return {}
