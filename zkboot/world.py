@@ -238,9 +238,6 @@ class DiskApi(Protocol):
         They are added whole or not at all, and only once. Returns a log message, or "".
         """
 
-    def accept_tree(self) -> None:
-        """Note that an operator has accepted the tree of this data, in spite of `Disk.mismatch`."""
-
     def fence(self) -> None:
         """Note in the generation file that the record is marked as started, so that the seed may start without reading it
         again."""

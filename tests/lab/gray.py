@@ -13,9 +13,12 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from kazoo.client import KazooClient
+from kazoo.exceptions import KazooException
+from kazoo.handlers.threading import KazooTimeoutError
 from kazoo.protocol.serialization import Create
 from kazoo.security import OPEN_ACL_UNSAFE
 
+from tests.lab import ensemble
 from tests.lab.processes import stat
 from tests.lab.stream import records
 from zkboot.zookeeper import formats
@@ -79,6 +82,29 @@ def create_container_as_go_does(client: KazooClient, path: str) -> None:
     answer = client.handler.async_result()
     client._call(Create(path, b"", OPEN_ACL_UNSAFE, 4), answer)
     answer.get(timeout=20)
+
+
+@contextmanager
+def containers_as_go_makes_them(address: str) -> Iterator[None]:
+    """A client creates and deletes containers without a break, so that the leader predicts wrong digests all the time."""
+    over = threading.Event()
+
+    def write(client: KazooClient, path: str) -> None:
+        while not over.is_set():
+            with suppress(KazooException, KazooTimeoutError):
+                create_container_as_go_does(client, path)
+                client.delete(path)
+
+    with ensemble.client(address) as client:
+        writers = [threading.Thread(target=write, args=(client, f"/container-{number}")) for number in range(2)]
+        for writer in writers:
+            writer.start()
+        try:
+            yield
+        finally:
+            over.set()
+            for writer in writers:
+                writer.join()
 
 
 def falsify(data: Path, truth: bytes) -> None:

@@ -136,7 +136,7 @@ class Facts:
     def canary_has_passed(self) -> bool:
         """Whether this turn finds the canary as good as the leader, and so did all turns for longer than the setting says."""
         found, held = self.seen.comparison, self.seen.condition_ages.get(AS_GOOD)
-        equal = isinstance(found, Comparison) and found.behind == 0 and found.mismatches == 0
+        equal = isinstance(found, Comparison) and found.behind == 0
         return equal and held is not None and held.seconds > self.seen.limits.canary
 
     @cached_property

@@ -81,7 +81,8 @@ def only_the_server_with_the_fault_is_stopped(f: Facts, d: Decision) -> bool:
     symptom, held = f.seen.vitals.symptom, f.seen.condition_ages.get(STUCK)
     if held is None or held.seconds < f.seen.limits.staleness:
         return d.action is not Action.STOP_STUCK
-    faults = [Symptom.DEAF, Symptom.UNFLUSHED, Symptom.OUTVOTED] + [Symptom.STALLED] * (f.seen.server.mode == "leader")
+    faults = [Symptom.DEAF, Symptom.UNFLUSHED, Symptom.SKIPS_READS, Symptom.OUTVOTED]
+    faults += [Symptom.STALLED] * (f.seen.server.mode == "leader")
     faults += [Symptom.STALLED, Symptom.MUTE] * any(f.seen.vitals.others.values())
     return (d.action is Action.STOP_STUCK) == (symptom in faults)
 

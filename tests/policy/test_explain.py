@@ -7,7 +7,7 @@ import pytest
 
 from tests.policy.scenery import Alone, observe
 from tests.policy.space import PIECES, crossed, piece
-from zkboot.model import Action, ConditionAge, DiskState, Mode, Observation, Places, Quorum, Symptom, Vitals
+from zkboot.model import Action, ConditionAge, DiskState, Mode, Observation, Places, Symptom, Vitals
 from zkboot.policy import decide, explain, plan
 from zkboot.policy.table import ROWS
 from zkboot.policy.terms import STUCK, WAITS
@@ -64,19 +64,11 @@ def test_a_wait_for_a_stopped_instance_says_start_it(situation: Alone) -> None:
     assert "i-2 is stopped: start it (`aws ec2 start-instances --instance-ids i-2`)" in plan(observe(situation)).reason
 
 
-def test_digests_change_no_decision_except_that_a_restore_halts(sample: list[Observation]) -> None:
-    reached = set()
+def test_digests_change_no_decision(sample: list[Observation]) -> None:
     for seen in (one for one in sample if one.disk.state is DiskState.DATA and one.disk.data):
         right, wrong = plan(seen), plan(seen._replace(disk=seen.disk._replace(mismatch=5)))
         assert (wrong.action, wrong.change) == (right.action, right.change), seen
         assert wrong.warns or wrong.action is not Action.HEALTHY, seen
-        restored = plan(seen._replace(disk=seen.disk._replace(mismatch=5, restored=True)))
-        reached.add((restored.name, restored.action))
-        assert seen.disk.data is not None
-        known = seen.quorum.configuration if isinstance(seen.quorum, Quorum) else seen.disk.data.committed
-        alone = known is not None and [(v.id, v.address) for v in known.voters] == [(1, seen.me.address)]
-        assert not alone or restored.action not in (Action.START, Action.RESTART, Action.PROVE, Action.HEALTHY), seen
-    assert {("wrong_tree", Action.HALT), ("wrong_tree", Action.STOP)} <= reached
 
 
 def test_a_stuck_leader_is_restarted_or_halts(sample: list[Observation]) -> None:

@@ -4,12 +4,14 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
+import pytest
+
 from tests.lab.ensemble import client
-from tests.lab.gray import falsify
+from tests.lab.gray import containers_as_go_makes_them, falsify
 from tests.lab.servers import Machine, machines
-from tests.lab.settings import SMALL_JVM
+from zkboot.cli import status
 from zkboot.errors import UnknownFact
-from zkboot.model import Comparison, Role
+from zkboot.model import Comparison, Mode, Role
 
 
 def until(new: Machine, old: Machine, what: str, holds: Callable[[Comparison], bool]) -> None:
@@ -35,14 +37,22 @@ def test_other_data_are_found_and_only_while_they_differ(tmp_path: Path) -> None
             falsify(two.data, b"12 euro")
             two.start()
             until(two, one, "other data", lambda found: found.mismatches > 0)
+            assert two.server.pulse(two.address).differs and not one.server.pulse(one.address).differs
             session.set("/price", b"14 euro")
             until(two, one, "the same data again", lambda found: found.behind == 0 == found.mismatches)
             assert not two.server.pulse(two.address).differs
 
-            two.kill()
-            other = Machine(tmp_path, 2, jvm_flags=(*SMALL_JVM, "-Dfile.encoding=ISO-8859-1"))
-            other.address = two.address
-            session.create("/müller")
-            other.start()
-            until(other, one, "a charset is no difference", lambda found: found.behind == 0 == found.mismatches)
-            assert other.server.pulse(other.address).differs
+
+@pytest.mark.slow
+def test_wrong_digests_of_the_leader_make_no_tree_differ(tmp_path: Path) -> None:
+    with machines(tmp_path, 2) as (leader, observer):
+        leader.create()
+        observer.join(leader, Role.OBSERVER)
+        observer.wait_for(Mode.OBSERVER)
+        with containers_as_go_makes_them(leader.address):
+            observer.wait("mismatches", lambda: (pulse := observer.server.pulse(observer.address)) and pulse.mismatches)
+            pulses = [member.server.pulse(member.address) for member in (leader, observer) * 5]
+            assert all(pulse.mismatches and not pulse.differs for pulse in pulses)
+            assert observer.server.compare(observer.address, leader.address).mismatches == 0
+            figures = status.ask([observer.line()], 30)[observer.number]
+            assert figures.mismatches and not status.with_pulse(figures, pulses[-1]).mismatches

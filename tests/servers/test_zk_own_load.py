@@ -28,18 +28,15 @@ def seed_again(machine: Machine, generation: int) -> None:
 
 
 def restore(machine: Machine, generation: int) -> int:
-    """Start from this disk as if it came from the bucket. Return the finding, after checking that only that stops the server."""
+    """Begin a generation from this disk, wait until its server leads, and return the first mismatch of its load."""
     machine.server.stop()
-    own_load.forget(str(machine.data))
-    own_load.mark_restored(str(machine.data))
     seed_again(machine, generation)
-    found = machine.disk.read().mismatch
-    assert machine.server.process().running == (not found)
-    return found
+    machine.wait_for(Mode.LEADER)
+    return machine.disk.read().mismatch
 
 
 @pytest.mark.slow
-def test_a_restore_stops_for_a_wrong_tree_but_not_for_a_charset_or_a_container(tmp_path: Path) -> None:
+def test_a_load_finds_a_wrong_tree_but_not_a_charset_or_a_container(tmp_path: Path) -> None:
     with machines(tmp_path, 1, jvm_flags=(*SMALL_JVM, "-Dfile.encoding=US-ASCII")) as (old,):
         one = Machine(tmp_path, 1, jvm_flags=(*SMALL_JVM, "-Dfile.encoding=UTF-8"))
         one.address = old.address
@@ -51,23 +48,18 @@ def test_a_restore_stops_for_a_wrong_tree_but_not_for_a_charset_or_a_container(t
             create_container_as_go_does(client, "/locks")
             old.kill()
         assert restore(one, 2) == 0
-        one.wait_for(Mode.LEADER)
         with ensemble.client(one.address) as client:
             client.create("/other")
             create_container_as_go_does(client, "/more")
             create_container_as_go_does(client, "/still-more")
             one.kill()
         assert restore(one, 3) == 0
-        one.wait_for(Mode.LEADER)
         with ensemble.client(one.address) as client:
             zxid = client.set("/precious", b"the whole truth").mzxid
         one.kill()
         falsify(one.data, b"the whole truth")
         assert restore(one, 4) == zxid
-        assert one.log().count("LEADING - LEADER ELECTION TOOK") == 3 and "Digest in log" not in one.log()
-        seed_again(one, 5)  # as a survivor does, or an operator who accepts the tree
-        one.wait_for(Mode.LEADER)
-        assert one.disk.read().mismatch == zxid
+        assert "Digest in log" not in one.log()
 
 
 def test_only_a_difference_that_is_repeated_after_the_last_match_counts(tmp_path: Path) -> None:
@@ -78,6 +70,7 @@ def test_only_a_difference_that_is_repeated_after_the_last_match_counts(tmp_path
     harmless = ("", "loaded", "m:5 7 8 7 8", ":5 7 8 7 8mloaded", "m:5loaded", "m:5 7 8loaded", "m:5 7 8 9 11loaded")
     assert not any(map(loaded, harmless))
     assert [loaded(trail) for trail in ("m:5 1 2m:9 7 8 -3 -2loaded", ":12 7 8 7 8 9 1loaded")] == [9, 12]
+    assert loaded("m:13" + " 4000000000000007 4000000000000008" * 2_100_000 + "loaded") == 13, "however long the run is"
 
 
 @contextmanager

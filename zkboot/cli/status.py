@@ -135,11 +135,10 @@ def gather(world: World, settings: Settings, store: ObjectStore) -> Status:
 
 
 def with_pulse(own: Figures, later: Pulse | None) -> Figures:
-    """A server never forgets a mismatch. But its tree differs now only if the test write was one more."""
-    if later is None:
-        return own
-    agrees = later.seconds is not None and later.mismatches == own.mismatches
-    return own._replace(stalls=later.seconds is None, mismatches=0 if agrees else own.mismatches)
+    """Add the result of the test write. Equal trees count digest mismatches too, so only those of a tree that differs stay."""
+    stalls = later is not None and later.seconds is None
+    differs = later is not None and later.differs
+    return own._replace(stalls=stalls, mismatches=own.mismatches if differs else 0)
 
 
 def streamed(settings: Settings) -> Stream | None:

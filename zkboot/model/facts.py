@@ -50,7 +50,6 @@ class Disk(NamedTuple):
     logged: bool = True  # there is a transaction log; a server creates the first one with its first transaction
     torn: bool = False  # the damage is a torn log, which can be mended
     mismatch: int = 0  # from this transaction on, the tree of the last load did not match the digests in the log
-    restored: bool = False  # the data is from the bucket, and the last load was its first
 
 
 class Process(NamedTuple):
@@ -74,6 +73,7 @@ class Symptom(StrEnum):
     STALLED = "answers no writes, and commits none"
     UNFLUSHED = "commits writes, but flushes none to its disk"
     DEAF = "has closed its election port"
+    SKIPS_READS = "answers writes, but no reads"
     DIFFERS = "has another tree than the leader (digest mismatch)"
     OUTVOTED = "leads with another tree than most voters have (digest mismatch)"
 
@@ -89,7 +89,8 @@ class Pulse(NamedTuple):
     mismatches: int | None = 0  # transactions after which the digest of its tree was not the leader's
     deaf: bool = False  # its election port is closed
     names: int = 0  # about how many top-level names it keeps metrics for, if they are many
-    differs: bool = False  # several test writes in a row were mismatches
+    differs: bool = False  # it counts digest mismatches that the leader does not count, so the two trees differ
+    skips_reads: bool = False  # it answered a later request of the session, but not the test read
 
     def symptom(self, earlier: "Pulse | None") -> Symptom:
         """Overload and a stuck thread both lose the test write. Only the counters tell them apart."""
@@ -97,6 +98,8 @@ class Pulse(NamedTuple):
         answers = Symptom.DIFFERS if self.differs else Symptom.NONE
         if self.deaf and votes:
             return Symptom.DEAF
+        if self.skips_reads:
+            return Symptom.SKIPS_READS
         if earlier is None or earlier.zxid >> 32 != self.zxid >> 32:
             return Symptom.LATE if self.seconds is None else answers
         if votes and self.zxid > earlier.zxid and self.flushed is not None and self.flushed == earlier.flushed:
@@ -138,7 +141,7 @@ class Comparison(NamedTuple):
     version: str  # of ZooKeeper
     leaders_version: str
     behind: int | None  # transactions that the leader had before the read, and this server lacks; None after an election
-    mismatches: int  # transactions during the comparison after which the digest of its tree was not the leader's
+    mismatches: int  # digest mismatches during the comparison, if its tree differs from the leader's; no decision uses them
 
 
 class Foreign(NamedTuple):

@@ -21,7 +21,7 @@ from zkboot.loop.repeat import bootstrap
 from zkboot.loop.rest import LISTING, wait_until
 from zkboot.loop.turn import Say, Turn, turn
 from zkboot.model import Action, Change, Decision, DiskState, Holds, Intent, Observation, Quorum, Record, Report, State, Unknown
-from zkboot.policy import lost_record, wrong_tree
+from zkboot.policy import lost_record
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.losses import loses_nothing
 from zkboot.policy.terms import ACCEPTED, rank
@@ -48,10 +48,6 @@ def replace(world: World, settings: Settings, say: Say, command: str, live: bool
         expect_no_pause(world, settings)
         found = observe(world, settings, Notes(world))
     if source and under_way(found.observation, source):
-        return bootstrap(world, settings, say)
-    if command == "reseed" and live and wrong_tree.halts_own_restore(ClusterView(found.observation)):
-        # The restore goes on. Only it may take over another cluster's tree, and it marks that cluster as moved.
-        world.disk.accept_tree()
         return bootstrap(world, settings, say)
     if command == "reseed" and found.observation.record is None:
         record = intend_without_record(world, settings, found.observation)
@@ -318,8 +314,6 @@ def name_seed(world: World, settings: Settings, intended: Record) -> None:
         act = act._replace(decision=act.decision._replace(whole=loses_nothing(act.view, backup)))
         new = restoring(act, backup, record.intent.source)
     elif command == "reseed":
-        if seen.disk.mismatch:
-            world.disk.accept_tree()
         name = own_archive(act.view)
         archive = next((kept for kept in seen.disk.archives if kept.name == name), None)
         data = archive or seen.disk.data

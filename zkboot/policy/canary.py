@@ -23,8 +23,6 @@ def shortcoming(found: Comparison | None | Unknown) -> str:
         return "it was not compared yet"
     if isinstance(found, Unknown):
         return found.why
-    if found.mismatches:
-        return f"its data differed from the leader's after {found.mismatches} transactions"
     if found.behind is None:
         return "a leader was elected during the comparison"
     return f"it is {found.behind} transactions behind the leader" if found.behind else ""

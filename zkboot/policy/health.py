@@ -85,7 +85,7 @@ def is_stuck(w: ClusterView) -> bool:
         return data is None or data.pending is None  # else its change of members may be the reason: `leads_in_vain`
     if vitals.symptom in (Symptom.STALLED, Symptom.MUTE):
         return any(vitals.others.values())
-    return vitals.symptom in (Symptom.DEAF, Symptom.UNFLUSHED, Symptom.OUTVOTED)
+    return vitals.symptom in (Symptom.DEAF, Symptom.UNFLUSHED, Symptom.SKIPS_READS, Symptom.OUTVOTED)
 
 
 def data_outlasts_server(w: ClusterView) -> bool:

@@ -29,7 +29,6 @@ from zkboot.policy import (
     rolling,
     rules,
     terminating,
-    wrong_tree,
 )
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.shared import lasting
@@ -164,17 +163,6 @@ ROWS = named(
         "The ensemble must keep its quorum while instances go. A leader first takes the votes of other terminating voters. "
         "The last ones make a backup first.",
         terminating.go,
-    ),
-    wrong_tree=Row(
-        28,
-        when(
-            ("its server has loaded a tree that does not match the digests in its log", lambda w: bool(w.seen.disk.mismatch)),
-            ("that was the first load of restored data", lambda w: w.seen.disk.restored),
-            ("it is the only voter, as a seed is", lambda w: wrong_tree.is_only_copy(w)),
-        ),
-        "Stop the server, halt, and list the commands that an operator can choose from.",
-        "Transactions may be missing or changed, and all other members would copy this tree.",
-        wrong_tree.stop_and_halt,
     ),
     stuck_alone=Row(
         29,

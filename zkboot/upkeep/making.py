@@ -50,7 +50,7 @@ def make(world: World, repository: Repository, settings: Settings, node: Node, h
 
     Raises Stale if the lease was lost, Damaged, UnknownFact. A failed copy leaves no objects.
     """
-    expect_same_tree(world, settings, node)
+    expect_same_tree(world, node)
     if held.upload and repository.store.abort_unfinished(held.upload):
         tell("aborted the unfinished upload of an interrupted backup")
     if settings.backup.mode == COLD and world.server.process().running:

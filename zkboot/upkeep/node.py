@@ -5,11 +5,12 @@ from typing import NamedTuple
 from zkboot import files
 from zkboot.errors import UnknownFact
 from zkboot.loop import observe
+from zkboot.loop.vitals import pulse_of
 from zkboot.model import Configuration, Data, Disk, DiskState, Identity, Me, Quorum, Record, Unknown
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.world import World
-from zkboot.zookeeper import configuration, contents, fourletter
+from zkboot.zookeeper import configuration, contents
 from zkboot.zookeeper.generation import Generation
 
 
@@ -59,32 +60,20 @@ def read_node(world: World, settings: Settings) -> Node:
     return Node(me, generation.identity, generation.server_id, quorum, wanted, alone)
 
 
-def expect_same_tree(world: World, settings: Settings, node: Node) -> None:
-    """Raises UnknownFact if this server's tree differs from the leader's, or if it leads and most other members differ from it.
+def expect_same_tree(world: World, node: Node) -> None:
+    """Leave the backup to another member if this server's tree provably differs from the leader's. Raises UnknownFact then.
 
-    A server counts each transaction after which its digest is not the leader's. One old mismatch says nothing about now.
+    The leader never differs from itself, so there is always a member that makes the backup.
     """
-    if node.quorum is None:
+    own = node.quorum.configuration.server(node.server_id) if node.quorum and node.server_id else None
+    if node.quorum is None or own is None:
         return
-    serving = {(s.address, s.client_port): s.id for s in node.quorum.configuration.servers if s.id in node.quorum.serving}
-
-    def mismatches() -> dict[int, float]:
-        answers = fourletter.monitor(serving, settings.timing.ask_timeout).items()
-        return {
-            serving[at]: fourletter.number(fourletter.parse_mntr(text), fourletter.MISMATCHES) or 0
-            for at, text in answers
-            if text
-        }
-
-    if not any((before := mismatches()).values()):
-        return
-    world.server.view(next((address for (address, _), one in serving.items() if one == node.server_id), node.me.address))
-    differing = {one for one, count in mismatches().items() if count > before.get(one, count)}  # that session was a transaction
-    if node.server_id in differing or (node.server_id == node.quorum.leader and 2 * len(differing) > len(serving)):
-        names = ", ".join(map(str, sorted(differing)))
+    pulse = pulse_of(world, own.address)
+    if pulse is not None and pulse.differs:
         raise UnknownFact(
-            f"this node makes no backup: the tree of server {names} differs from that of the leader, server {node.quorum.leader}",
-            'find the wrong member: see "A drill failed, or a tree differs" in the manual',
+            f"this node leaves the backup to another member: the tree of server {own.id} differs from that of the leader, "
+            f"server {node.quorum.leader}",
+            'see "A drill failed, or a tree differs" in the manual. The leader makes a backup in any case',
         )
 
 

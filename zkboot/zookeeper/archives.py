@@ -19,7 +19,7 @@ from typing import Any
 from zkboot import files
 from zkboot.errors import UnknownFact
 from zkboot.model import Archive, Identity
-from zkboot.zookeeper import configuration, contents, formats, own_load, zoo_cfg
+from zkboot.zookeeper import configuration, contents, formats, zoo_cfg
 from zkboot.zookeeper.generation import SCHEMA, read_json
 
 MOVING = "moving.json"
@@ -86,7 +86,6 @@ class Archives:
 
     def enter(self, archive: Archive) -> None:
         """Make an archive of the folders that `clear` returned. All files must be in them."""
-        own_load.mark_restored(self.folders(archive.name)[0])
         self._write(archive, MANIFEST)
 
     def _write(self, archive: Archive, manifest: str) -> None:

@@ -76,7 +76,6 @@ class NodeDisk:
             logged=held.logged,
             torn=held.torn,
             mismatch=mismatch,
-            restored=own_load.is_restored(self._data_dir),
         )
         if generation is None:
             return disk._replace(myid=configuration.own_id(self._data_dir))
@@ -186,10 +185,6 @@ class NodeDisk:
         with files.unknown_on_error():
             return rewind.write(self._settings.node, self._contents.largest, epoch, time.time(), skip, self._contents.read())
 
-    def accept_tree(self) -> None:
-        with files.unknown_on_error():
-            own_load.forget(self._data_dir)
-
     def fence(self) -> None:
         with files.unknown_on_error():
             generation = Generation.read(self._data_dir)
@@ -257,7 +252,7 @@ class NodeDisk:
             self._expect_folders()
             self._archives.finish()
             self._undo_build()
-            own_load.begin(self._data_dir)
+            own_load.forget(self._data_dir)
             if aside:
                 pending.set_aside(self._conf_dir)
             else:

@@ -13,20 +13,22 @@ digests there is only `loaded`. These mismatches do not count:
   writes wrongly, such as a container that go-zookeeper creates.
 - A difference that `charsets` explains.
 
-What remains proves that two trees differ: this one, and that of the leader who wrote the log. It does not tell which is right.
+What remains is a suspicion that this tree differs from that of the leader who wrote the log. It is no proof, because a leader
+repeats a wrong digest for as long as writes overlap. So the server serves, and zkboot only warns.
 """
 
+import mmap
 import os
 import re
 from contextlib import suppress
 from itertools import pairwise
+from typing import BinaryIO
 
 from zkboot import files
 
 TRAIL, LOADED = "zkboot-load", "loaded"
 VERDICT = "zkboot-mismatch"  # on the trail: the files that it needs may be purged later
-RESTORED = "zkboot-restored"  # marks data from the bucket, until a server is started from it a second time
-WHOLE = 1 << 26  # bytes of a trail: more than a million mismatches
+JUDGED = 1 << 16  # bytes at the end of a trail, which hold the last 2,000 mismatches or so
 END = "</configuration>"
 # The server loads its files in the thread `main`, and only that thread has `myid` in its logging context. So the filter turns the
 # debugging messages off for all other threads, and a server that serves pays nothing for them.
@@ -63,13 +65,8 @@ def with_trail(logback: str, data_dir: str, server_id: int) -> str:
     return before + added.replace("@TRAIL@", path) + end + after if end else logback
 
 
-def is_over(data_dir: str) -> bool:
-    """Whether the server has loaded its files since `begin`. All functions here may raise OSError."""
-    return _trail(data_dir).endswith(LOADED)
-
-
 def mismatch(data_dir: str, log_dir: str) -> int:
-    """The transaction from which the tree of the last load did not match; 0 if no mismatch counts."""
+    """The transaction from which the tree of the last load did not match; 0 if no mismatch counts. Raises OSError."""
     if not _ends_with_mismatch(end := _trail(data_dir)):
         return 0
     zxid, _, judged = (files.read_text(f"{data_dir}/{VERDICT}") or "").partition(" ")
@@ -85,23 +82,9 @@ def is_excused(data_dir: str) -> bool:
     return _ends_with_mismatch(_trail(data_dir)) and not mismatch(data_dir, data_dir)
 
 
-def mark_restored(data_dir: str) -> None:
-    files.write(f"{data_dir}/{RESTORED}", "")
-
-
-def is_restored(data_dir: str) -> bool:
-    return files.exists(f"{data_dir}/{RESTORED}")
-
-
-def begin(data_dir: str) -> None:
-    """Forget the last load, before the next one."""
-    if is_over(data_dir):
-        forget(data_dir)
-    files.remove(f"{data_dir}/{TRAIL}")
-
-
 def forget(data_dir: str) -> None:
-    for name in (RESTORED, TRAIL, VERDICT):
+    """Remove the traces of the last load."""
+    for name in (TRAIL, VERDICT):
         files.remove(f"{data_dir}/{name}")
 
 
@@ -112,20 +95,32 @@ def _ends_with_mismatch(trail: str) -> bool:
 def _judge(data_dir: str, log_dir: str) -> int:
     from zkboot.zookeeper import charsets  # the quick check seldom needs it
 
-    run = _trail(data_dir, WHOLE).rpartition("m")[2]
-    zxid = re.match(r":(\d+)", run)
+    run = _trail(data_dir, JUDGED).rpartition("m")[2]
     compared = [(int(logged), int(logged) - int(own)) for logged, own in re.findall(r" (-?\d+) (-?\d+)", run)]
     repeated = [later for earlier, later in pairwise(compared) if earlier[1] == later[1]]
-    if zxid is None or not repeated:
+    if not repeated:
         return 0
+    zxid = _first_of_last_run(data_dir)
     digest, difference = repeated[-1]
-    return 0 if charsets.explain(difference, charsets.beyond_ascii(data_dir, log_dir, int(zxid[1]), digest)) else int(zxid[1])
+    return 0 if charsets.explain(difference, charsets.beyond_ascii(data_dir, log_dir, zxid, digest)) else zxid
+
+
+def _first_of_last_run(data_dir: str) -> int:
+    """Return the zxid at which the last run of mismatches begins. That can be millions of transactions before the trail's end."""
+    with _open_trail(data_dir) as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as trail:
+        colon = trail.rfind(b":")
+        zxid = re.match(rb":(\d+)", trail[colon : colon + 32])
+    return int(zxid[1]) if zxid else 1  # without a zxid, every transaction is in doubt
+
+
+def _open_trail(data_dir: str) -> BinaryIO:
+    return open(os.open(f"{data_dir}/{TRAIL}", os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC), "rb")
 
 
 def _trail(data_dir: str, most: int = 64) -> str:
     """The last bytes of the trail; "" if there is none."""
     try:
-        with open(os.open(f"{data_dir}/{TRAIL}", os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC), "rb") as file:
+        with _open_trail(data_dir) as file:
             file.seek(max(file.seek(0, os.SEEK_END) - most, 0))
             return file.read().decode(errors="replace")
     except FileNotFoundError:

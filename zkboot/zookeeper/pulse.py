@@ -1,8 +1,8 @@
 """The pulse: a test write through one server. A server says that it serves also while a thread of it is stuck, or its disk hangs.
 
 The write goes to a znode that does not exist. Its refusal is a transaction, so it passes the leader and the disks, needs no
-password, and changes nothing. The quick check of each minute takes the pulse, so this module imports nothing slow, and writes
-these three requests itself (`zookeeper.jute`).
+password, and changes nothing. A read follows it. The quick check of each minute takes the pulse, so this module imports nothing
+slow, and encodes these requests itself (`zookeeper.jute`).
 """
 
 import socket
@@ -10,6 +10,7 @@ import struct
 import time
 from contextlib import ExitStack, suppress
 from itertools import islice, takewhile
+from typing import NamedTuple
 
 from zkboot.errors import UnknownFact
 from zkboot.model import Level, Mode, Pulse
@@ -20,23 +21,68 @@ from zkboot.zookeeper import configuration, fourletter, tls_folder
 PATH = b"/zkboot/none"
 CONNECT = struct.pack(">iqiqi16s?", 0, 0, 30_000, 0, 16, b"", False)  # a new session of 30 s
 WRITE = struct.pack(f">iii{len(PATH)}sii", 1, 5, len(PATH), PATH, 0, -1)  # setData
-CLOSE = struct.pack(">ii", 2, -11)
+READ = struct.pack(f">iii{len(PATH)}s?", 2, 3, len(PATH), PATH, False)  # exists
+CLOSE = struct.pack(">ii", 3, -11)
+XID = slice(4)  # a request and its answer begin with the same number
 COUNTERS = "updatelatency", "sync_processor_queue_flush_time_ms"  # summaries in `mntr`
 LONGEST = 5.0  # seconds; after 10, a stuck server closes the connection as if it refused it
-IN_A_ROW = 3  # test writes with a mismatch prove that a tree differs. Some writes of clients have one in equal trees
 LISTENING = "0A"  # a socket's state in /proc/net/tcp
+
+
+class _Session(NamedTuple):
+    """What one test session has shown."""
+
+    seconds: float | None  # until the write was answered; None if it was not answered in time
+    read_skipped: bool
 
 
 def take(settings: Settings, address: str) -> Pulse | None:
     """The pulse of a member; None if it does not say that it serves, or refuses the connection. Raises OSError."""
-    found = _once(settings, address)
-    for _ in range(IN_A_ROW):
-        if found is None or found.seconds is None or not (before := found.mismatches):
-            return found
-        found = _once(settings, address)
-        if found is None or (found.mismatches or 0) <= before:
-            return found
-    return found._replace(differs=True) if found else None
+    pulse = _once(settings, address)
+    if pulse is None or pulse.seconds is None or not pulse.mismatches or pulse.mode is Mode.LEADER:
+        return pulse
+    again = _once(settings, address)
+    if again is None or again.seconds is None or again.mismatches == pulse.mismatches:  # a server never forgets a mismatch
+        return again
+    return again._replace(differs=_differs_from_leader(settings, address))
+
+
+def _differs_from_leader(settings: Settings, address: str) -> bool:
+    """Whether this member provably has another tree than the leader.
+
+    Each server, also the leader, counts the transactions after which its tree does not have the digest that the leader had
+    predicted. For some writes the prediction is wrong, such as a container that go-zookeeper creates. Equal trees then count
+    the same transactions. So a counter that grows proves nothing, but one that outgrows the leader's does.
+
+    Each pulse writes before it reads the counter. So all transactions between the member's two pulses also lie between the
+    leader's two.
+    """
+    leader = _find_leader(settings)
+    if leader is None:
+        return False
+    pulses, counts = [], []
+    for server in (leader, address, address, leader):
+        pulse = _once(settings, server)
+        if pulse is None or pulse.seconds is None or pulse.mismatches is None:
+            return False
+        pulses.append(pulse)
+        counts.append(pulse.mismatches)
+    if len({pulse.zxid >> 32 for pulse in pulses}) > 1:  # there was an election, perhaps after a restart that reset a counter
+        return False
+    leader_before, member_before, member_after, leader_after = counts
+    return member_after - member_before > leader_after - leader_before >= 0
+
+
+def _find_leader(settings: Settings) -> str | None:
+    """Return the address of the voter that says that it leads; None if that is unknown."""
+    try:
+        members = configuration.committed(settings.node.conf_dir)
+    except UnknownFact:
+        return None
+    endpoints = [(voter.address, voter.client_port) for voter in members.voters] if members else []
+    answers = fourletter.send_word(b"srvr", endpoints, settings.timing.ask_timeout)
+    leaders = [address for (address, _), text in answers.items() if fourletter.parse_srvr(text or "").mode is Mode.LEADER]
+    return leaders[0] if len(leaders) == 1 else None
 
 
 def _once(settings: Settings, address: str) -> Pulse | None:
@@ -48,7 +94,7 @@ def _once(settings: Settings, address: str) -> Pulse | None:
     if state().mode is Mode.NONE:
         return None
     try:
-        seconds = _write(settings, endpoint)
+        session = _write_and_read(settings, endpoint)
     except OSError:  # too many connections, a wrong certificate or an election: that server is not stuck
         return None
     if (peer := state()).mode is Mode.NONE:
@@ -61,12 +107,16 @@ def _once(settings: Settings, address: str) -> Pulse | None:
     answered, flushed = (counter(f"zk_cnt_{name}", f"zk_{name}_count") for name in COUNTERS)  # the second is Prometheus's name
     deaf = peer.mode is not Mode.OBSERVER and _is_deaf(settings, address)
     names = (counter(fourletter.LEFT_OUT) or 0) // fourletter.LINES_PER_NAME
-    return Pulse(seconds, peer.mode, peer.zxid, answered, flushed, counter(fourletter.MISMATCHES), deaf, names)
+    mismatches = counter(fourletter.MISMATCHES)
+    return Pulse(
+        session.seconds, peer.mode, peer.zxid, answered, flushed, mismatches, deaf, names, skips_reads=session.read_skipped
+    )
 
 
-def _write(settings: Settings, endpoint: fourletter.Endpoint) -> float | None:
-    """The seconds until a new session's write was answered; None if it was not in time. Raises OSError for a refusal."""
-    conf_dir, began, seconds = settings.node.conf_dir, time.monotonic(), None
+def _write_and_read(settings: Settings, endpoint: fourletter.Endpoint) -> _Session:
+    """Open a session, write, read, and close the session. Raises OSError if the server refuses the session."""
+    conf_dir, began = settings.node.conf_dir, time.monotonic()
+    seconds, read_skipped = None, False
     deadline, context = began + min(settings.timing.client_timeout / 3, LONGEST), None
     if (
         settings.zookeeper.tls == "required"
@@ -86,21 +136,37 @@ def _write(settings: Settings, endpoint: fourletter.Endpoint) -> float | None:
         connection.connect(endpoint)
         if context is not None:
             connection = opened.enter_context(context.wrap_socket(connection, server_hostname=endpoint[0]))
-        _ask(connection, CONNECT, deadline)
-        _ask(connection, WRITE, deadline)
+        _ask(connection, deadline, CONNECT)
+        _ask(connection, deadline, WRITE)
         seconds = time.monotonic() - began
         with suppress(OSError):
-            _ask(connection, CLOSE, deadline)
-    return seconds
+            # A server answers the requests of a session in their order, however slow it is. So if the first answer is that to
+            # CLOSE, the read is stuck in the server. A leader can get into that state through a malformed request.
+            read_skipped = _ask(connection, deadline, READ, CLOSE)[XID] == CLOSE[XID]
+            _receive(connection)  # to hang up before the last answer would cause a warning in the server's log
+    return _Session(seconds, read_skipped)
 
 
-def _ask(connection: socket.socket, request: bytes, deadline: float) -> None:
-    """Send a request, and wait for its answer. Raises OSError."""
+def _ask(connection: socket.socket, deadline: float, *requests: bytes) -> bytes:
+    """Send the requests at once, and return the first answer. Raises OSError."""
     connection.settimeout(max(deadline - time.monotonic(), 0.001))
-    connection.sendall(len(request).to_bytes(4) + request)
-    with connection.makefile("rb") as answer:
-        if not answer.read(min(int.from_bytes(answer.read(4)), 1024)):
-            raise ConnectionError
+    connection.sendall(b"".join(len(request).to_bytes(4) + request for request in requests))
+    return _receive(connection)
+
+
+def _receive(connection: socket.socket) -> bytes:
+    """Return the next answer, and leave later answers in the socket. Raises OSError."""
+
+    def read_exactly(size: int) -> bytes:
+        received = b""
+        while len(received) < size:
+            piece = connection.recv(size - len(received))
+            if not piece:
+                raise ConnectionError
+            received += piece
+        return received
+
+    return read_exactly(min(int.from_bytes(read_exactly(4)), 1024))
 
 
 def _is_deaf(settings: Settings, address: str) -> bool:

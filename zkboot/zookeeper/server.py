@@ -1,6 +1,5 @@
 """This node's server and the ensemble: ServerApi on real servers."""
 
-import time
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import TypeVar
@@ -10,10 +9,9 @@ from zkboot.errors import SettingsError, UnknownFact
 from zkboot.model import Change, Comparison, Configuration, Identity, Mode, Process, Pulse
 from zkboot.settings.keys import Settings
 from zkboot.world import PLAIN, Peer, Tls, View
-from zkboot.zookeeper import charsets, configuration, fourletter, membership, own_load, pulse, service, silence
+from zkboot.zookeeper import configuration, fourletter, membership, pulse, service, silence
 
 T = TypeVar("T")
-GLANCES = 50  # at the trail of a load, between two looks at the process
 
 
 class NodeServer:
@@ -52,20 +50,6 @@ class NodeServer:
 
     def start(self) -> None:
         self._service.start()
-        with files.unknown_on_error():
-            if own_load.is_restored(self._settings.node.data_dir):
-                self._stop_after_wrong_load()
-
-    def _stop_after_wrong_load(self) -> None:
-        """A restored seed leads a moment after its load, and waiting servers copy it. The next turn would come too late."""
-        data_dir, end = self._settings.node.data_dir, time.monotonic() + self._settings.timing.start_limit
-        while time.monotonic() < end and self._service.age() is not None:
-            for _ in range(GLANCES):
-                if own_load.is_over(data_dir):
-                    if own_load.mismatch(data_dir, self._settings.node.log_dir):
-                        self._service.stop()
-                    return
-                time.sleep(service.LOOK_AGAIN)
 
     def stop(self) -> None:
         self._service.stop()
@@ -87,20 +71,13 @@ class NodeServer:
         leaders, own = self._monitored(leader), self._monitored(address)
         if before is None or after is None or not first or not own or not leaders:
             raise UnknownFact(f"{leader if before is None or not leaders else address} does not answer `srvr` and `mntr`")
+        probe = self.pulse(address)
         return Comparison(
             version=own["zk_version"].partition("-")[0],
             leaders_version=leaders["zk_version"].partition("-")[0],
             behind=after.behind(before),
-            mismatches=grown if (grown := mismatches(own) - mismatches(first)) and self._differs(address) else 0,
+            mismatches=mismatches(own) - mismatches(first) if probe and probe.differs else 0,
         )
-
-    def _differs(self, address: str) -> bool:
-        """Whether this node's tree is not the leader's. With names beyond ASCII, the leader may only have another charset."""
-        node, found = self._settings.node, self.pulse(address)
-        if found is None or found.seconds is None:
-            raise UnknownFact(f"{address} does not answer a test write")
-        with files.unknown_on_error():
-            return found.differs and not charsets.beyond_ascii(node.data_dir, node.log_dir, found.zxid)
 
     def reconfigure(self, address: str, password: str, change: Change, done: Callable[[], None] = lambda: None) -> Configuration:
         tls = self._tls.to_connect()

@@ -307,9 +307,6 @@ class NodeDisk:
         if f.generation:
             f.generation = f.generation._replace(fenced=True)
 
-    def accept_tree(self) -> None:
-        """A simulated server has no digests."""
-
     def mark_over(self) -> None:
         f = self._mounted()
         self._point("mark over")

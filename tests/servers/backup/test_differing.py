@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab.aws import node
+from tests.lab.gray import containers_as_go_makes_them
 from tests.lab.servers import machines
 from tests.lab.stream import records
 from tests.servers.backup.ensemble import Place, client, prove
@@ -19,6 +20,12 @@ def test_it_refuses_and_another_member_makes_the_backup(tmp_path: Path) -> None:
         leader.create()
         prove(leader)
         wrong.join(leader, Role.OBSERVER)
+        with containers_as_go_makes_them(leader.address):
+            wrong.wait("mismatches", lambda: (pulse := wrong.server.pulse(wrong.address)) and pulse.mismatches)
+            for member in (leader, wrong):
+                place = Place(aws, member)
+                place.typed()
+                assert place.newest().server_id == member.number, "wrong digests in equal trees stop no backup"
         with client(wrong) as zk:
             zk.create("/precious", b"the truth")
         told = wrong.wait("its log", lambda: next((one for one in records(wrong.data) if b"the truth" in one.payload), None))

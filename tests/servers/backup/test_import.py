@@ -85,7 +85,8 @@ def expect_restored(place: Place, manifest: Manifest, folder: Path) -> None:
     other.machine.start()
     try:
         other.machine.wait_for(Mode.LEADER)
-        assert own_load.is_over(str(other.machine.data)) and not other.disk.read().mismatch, "a right tree is not found wrong"
+        assert (other.machine.data / own_load.TRAIL).read_text().endswith(own_load.LOADED)
+        assert not other.disk.read().mismatch, "a right tree is not found wrong"
         with client(other.machine) as zk:
             assert zk.get("/last")[0] == b"the last write" and zk.get("/n2")[0] == b"new" and not zk.exists("/n1")
             assert all(zk.get(f"/n{number}")[0] == b"x" * number for number in range(3, ZNODES))

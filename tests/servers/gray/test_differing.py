@@ -18,12 +18,18 @@ from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
 from tests.lab.restores import CONFIRM, back_up
-from tests.lab.story import LONG, between_turns, holder, nobody_serves, record, says, serves_again
+from tests.lab.story import LONG, between_turns, holder, record, serves_again
 from tests.lab.stream import records
 from tests.lab.survivors import archived, ensemble_of
 from tests.lab.watched import Watched
-from zkboot.errors import HALTED
 from zkboot.zookeeper.pulse import CONNECT
+
+CREATE = struct.pack(">ii", 1, Create.type) + Create("/precious", b"the truth", OPEN_ACL_UNSAFE, 0).serialize()
+SECOND_GREETING = struct.pack(">iqiqi16s?", 0, 1 << 32, 30_000, 1, 16, b"", False)  # the leader reads the epoch, 1, as `create`
+
+
+def framed(*requests: bytes) -> bytes:
+    return b"".join(len(request).to_bytes(4) + request for request in requests)
 
 
 def make_wrong(zk: Group, machine: Machine) -> None:
@@ -52,13 +58,11 @@ def test_a_broken_request_costs_no_acknowledged_write(region: Region) -> None:
     zk = ensemble_of(region, 3, settings={"zookeeper": {"tick_time": 1000}})
     (through, other), leader = zk.followers(), zk.leader()
     back_up(zk, through)
-    write = struct.pack(">ii", 1, Create.type) + Create("/precious", b"the truth", OPEN_ACL_UNSAFE, 0).serialize()
-    greeting = struct.pack(">iqiqi16s?", 0, 1 << 32, 30_000, 1, 16, b"", False)  # the leader reads the epoch, 1, as `create`
     with socket.create_connection((through.address, through.client_port), 20) as connection:
-        connection.sendall(len(CONNECT).to_bytes(4) + CONNECT)
+        connection.sendall(framed(CONNECT))
         connection.recv(1024)
         with stuck(through.server_pid, FSYNC), stuck(other.server_pid, FSYNC):
-            connection.sendall(b"".join(len(request).to_bytes(4) + request for request in (write, greeting)))
+            connection.sendall(framed(CREATE, SECOND_GREETING))
             zk.wait_until(lambda: logged_twice(leader), "the leader has proposed both")
         assert struct.unpack_from(">4xi8xi", connection.recv(1024)) == (1, 0), "the write is acknowledged"
 
@@ -102,13 +106,10 @@ def test_a_survivor_with_a_mismatch_serves_and_warns_until_it_is_restarted(regio
     zk.wait_until(lambda: re.search("healthy: (?!.*WARNING)", survivor.zkboot("plan").stdout), "no warning", LONG)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize(
-    ("choice", "then"), [(0, b"the truth"), (1, b"before"), (2, b"THE TRUTH")], ids=["another member", "go back", "accept"]
-)
-def test_a_wrong_restore_halts_and_each_of_its_commands_works(region: Region, choice: int, then: bytes) -> None:
-    zk = ensemble_of(region, 3)
-    seed = zk.followers()[0]
+@pytest.mark.slow
+def test_a_restore_whose_digests_do_not_match_serves_and_warns(region: Region) -> None:
+    zk = ensemble_of(region, 1)
+    (seed,) = zk.living
     with ensemble.client(seed.address) as client:
         client.create("/precious", b"before")
         back_up(zk, seed)
@@ -122,14 +123,27 @@ def test_a_wrong_restore_halts_and_each_of_its_commands_works(region: Region, ch
     seed.stop_at_step()
     seed.thaw_zkboot()
     said = typed.communicate(timeout=LONG)[0]
-    assert typed.returncode == HALTED and "does not match its digests" in said, said
-    seed.reboot()
-    with says(region, "halted: .* does not match its digests", seed):
-        assert nobody_serves(zk) and not any(archived(machine) for machine in zk.living if machine is not seed)
-    command, place = re.findall(r"- `zkboot ([^`]+)`(?: on (\S+))?", seed.zkboot("plan").stdout)[choice]
-    done = region.machine(place or seed.instance_id).zkboot(*command.split(), *CONFIRM, timeout=LONG)
-    assert done.returncode == 0, done.stdout
-    assert precious(zk) == [then] * 3
+    assert typed.returncode == 0 and "does not match its digests" in said, said
+    with ensemble.client(seed.address) as client:
+        assert client.get("/precious")[0] == b"THE TRUTH" and client.exists("/later")
+    assert re.search("healthy: .*WARNING: .* does not match its digests", seed.zkboot("plan").stdout)
+
+
+@pytest.mark.slow
+def test_an_only_voter_that_answers_no_reads_is_restarted(region: Region) -> None:
+    zk = ensemble_of(region, 1)
+    (voter,) = zk.living
+    server, log = voter.server_pid, voter.root / "var/zkboot/zookeeper.log"
+    with socket.create_connection((voter.address, voter.client_port), 20) as connection:
+        connection.sendall(framed(CONNECT))
+        connection.recv(1024)
+        with stuck(server, FSYNC):
+            connection.sendall(framed(CREATE, SECOND_GREETING))
+            zk.wait_until(lambda: "Failed to process" in log.read_text(), "the server has met the malformed request")
+    zk.wait_until(lambda: voter.said("is restarted: it answers writes, but no reads"), "zkboot restarts the server", LONG)
+    serves_again(zk, voter, server)
+    with ensemble.client(voter.address) as client:
+        assert client.exists_async("/").get(timeout=20)
 
 
 def wrong_znodes(machine: Machine) -> list[str]:
