@@ -294,8 +294,11 @@ class BackupsApi(Protocol):
     def better_copy(self, cluster_id: str, zxid: int) -> str:
         """For a halt: how to restore the copy, if it has data beyond `zxid` or cannot be read; else ""."""
 
+    def copy_ahead(self, cluster_id: str, zxid: int) -> Backup | None:
+        """The newest state in the copy, if a znode was changed there after `zxid`. Raises UnknownFact."""
+
     def highest(self, cluster_id: str) -> tuple[int, int]:
-        """The highest generation and the highest epoch of the cluster that either bucket shows; 0 for none."""
+        """The highest generation and the highest epoch that the cluster may have used, by both buckets; 0 for none."""
 
     def reaching(self, cluster_id: str, zxid: int) -> Backup | None:
         """The state that ends with exactly this transaction, with what `send_rest` has sent; None if the bucket lacks a part."""
@@ -306,7 +309,7 @@ class BackupsApi(Protocol):
     def announce(self, record: Record, now: float, tell: Callable[[str], None]) -> None:
         """If the record's generation has another cluster's data, mark the one of the two in which the data does not go on.
 
-        `now` is S3's time. Raises UnknownFact for as long as that cannot be told. It can be repeated.
+        `now` is S3's time. Raises UnknownFact, and marks nobody, if it is unknown whether that cluster runs. It can be repeated.
         """
 
     def send_rest(self, identity: Identity, server_id: int, zxid: int) -> None:

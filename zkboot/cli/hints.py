@@ -81,7 +81,7 @@ class Hints(NamedTuple):
         wanted += [("--instance", instance if name in (*ON_MEMBER, "status") else "")]
         sent = name in ON_MEMBER or (name == "status" and (instance or {"--live", "--instance"} & {*given}))
         wanted += [("--set", one) for one in self.overrides if not sent and name != "clusters"]
-        reads = name in OF_BUCKET or (name == "restore" and not {"--abort", "--path"} & {*given})
+        reads = name in OF_BUCKET or (name == "restore" and not {"--abort", "--path", "--clients-stay-here"} & {*given})
         if reads and "--from" not in given:  # `backups` is there to show the ids, and a backup's name tells whose it is
             wanted += [(flag, value) for flag, value in self.reading if flag != "--of" or name in OF_PAST]
         yield from (f"{flag} {for_shell(value)}" for flag, value in wanted if value and flag not in given)

@@ -64,6 +64,8 @@ class Observation(NamedTuple):
     parameter: str = ""  # that one of the witnesses which is in SSM
     asked_to_leave: bool = False  # it counts as terminating because of `zkboot leave`
     copy: str = ""  # how to restore the second bucket, if that has the newest data; read only for a halt
+    # The newest state in the second bucket, if only that has some writes. It is read only if a new generation may lose writes.
+    copy_ahead: Backup | None | Unknown = None
 
 
 class Action(StrEnum):
