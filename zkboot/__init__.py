@@ -1,15 +1,26 @@
 """zkboot: ZooKeeper ensembles on EC2 that create and repair themselves.
 
 This package is no library. Its interface is the command line, its JSON, the settings, Terraform and the stored formats
-(docs/compatibility.md). The import paths and names of 0.7.0 keep working (`legacy.names`). No newer name is public.
+(docs/compatibility.md). The import paths and names up to 0.7.0 keep working (`legacy.names`), with the arguments that they took
+in any release (`legacy.arguments`). No newer name is public.
 """
 
 import sys
 from collections.abc import Callable, Sequence
+from functools import wraps
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import ModuleType
 
 __version__ = "0.10.0"
+
+# Kept names that took other arguments in 0.1.0 and never moved, so that the table of former names is not asked for them.
+CHANGED_IN_PLACE = {
+    "zkboot.actions.writing": ("own_claim", "put_report", "report_membership"),
+    "zkboot.backup.archive": ("Written",),
+    "zkboot.model.turn": ("Decision", "Observation"),
+    "zkboot.policy.table": ("Row",),
+    "zkboot.zookeeper.membership": ("Session",),
+}
 
 
 def old_names(module: str) -> Callable[[str], object]:
@@ -24,6 +35,28 @@ def old_names(module: str) -> Callable[[str], object]:
         return names.find(module, name)
 
     return find
+
+
+def constructor_name(cls: type) -> str:
+    """The method that receives the arguments of a class."""
+    return "__new__" if issubclass(cls, tuple) else "__init__"
+
+
+def _with_former_arguments(present: Callable[..., object], name: str) -> Callable[..., object]:
+    """The same function, but a call that it rejects is offered to its variant of 0.1.0. Only such a call loads `legacy`."""
+
+    @wraps(present)
+    def call(*arguments: object, **named: object) -> object:
+        try:
+            return present(*arguments, **named)
+        except TypeError:
+            from zkboot.legacy import names
+
+            if (variant := names.variant_in_place(name, present, arguments, named)) is present:
+                raise
+        return variant(*arguments, **named)
+
+    return call
 
 
 class _Importer(SourceFileLoader):
@@ -45,6 +78,10 @@ class _Importer(SourceFileLoader):
     def exec_module(self, module: ModuleType) -> None:
         super().exec_module(module)
         vars(module).setdefault("__getattr__", old_names(module.__name__))
+        for name in CHANGED_IN_PLACE.get(module.__name__, ()):
+            target = getattr(module, name)
+            owner, attribute = (target, constructor_name(target)) if isinstance(target, type) else (module, name)
+            setattr(owner, attribute, _with_former_arguments(getattr(owner, attribute), name))
 
 
 sys.meta_path.insert(0, _Importer)

@@ -35,7 +35,7 @@ def test_no_control_character_reaches_the_terminal() -> None:
     assert len(long) < 5000 and "--raw writes all" in long
     assert r"\xff\x00" in past.show(past.seen("/b", AT, {"/b": znode(b"\xff\0")})), "no text at all"
     life = History(f"/a{CLEAR}", (Event(1, 5.0, "created", f"/a{CLEAR}", -1, 3),), AT)
-    assert all(char.isprintable() or char == "\n" for char in past.history(life, below=True))
+    assert all(char.isprintable() or char == "\n" for char in past.format_history(life, below=True))
 
 
 def test_json_has_the_bytes() -> None:

@@ -34,7 +34,7 @@ def seen(path: str, found: Moment, tree: dict[str, Znode]) -> Seen:
     return Seen(path, found, tree.get(path), tuple(sorted(name for name in children if "/" not in name)))
 
 
-def history(told: History, below: bool, place: Hints = AS_SAID) -> str:
+def format_history(told: History, below: bool, place: Hints = AS_SAID) -> str:
     path, backup = readable(told.path), told.whole.manifest.name
     gap = f", because {told.whole.gap}" if told.whole.gap else ""
     until = f"The bucket has all changes up to {span(told.whole.age)} ago{gap}."

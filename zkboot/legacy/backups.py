@@ -8,18 +8,24 @@ from zkboot.aws.backups import S3Backups
 from zkboot.backup import verify as verifying
 from zkboot.backup.manifest import MANIFEST, NAME_LENGTH, Manifest
 from zkboot.backup.place import Place
-from zkboot.backup.repository import Repository
-from zkboot.backup.store import ObjectStore
+from zkboot.backup.repository import Repository, Usable
+from zkboot.backup.store import ObjectStore, ReadOnly
+from zkboot.cli import past
+from zkboot.cli.hints import Hints
+from zkboot.legacy.arguments import extend_constructor, overloaded
 from zkboot.migrate import importing
 from zkboot.model import Identity
 from zkboot.restore import drill as drills
 from zkboot.restore import history, moment, node_backups, reach, restore_path, whole
+from zkboot.restore.moment import END, Point
+from zkboot.restore.whole import Asked, Chosen
 from zkboot.settings.keys import Settings
 from zkboot.stream import keep, replay
 from zkboot.stream.buckets import Buckets
 from zkboot.upkeep import copies, inventory, making, old_archives, table, tasks
 from zkboot.upkeep import due as dues
 from zkboot.upkeep import prune as pruning
+from zkboot.world import World
 
 
 def _former(function: Callable[..., Any], parameters: str) -> Callable[..., Any]:
@@ -32,7 +38,7 @@ def _former(function: Callable[..., Any], parameters: str) -> Callable[..., Any]
         given = signature.bind(*arguments, **named).arguments
         return function(**{name: value for name, value in (given | _repositories(given, wanted)).items() if name in wanted})
 
-    call.__signature__ = signature  # type: ignore[attr-defined]
+    vars(call).update(__signature__=signature, forwards_to=function)
     return call
 
 
@@ -88,19 +94,17 @@ own_backups = _former(inventory.own_backups, "store settings counts= enough=")
 drill_scheduled = _former(tasks.drill_scheduled, "world store settings tell")
 make_now = _former(tasks.make_now, "world store settings tell second=")
 prune_now = _former(tasks.prune_now, "world store settings tell")
-scheduled = _former(tasks.scheduled, "world store settings tell second=")
+scheduled = _former(tasks.scheduled, "world store settings tell second= locked=")
 bring = _former(importing.bring, "world store settings asked tell")
-choose = _former(whole.choose, "world store settings asked tell")
-pick = _former(whole.pick, "store settings listed asked own by")
 whose = _former(whole.whose, "world store settings")
 past_of = _former(restore_path.past_of, "world store settings before")
-read_history = _former(history.read, "store settings cluster_id path below")
-earliest = _former(moment.earliest, "store settings cluster_id")
-find = _former(moment.find, "store settings point cluster_id")
-subtree_of = _former(moment.subtree_of, "store settings manifest path")
-znodes_at = _former(moment.znodes_at, "store settings found path")
+read_history = _former(history.read, "store settings cluster_id path below since=")
+earliest = _former(moment.earliest, "store settings cluster_id since=")
+find = _former(moment.find, "store settings point cluster_id differed=")
+subtree_of = _former(moment.subtree_of, "store settings manifest path depth=")
+znodes_at = _former(moment.znodes_at, "store settings found path depth=")
 of_backups = _former(reach.of_backups, "store settings listed")
-read_stream = _former(replay.stream_of, "store backups cluster_id")
+read_stream = _former(replay.stream_of, "store backups cluster_id since= rests=")
 
 
 def mark(store: ObjectStore, settings: Settings, name: str, kind: str, **facts: object) -> None:
@@ -125,6 +129,74 @@ def merge(store: ObjectStore, prefix: str, cluster_id: str, confirm: Callable[[]
 
 def mark_segments(store: ObjectStore, damage: replay.DamagedStream) -> None:
     damage.mark(_under(store, ""))
+
+
+def _pick_of_0_9(backups: Repository, settings: Settings, asked: Asked, own: str | None, by: str) -> Usable:
+    return whole.pick(backups, backups.catalogue(), asked, own, by)
+
+
+pick = overloaded(_former(whole.pick, "store settings listed asked own by"), _pick_of_0_9)
+
+
+class AskedAtPlace(Asked):
+    """A request of 0.9.0 that names the place of its backups. Today the repository knows its place."""
+
+    place: Place | None = None
+
+
+def _asked_of_0_9(
+    cls: type,
+    name: str | None,
+    before: Point | None,
+    adopt: bool,
+    end: Point = END,
+    of: str | None = None,
+    place: Place | None = None,
+) -> Asked:
+    asked = AskedAtPlace(name, before, adopt, end, of)
+    asked.place = place
+    return asked
+
+
+def choose(world: World, store: ObjectStore, settings: Settings, asked: Asked, tell: verifying.Tell) -> Chosen:
+    repository = Repository.of(store, settings)
+    if isinstance(asked, AskedAtPlace) and asked.place is not None:
+        repository = Repository(store if repository.read_only else ReadOnly(store), asked.place, repository.streamed)
+    return whole.choose(world, repository, settings, asked, tell)
+
+
+def _chosen_of_0_9(
+    cls: type,
+    source: str,
+    manifest: Manifest,
+    last: int,
+    instant: float | None,
+    gap: str,
+    age: float,
+    had_all: bool,
+    differed: bool,
+    recorded: bool,
+    warning: str = "",
+    whole: bool = False,
+) -> Chosen:
+    return Chosen(source, manifest, last, instant, gap, age, had_all, differed, recorded, warning, whole=whole)
+
+
+def _chosen_of_0_1(
+    cls: type, source: str, manifest: Manifest, age: float, had_all: bool, differed: bool, recorded: bool
+) -> Chosen:
+    return Chosen(source, manifest, manifest.last, None, "", age, had_all, differed, recorded)
+
+
+extend_constructor(Asked, _asked_of_0_9)
+extend_constructor(Chosen, _chosen_of_0_9, _chosen_of_0_1)
+
+
+def _history_of_0_8(told: history.History, below: bool, cluster: str | None = None) -> str:
+    return past.format_history(told, below, Hints(cluster or ""))
+
+
+format_history = overloaded(past.format_history, _history_of_0_8)
 
 
 class NodeBackups(node_backups.NodeBackups):

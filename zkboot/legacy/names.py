@@ -1,17 +1,25 @@
-"""The import paths and names of 0.1.0 to 0.7.0 that have changed since. The former ones still work, through this table."""
+"""The import paths and names of 0.1.0 to 0.7.0 that have changed since. The former ones still work, through this table.
 
+If the parameters of a kept name change, point its line at a function in `legacy` that also takes the former ones (`arguments`).
+"""
+
+from collections.abc import Mapping, Sequence
 from importlib import import_module
 from importlib.abc import Loader
 from importlib.machinery import ModuleSpec
 from types import ModuleType
+
+from zkboot.legacy.arguments import Function, accepts
 
 # Each line has the former module, the present module, and the names that went there: NAME, FORMER=PRESENT, or * for all others.
 TABLE = """\
 actions.configurations actions.configurations seed_alone=configuration_of_seed gone_on_without_me=committed_without_me
 actions.configurations actions.configurations newest_told=newest_reported with_me_watching=with_me_as_observer
 actions.configurations policy.configurations *
-actions.given actions.context * Act=ActionContext
-actions.gone actions.old_reports * outlived=is_of_no_use
+actions.given actions.context *
+actions.given legacy.first_release Act=ActionContext
+actions.gone actions.old_reports *
+actions.gone legacy.first_release forget_the_gone outlived
 actions.lost_record actions.writing *
 actions.members actions.members changed=change_members expect_no_more=expect_no_new_data
 actions.members actions.members expect_successors=expect_quorum_without_me through=server_to_ask told=with_voters
@@ -29,6 +37,7 @@ backup.cold upkeep.cold *
 backup.copies legacy.backups bring=copy_missing copy=copy_backup copy_missing is_another_backup is_anothers=is_another_backup
 backup.copies upkeep.copies * lacking=missing
 backup.drill legacy.backups drill unpack
+backup.drill legacy.first_release compare expected loaded sentence
 backup.drill restore.drill *
 backup.lease upkeep.lease * Held=LeaseTaken
 backup.making legacy.backups already_backed_up begin copy finish hot make needless=already_backed_up still_current stopped upload
@@ -63,8 +72,10 @@ backup.turn upkeep.schedule * LOOK=TIMER_PERIOD
 backup.unpacked restore.unpacked *
 backup.verify legacy.backups chosen load mark mark_damaged verify
 backups backup.tasks *
+backups legacy.first_release due remember
 cli cli.parser * STATED=RECORDED
 cli legacy.constants LATER
+cli legacy.first_release Ended
 cli.boot_result host.logs look=where_to_look
 cli.boot_result legacy.constants RECOVERY SERVER
 cli.bucket cli.migrate import_
@@ -76,13 +87,16 @@ cli.commands cli.services *
 cli.help cli.parser *
 cli.log_search text SECONDS
 cli.parser legacy.constants LATER Help RECORDED function_of
+cli.past legacy.backups history=format_history
 cli_commands cli.commands *
 cli_shared cli.shared *
 clock host.clock *
+commands legacy.first_release carry_out follow own_archive
 commands operator.commands *
 compat legacy.commands *
 documents record.documents *
 ending cli.boot_result *
+explain legacy.first_release failing
 explain legacy.policy *
 figures monitoring.figures *
 importing migrate *
@@ -94,9 +108,11 @@ importing.loading migrate.loading *
 legacy.aws_keys settings.aws_keys *
 legacy.names legacy.constants JSON_KEYS
 legacy.names legacy.names RENAMED=TABLE MOVED=TABLE
+light legacy.first_release Facts
 light loop.quick_check *
 lock loop.lock *
 logs monitoring.logs *
+logs.batches legacy.first_release event
 logs.batches monitoring.logs.batches *
 logs.journal monitoring.logs.journal *
 logs.ship monitoring.logs.ship *
@@ -134,6 +150,7 @@ operator.first_record restore.first_record *
 operator.former_settings legacy.constants SECRET
 operator.former_settings migrate.former_settings *
 operator.restore legacy.backups choose pick whose
+operator.restore legacy.backups Asked Chosen
 operator.restore legacy.constants instant_of
 operator.restore restore.first_record begin cluster_id why_not_now who_has_data going_on=why_not_now held=who_has_data
 operator.restore restore.whole *
@@ -166,10 +183,13 @@ policy.shared policy.pending may_have_committed pending_is_over without_lost_pro
 policy.shared policy.shared silence=not_serving_for over=replaced_generation promised_later=why_it_cannot_follow
 policy.shared policy.shared untaken=not_adopted
 policy.terms legacy.policy PARAMETER
+reconcile legacy.first_release Turn hook_to_keep mended refreshed settle_light
 reconcile loop.turn * silence=say_nothing
 record record.store *
 record.documents record.fields HIGHEST_ZXID
 render cli.output *
+render legacy.first_release status status_json
+restores legacy.first_release passed_over
 restores operator.restore *
 say loop.say * silence=mute
 settings settings.loading *
@@ -177,6 +197,7 @@ settings.keys settings.forms URL HEAP DOMAIN PREFIX
 settings.problems settings.contradictions PORTS between
 settings_keys settings.keys *
 settings_problems legacy.constants COMPRESSION UNBEARABLE VERIFIED WRITTEN_PREFIXES
+settings_problems legacy.first_release of_extra
 settings_problems settings.problems *
 settings_problems settings.properties DIGESTS LOGIN
 stream.history legacy.backups read=read_history
@@ -187,8 +208,8 @@ stream.moment restore.moment *
 stream.reach legacy.backups look of_backups
 stream.reach restore.reach *
 stream.replay legacy.backups mark_damaged=mark_segments read=read_stream
-stream.replay stream.replay Part=Span
 stream.replay legacy.constants PIECE Piece as_log
+stream.replay stream.replay Part=Span
 stream.segments backup.place prefix_of=stream_prefix
 stream.verify legacy.constants MANY
 stream.verify restore.verify *
@@ -201,6 +222,7 @@ tls.renewal operator.renewal *
 tls.told tls.status * Told=TlsStatus
 tls.wish settings.tls_properties by_hand
 tls.zoo_cfg settings.tls_properties *
+turns legacy.first_release glance rest watch_addresses
 turns loop.repeat * settled=is_healthy
 words policy.cluster_view * Words=ClusterView
 zookeeper.configuration zookeeper.pending kept kept_file next_file proposed
@@ -209,10 +231,12 @@ zookeeper.files files *
 zookeeper.fourletter legacy.constants refused
 zookeeper.metrics settings.metrics_properties *
 zookeeper.service zookeeper.jvm MAIN LOG_FOLDER TLS_FLAGS arguments jars java expect_heap write_arguments
+zookeeper.sizing legacy.first_release bytes_of
 zookeeper.sizing settings.sizing *
+zookeeper.tree legacy.first_release Effect
 zookeeper.tree zookeeper.snapshot END NODE SESSION
 zookeeper.tree zookeeper.transactions CHECK CREATE CREATE2 CREATE_CONTAINER CREATE_TTL DELETE DELETE_CONTAINER MULTI RECONFIG
-zookeeper.tree zookeeper.transactions SET_DATA DIGEST Effect HEADER INT
+zookeeper.tree zookeeper.transactions SET_DATA DIGEST HEADER INT
 """
 _ENTRIES = [(old, new, name.split("=")) for old, new, *names in map(str.split, TABLE.splitlines()) for name in names]
 MODULES = {old: new for old, new, name in _ENTRIES if name == ["*"]}
@@ -232,6 +256,15 @@ def find(module: str, name: str) -> object:
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
     found: object = getattr(import_module(f"zkboot.{home}"), new)
     return found
+
+
+def variant_in_place(name: str, present: Function, arguments: Sequence[object], named: Mapping[str, object]) -> Function:
+    """The variant that accepts a call of a name in `zkboot.CHANGED_IN_PLACE`. It is `present` if the call is no former one."""
+    if accepts(present, arguments, named):  # so its body has raised the error, and must not run again
+        return present
+    from zkboot.legacy.first_release import IN_PLACE
+
+    return IN_PLACE[name] if accepts(IN_PLACE[name], arguments, named) else present
 
 
 def find_spec(module: str) -> ModuleSpec | None:

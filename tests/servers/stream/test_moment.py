@@ -141,7 +141,7 @@ def test_the_changes_of_one_transaction_keep_their_order(kept: Kept) -> None:
 
 @pytest.mark.parametrize("below", [False, True])
 def test_the_hint_after_a_recursive_delete_leads_to_the_whole_subtree(kept: Kept, below: bool) -> None:
-    hint = past.history(history.read(repository(kept.bucket), IDENTITY.cluster_id, "/tree", below), below).splitlines()[-1]
+    hint = past.format_history(history.read(repository(kept.bucket), IDENTITY.cluster_id, "/tree", below), below).splitlines()[-1]
     found = moment.find(repository(kept.bucket), moment.point_of(hint.split()[-1]), IDENTITY.cluster_id)
     assert set(moment.znodes_at(repository(kept.bucket), found, "/tree")) == {
         "/tree",

@@ -1,27 +1,32 @@
 """Collects everything that docs/compatibility.md calls public, from the code of this checkout.
 
-`test_public.py` compares it with public.json, the list of what was released. At a release, `python -m tests.unit.released.public`
-adds what is new to that list. The Python names in the list are those of 0.1.0 to 0.7.0, with the arguments that they took
-in 0.7.0, and none is added.
+`test_public.py` compares it with the list of each release, `lists/VERSION.json`. At a release,
+`python -m tests.unit.released.public` writes the new version's list. An existing list never changes.
+
+The Python names are those of 0.1.0 to 0.7.0, and none is added. Each list has them with the parameters of its own release, as
+`NAME(required optional= * keyword_only)`.
 """
 
 import argparse
+import inspect
 import json
 import re
-import sys
 from collections.abc import Iterator
+from enum import EnumType
+from importlib import import_module
+from inspect import Parameter
 from pathlib import Path
 from typing import Any
 
 import hcl2
 
-from zkboot import errors
+from zkboot import __version__, errors
 from zkboot.cli import parser
 from zkboot.monitoring.metrics import METRICS
 
 ROOT = Path(__file__).resolve().parents[3]
-LIST = Path(__file__).with_name("public.json")
-RELEASED = json.loads(LIST.read_text())
+LISTS = Path(__file__).with_name("lists")
+RELEASES = {path.stem: json.loads(path.read_text(encoding="utf-8")) for path in sorted(LISTS.glob("*.json"))}
 
 
 def public() -> dict[str, Any]:
@@ -92,10 +97,38 @@ def lost(old: Any, new: Any, *path: str) -> Iterator[str]:
         yield f"{' '.join(path)}: {old!r}, now {new!r}"
 
 
-if __name__ == "__main__":
-    today = public() | {"names": RELEASED["names"]}
-    if missing := list(lost(RELEASED, today)):
-        sys.exit(f"The code lacks what was released: {'; '.join(missing)}")
-    text = json.dumps(today, indent=1, sort_keys=True)
+def kept_names() -> dict[str, list[str]]:
+    """Each kept Python name with its present parameters, by module."""
+    names: dict[str, set[str]] = {}
+    for release in RELEASES.values():
+        for module, entries in release["names"].items():
+            names.setdefault(module, set()).update(entry.partition("(")[0] for entry in entries)
+    return {module: [describe(module, name) for name in sorted(names[module])] for module in names}
+
+
+def describe(module: str, name: str) -> str:
+    """A name with its parameters. It has none if it is no function or class of zkboot."""
+    target = getattr(import_module(module), name)
+    if not callable(target) or not getattr(target, "__module__", "").startswith("zkboot") or isinstance(target, EnumType):
+        return name
+    try:
+        parameters = inspect.signature(target).parameters.values()
+    except ValueError:  # a class with the constructor of a built-in one
+        return name
+
+    def of_kind(*kinds: object) -> list[str]:
+        return [each.name + "=" * (each.default is not each.empty) for each in parameters if each.kind in kinds]
+
+    positional, keywords = of_kind(Parameter.POSITIONAL_OR_KEYWORD), of_kind(Parameter.KEYWORD_ONLY)
+    return f"{name}({' '.join([*positional, '*', *keywords] if keywords else positional)})"
+
+
+def write_list(version: str, contents: dict[str, Any]) -> None:
+    text = json.dumps(contents, indent=1, sort_keys=True)
     innermost = r'\[[^][{}]+\]|\{\s+"(default|required)": .*(\s+"type": .*)?\s+\}'  # each becomes one line
-    LIST.write_text(re.sub(innermost, lambda found: re.sub(r"\s+", " ", found[0]), text) + "\n")
+    with (LISTS / f"{version}.json").open("x", encoding="utf-8") as file:
+        file.write(re.sub(innermost, lambda match: re.sub(r"\s+", " ", match[0]), text) + "\n")
+
+
+if __name__ == "__main__":
+    write_list(__version__, public() | {"names": kept_names()})

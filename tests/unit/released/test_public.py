@@ -7,34 +7,76 @@ from importlib import import_module
 
 import pytest
 
-from tests.unit.released.public import RELEASED, lost, public
+from tests.unit.released.public import RELEASES, ROOT, lost, public
+from zkboot import CHANGED_IN_PLACE
+from zkboot.legacy.arguments import variants_of
+from zkboot.legacy.first_release import IN_PLACE
+
+# Defaults that a release has changed, each with the words in which the changelog tells how to keep the former behaviour.
+CHANGED_DEFAULTS = {
+    "settings ensemble.auto_restore default: 0, now 3600": "`ensemble.auto_restore = 0`",
+    "settings zookeeper.snap_count default: 100000, now 0": "`zookeeper.snap_count = 100000`",
+}
+# Up to 0.9.0, new settings were put between the others. So releases disagree on what a position means, and the values do not
+# tell. These classes take the keywords of each release, and the positions of 0.9.0 and later.
+REORDERED = {"Backup", "Node", "Timing", "Zookeeper"}
+WITH_OTHER_ORDER = ("0.1.0", "0.7.0", "0.8.0")
+
+
+def test_each_release_has_its_list():
+    assert {"0.1.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0"} <= RELEASES.keys()
 
 
 def test_nothing_public_was_lost():
-    assert list(lost(RELEASED, public() | {"names": RELEASED["names"]})) == []
+    present, changelog = public(), (ROOT / "CHANGELOG.md").read_text(encoding="utf-8")
+    announced = {change for change, words in CHANGED_DEFAULTS.items() if words in changelog}
+    losses = {version: set(lost(listed, present | {"names": listed["names"]})) for version, listed in RELEASES.items()}
+    assert [f"{version}: {loss}" for version in losses for loss in sorted(losses[version] - announced)] == []
 
 
-def test_each_released_name_still_takes_its_arguments():
-    entries = [(module, entry) for module, its in RELEASED["names"].items() for entry in ("__name__", *its)]
-    assert [f"{module}.{entry}: {error}" for module, entry in entries if (error := broken(module, entry))] == []
+@pytest.mark.parametrize("version", RELEASES)
+def test_each_kept_name_takes_the_arguments_of_the_release(version):
+    """If this fails, give the name a variant with its former parameters: see zkboot/legacy/arguments.py."""
+    entries = [(module, entry) for module, listed in RELEASES[version]["names"].items() for entry in ("__name__", *listed)]
+    assert [f"{module}.{entry}: {error}" for module, entry in entries if (error := why_broken(version, module, entry))] == []
 
 
-def broken(module, entry):
-    """Why a call of then fails today. An entry is `NAME`, or `NAME(needed optional= * by_name)`."""
-    name, called, listed = entry.rstrip(")").partition("(")
-    in_order, _, by_name = (part.split() for part in listed.partition("*"))
+def why_broken(version, module, entry):
+    """Why a call that was written for the release fails today, or means something else; "" if it works."""
+    name, is_called, listed = entry.rstrip(")").partition("(")
+    positional, _, keywords = (part.split() for part in listed.partition("*"))
     try:
-        thing = getattr(import_module(module), name)
-        if called:
-            today = inspect.signature(thing)
-            today.bind(**{word: None for word in in_order + by_name if not word.endswith("=")})
-            today.bind(**{word.rstrip("="): None for word in in_order + by_name})
-            placed = today.bind_partial(*(word.rstrip("=") for word in in_order)).arguments
-            if moved := [word for word, meant in placed.items() if isinstance(meant, str) and meant != word]:
-                return f"{moved} took the place of other arguments"
-    except (AttributeError, TypeError) as error:
+        target = getattr(import_module(module), name)
+    except (AttributeError, ImportError) as error:
         return str(error)
-    return ""
+    if not is_called:
+        return ""
+    if version in WITH_OTHER_ORDER and name in REORDERED and target.__module__ == "zkboot.settings.keys":
+        positional, keywords = [], positional + keywords
+    reasons = [why_rejected(signature, positional, keywords) for signature in signatures_of(target)]
+    return reasons[0] if all(reasons) else ""
+
+
+def signatures_of(target):
+    """The signature of each variant, as a caller sees it."""
+    variants = list(variants_of(target))
+    if getattr(target, "__name__", "") in CHANGED_IN_PLACE.get(target.__module__, ()):
+        variants.append(IN_PLACE[target.__name__])
+    if len(variants) == 1:
+        return [inspect.signature(target)]
+    signatures = map(inspect.signature, variants)
+    return [each.replace(parameters=list(each.parameters.values())[isinstance(target, type) :]) for each in signatures]
+
+
+def why_rejected(signature, positional, keywords):
+    try:
+        signature.bind(**{word: None for word in positional + keywords if not word.endswith("=")})
+        signature.bind(**{word.rstrip("="): None for word in positional + keywords})
+        placed = signature.bind_partial(*(word.rstrip("=") for word in positional)).arguments
+    except TypeError as error:
+        return str(error)
+    moved = [parameter for parameter, meant in placed.items() if isinstance(meant, str) and meant != parameter]
+    return f"{moved} took the place of other arguments" if moved else ""
 
 
 def test_zkboot_itself_uses_no_former_name():

@@ -1,0 +1,110 @@
+"""Calls that were written for a release reach the present code with their former meaning."""
+
+import inspect
+from importlib import import_module
+from unittest.mock import Mock
+
+import pytest
+
+from tests.lab.stream import BACKUPS, Bucket
+from zkboot import _with_former_arguments
+from zkboot.backup.place import Place
+from zkboot.legacy import backups
+from zkboot.legacy.arguments import variants_of
+from zkboot.model import Action
+from zkboot.restore import whole
+from zkboot.restore.moment import END
+from zkboot.settings.keys import Aws, Settings
+
+SETTINGS = Settings("orders", Aws("first"))
+ELSEWHERE = Place("elsewhere", "backups/orders/")
+FORWARDING = {
+    name: variant
+    for name, function in vars(backups).items()
+    if inspect.isfunction(function)
+    for variant in variants_of(function)
+    if hasattr(variant, "forwards_to")
+}
+
+
+def kept(path):
+    module, _, name = f"zkboot.{path}".rpartition(".")
+    return getattr(import_module(module), name)
+
+
+def test_a_function_that_took_a_store_passes_on_each_other_argument():
+    """`_former` matches arguments by their names, so a renamed parameter would be dropped without an error."""
+    assert FORWARDING
+    dropped = {}
+    for name, former in FORWARDING.items():
+        present = inspect.signature(former.forwards_to).parameters
+        given = inspect.signature(former).parameters.keys()
+        supplied = given | {"self", "repository", "first", "second", "buckets"}
+        required = {parameter for parameter in present if present[parameter].default is inspect.Parameter.empty}
+        ignored = given - present.keys() - {"store", "settings", "prefix", "backups", "first", "second"}
+        if wrong := ignored | (required - supplied):
+            dropped[name] = wrong
+    assert dropped == {}
+
+
+def test_the_optional_arguments_of_0_9_are_taken():
+    assert kept("stream.replay.read")(Bucket(), BACKUPS, "c", rests=True).segments == []
+    assert kept("stream.replay.read")(Bucket(), BACKUPS, "c", None, True).segments == []
+
+
+@pytest.mark.parametrize(("positional", "named"), [((END, None, ELSEWHERE), {}), ((), {"place": ELSEWHERE})])
+def test_a_place_in_a_restore_request_is_where_the_backups_are_read(monkeypatch, positional, named):
+    request = kept("operator.restore.Asked")(None, None, True, *positional, **named)
+    assert isinstance(request, whole.Asked)
+    assert request == whole.Asked(None, None, True)  # above all, it is no planned move
+
+    monkeypatch.setattr(whole, "choose", lambda world, repository, *_: repository)
+    repository = kept("operator.restore.choose")(Mock(), Mock(), SETTINGS, request, print)
+    assert (repository.place, repository.read_only) == (ELSEWHERE, True)
+
+
+def test_the_sixth_field_of_a_restore_request_is_still_that_of_0_10():
+    assert kept("operator.restore.Asked")(None, None, True, END, None, True).planned is True
+
+
+def test_a_restore_plan_takes_the_fields_of_each_release():
+    chosen, manifest = kept("operator.restore.Chosen"), Mock(last=7)
+    shared = ("source", manifest, 9, None, "", 1.0, True, False, True, "warning")
+    of_0_9, of_0_10, of_0_1 = chosen(*shared, True), chosen(*shared, "advice"), chosen("source", manifest, 1.0, True, False, True)
+    assert (of_0_9.whole, of_0_9.advice) == (True, "")
+    assert (of_0_10.whole, of_0_10.advice) == (False, "advice")
+    assert (of_0_1.last, of_0_1.age, of_0_1.recorded) == (7, 1.0, True)
+    assert chosen is whole.Chosen
+
+
+def test_classes_that_never_moved_take_the_arguments_of_0_1():
+    assert kept("model.Decision")(1, Action.WAIT, "reason", noted=("a",)).conditions == ("a",)
+    assert kept("policy.Row")(1, bool, print).then is print
+    written = kept("backup.archive.Written")((), 1, 2, 300, "sum", ())
+    assert (written.size, written.sha256) == (300, "sum")
+    with pytest.raises(TypeError, match="unexpected keyword argument 'never'"):
+        kept("model.Decision")(1, Action.WAIT, "reason", never=1)
+
+
+def test_a_type_error_from_the_body_of_a_function_does_not_run_it_twice():
+    calls = []
+
+    def put_report(world, settings, seen, view, holds):
+        calls.append(holds)
+        raise TypeError("from the body")
+
+    with pytest.raises(TypeError, match="from the body"):
+        _with_former_arguments(put_report, "put_report")(1, 2, 3, 4, 5)
+    assert calls == [5]
+
+
+def test_moved_names_take_the_arguments_of_0_1():
+    decision = kept("model.Decision")(1, Action.WAIT, "reason")
+    turn = kept("reconcile.Turn")(None, decision, "the sentence", beaten=True)
+    assert turn.nothing_done is True
+    assert kept("render.status")(turn) == kept("render.status")(kept("cli.status.Status")(turn))
+    assert kept("cli.Ended")(2, stands="the rest").left == "the rest"
+    assert kept("logs.batches.event")(9, "ahead of its time", 5).time == 5
+    assert kept("zookeeper.sizing.bytes_of")(heap="1m") == 1 << 20
+    assert list(kept("zookeeper.tree.Effect")((("/a", True), ("/b", False)), None).paths) == [("/a", True), ("/b", False)]
+    assert [key for key, _ in kept("settings_problems.of_extra")({"dataDir": "/a"})] == ["zookeeper.extra.dataDir"]

@@ -1,0 +1,189 @@
+"""Kept names whose arguments in 0.1.0 differ from those of all later releases. Each takes both."""
+
+import time
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any
+
+from zkboot.actions import old_reports, writing
+from zkboot.actions.context import ActionContext
+from zkboot.backup.archive import Written
+from zkboot.backup.catalogue import Catalogue, Entry
+from zkboot.backup.manifest import File, Manifest
+from zkboot.backup.store import ObjectStore
+from zkboot.cli import output
+from zkboot.cli.status import Status
+from zkboot.errors import Ended
+from zkboot.legacy import backups, loop
+from zkboot.legacy.arguments import Function, extend_constructor, overloaded, renamed
+from zkboot.loop import rest as resting
+from zkboot.loop import turn as turning
+from zkboot.loop.memory import Notes
+from zkboot.loop.observe import observe
+from zkboot.loop.quick_check import Facts
+from zkboot.loop.turn import Say, Turn
+from zkboot.model import Action, Claim, Decision, DiskState, Mode, Observation, Quorum, Record
+from zkboot.monitoring.logs import batches
+from zkboot.operator import commands
+from zkboot.policy import reports, table
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.table import Row
+from zkboot.restore import drill, whole
+from zkboot.restore.moment import Point
+from zkboot.settings import problems, sizing
+from zkboot.settings.keys import Aws, Settings
+from zkboot.upkeep import inventory
+from zkboot.world import World
+from zkboot.zookeeper import formats
+from zkboot.zookeeper.membership import Session
+from zkboot.zookeeper.transactions import CREATE, DELETE, Change, Digest, Effect
+from zkboot.zookeeper.tree import Tree
+
+__all__ = ["ActionContext", "Effect", "Ended", "Facts", "Turn"]
+
+
+def _also(present: Function) -> Callable[[Function], Function]:
+    """Decorate the variant of 0.1.0. The result takes the arguments of the present function too."""
+    return lambda former: overloaded(present, former)
+
+
+def _with_words(present: Function, parameter: str = "view") -> Function:
+    """The cluster view was called `words`."""
+    return overloaded(present, renamed(present, **{parameter: "words"}))
+
+
+forget_the_gone = _with_words(old_reports.delete_old_reports)
+outlived = _with_words(reports.is_of_no_use)
+own_archive = _with_words(commands.own_archive)
+failing = _with_words(table.failing, "w")
+hook_to_keep = _with_words(loop.hook_to_keep)
+refreshed = _with_words(reports.refreshed)
+settle_light = _with_words(turning.allow_quick_checks)
+bytes_of = overloaded(sizing.bytes_of, renamed(sizing.bytes_of, size="heap"))
+
+
+@_also(drill.compare)
+def compare(manifest: Manifest, wanted: Tree, found: Tree) -> None:
+    drill.compare(manifest, wanted, found, manifest.last)
+
+
+@_also(drill.expected)
+def expected(manifest: Manifest, data_dir: str) -> Tree:
+    return drill.expected(data_dir)
+
+
+@_also(drill.loaded)
+def loaded(manifest: Manifest, data_dir: str) -> Tree:
+    return drill.loaded(manifest, data_dir, manifest.last)
+
+
+@_also(drill.sentence)
+def sentence(manifest: Manifest, wanted: Tree, found: Tree, took: drill.Took, age: float) -> str:
+    return drill.sentence(manifest, None, wanted, found, took, age)
+
+
+@_also(backups.due)
+def due(store: ObjectStore, settings: Settings, listed: Catalogue) -> Any:
+    return backups.due(store, settings, listed, settings.backup.interval)
+
+
+@_also(inventory.remember)
+def remember(settings: Settings, listed: Catalogue | None) -> None:
+    inventory.remember(settings, listed, None)
+
+
+@_also(commands.carry_out)
+def carry_out(world: World, settings: Settings, say: Say, record: Record) -> None:
+    commands.carry_out(world, settings, say, record, observe(world, settings, Notes(world)).observation)
+
+
+@_also(commands.follow)
+def follow(world: World, settings: Settings, say: Say, record: Record) -> Turn:
+    return commands.follow(world, settings, say, record, None)
+
+
+@_also(batches.event)
+def event(time: int, message: str, now: int) -> batches.Event | None:
+    return batches.event(min(time, now), message)
+
+
+@_also(loop.mended)
+def mended(world: World, seen: Observation) -> bool:
+    return seen.disk.state is DiskState.DAMAGED and not seen.server.running and world.disk.mend()
+
+
+@_also(output.status)
+def status(turn: Turn) -> str:
+    return output.status(Status(turn))
+
+
+@_also(output.status_json)
+def status_json(turn: Turn) -> str:
+    return output.status_json(Status(turn))
+
+
+@_also(whole.passed_over)
+def passed_over(listed: Catalogue, chosen: Entry, before: float | int | None) -> list[str]:
+    return whole.passed_over(listed, chosen, Point(instant=before))
+
+
+@_also(problems.of_extra)
+def of_extra(extra: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    return problems.of_extra(extra, Settings("default", Aws("default")))
+
+
+@_also(resting.glance)
+def glance(world: World, addresses: frozenset[str], seen: Observation) -> dict[str, tuple[Mode, int] | None]:
+    is_proved, answers = isinstance(seen.quorum, Quorum), world.server.ask(addresses)
+    return {address: (peer.mode, 0 if is_proved else peer.zxid) if peer else None for address, peer in answers.items()}
+
+
+@_also(resting.rest)
+def rest(world: World, settings: Settings, latest: Turn) -> None:
+    resting.rest(world, settings, latest, times=4)  # from the fourth repetition on, the pause is a whole `timing.turn_pause`
+
+
+@_also(resting.watch_addresses)
+def watch_addresses(seen: Observation) -> frozenset[str]:
+    return resting.watch_addresses(seen, Action.WAIT)
+
+
+def _effect(cls: type, paths: tuple[tuple[str, bool], ...], digest: Digest | None) -> Effect:
+    return Effect(tuple(Change(CREATE if exists else DELETE, path) for path, exists in paths), digest)
+
+
+extend_constructor(ActionContext, renamed(ActionContext, view="words"))
+extend_constructor(Effect, _effect)
+extend_constructor(Ended, renamed(Ended, left="stands"))
+extend_constructor(Facts, renamed(Facts, terminating="taken"))
+extend_constructor(Turn, renamed(Turn, nothing_done="beaten"))
+
+
+def _own_claim(a: ActionContext) -> Claim:
+    return writing.own_claim(a, a.view.record.members if a.view.record else {})
+
+
+def _written(
+    cls: type, files: tuple[File, ...], first: int, last: int, size: int, sha256: str, pieces: tuple[str, ...]
+) -> Written:
+    return Written(files=files, first=first, last=last, largest=formats.LONGEST, size=size, sha256=sha256, pieces=pieces)
+
+
+def _row(cls: type, number: int, when: Callable[[ClusterView], bool], then: Callable[[ClusterView], Decision]) -> Row:
+    return Row(number, when, does="", why="", then=then)
+
+
+def _session(self: Session, client: Any, address: str, port: int, deadline: float) -> None:
+    Session.__init__(self, client, address, port, deadline, deadline - time.monotonic())
+
+
+# The variants of the names in `zkboot.CHANGED_IN_PLACE`.
+IN_PLACE: Mapping[str, Function] = {
+    "own_claim": _own_claim,
+    "put_report": renamed(writing.put_report, view="words"),
+    "report_membership": renamed(writing.report_membership, view="words"),
+    "Written": _written,
+    "Decision": renamed(Decision, conditions="noted"),
+    "Observation": renamed(Observation, terminating="taken", condition_ages="held"),
+    "Row": _row,
+    "Session": _session,
+}
