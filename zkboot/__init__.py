@@ -13,10 +13,12 @@ from types import ModuleType
 
 __version__ = "0.10.0"
 
-# Kept names that took other arguments in 0.1.0 and never moved, so that the table of former names is not asked for them.
+# Kept names that took other arguments in a release, and never moved: the table of former names is not asked for them.
+# Their former variants are in `legacy.in_place`.
 CHANGED_IN_PLACE = {
     "zkboot.actions.writing": ("own_claim", "put_report", "report_membership"),
     "zkboot.backup.archive": ("Written",),
+    "zkboot.model.facts": ("Disk",),
     "zkboot.model.turn": ("Decision", "Observation"),
     "zkboot.policy.table": ("Row",),
     "zkboot.zookeeper.membership": ("Session",),
@@ -43,7 +45,7 @@ def constructor_name(cls: type) -> str:
 
 
 def _with_former_arguments(present: Callable[..., object], name: str) -> Callable[..., object]:
-    """The same function, but a call that it rejects is offered to its variant of 0.1.0. Only such a call loads `legacy`."""
+    """The same function, but a call that it rejects is offered to its former variant. Only such a call loads `legacy`."""
 
     @wraps(present)
     def call(*arguments: object, **named: object) -> object:

@@ -83,3 +83,16 @@ def renamed(target: Function, **former_names: str) -> Function:
     parameters = [parameter.replace(name=former_names.get(name, name)) for name, parameter in signature.parameters.items()]
     call.__signature__ = signature.replace(parameters=parameters)  # type: ignore[attr-defined]
     return call
+
+
+def ignoring(target: Function, *removed: str) -> Function:
+    """The variant of a function or a constructor whose last optional parameters were removed. They have no effect."""
+    present = variants_of(target)[0]
+    kept = inspect.signature(present)
+    further = [inspect.Parameter(name, inspect.Parameter.POSITIONAL_OR_KEYWORD, default=None) for name in removed]
+
+    def call(*arguments: Any, **named: Any) -> Any:
+        return present(*arguments[: len(kept.parameters)], **{name: named[name] for name in named if name not in removed})
+
+    call.__signature__ = kept.replace(parameters=[*kept.parameters.values(), *further])  # type: ignore[attr-defined]
+    return call

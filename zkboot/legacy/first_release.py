@@ -1,14 +1,12 @@
 """Kept names whose arguments in 0.1.0 differ from those of all later releases. Each takes both."""
 
-import time
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from zkboot.actions import old_reports, writing
+from zkboot.actions import old_reports
 from zkboot.actions.context import ActionContext
-from zkboot.backup.archive import Written
 from zkboot.backup.catalogue import Catalogue, Entry
-from zkboot.backup.manifest import File, Manifest
+from zkboot.backup.manifest import Manifest
 from zkboot.backup.store import ObjectStore
 from zkboot.cli import output
 from zkboot.cli.status import Status
@@ -21,20 +19,16 @@ from zkboot.loop.memory import Notes
 from zkboot.loop.observe import observe
 from zkboot.loop.quick_check import Facts
 from zkboot.loop.turn import Say, Turn
-from zkboot.model import Action, Claim, Decision, DiskState, Mode, Observation, Quorum, Record
+from zkboot.model import Action, DiskState, Mode, Observation, Quorum, Record
 from zkboot.monitoring.logs import batches
 from zkboot.operator import commands
 from zkboot.policy import reports, table
-from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.table import Row
 from zkboot.restore import drill, whole
 from zkboot.restore.moment import Point
 from zkboot.settings import problems, sizing
 from zkboot.settings.keys import Aws, Settings
 from zkboot.upkeep import inventory
 from zkboot.world import World
-from zkboot.zookeeper import formats
-from zkboot.zookeeper.membership import Session
 from zkboot.zookeeper.transactions import CREATE, DELETE, Change, Digest, Effect
 from zkboot.zookeeper.tree import Tree
 
@@ -156,34 +150,3 @@ extend_constructor(Effect, _effect)
 extend_constructor(Ended, renamed(Ended, left="stands"))
 extend_constructor(Facts, renamed(Facts, terminating="taken"))
 extend_constructor(Turn, renamed(Turn, nothing_done="beaten"))
-
-
-def _own_claim(a: ActionContext) -> Claim:
-    return writing.own_claim(a, a.view.record.members if a.view.record else {})
-
-
-def _written(
-    cls: type, files: tuple[File, ...], first: int, last: int, size: int, sha256: str, pieces: tuple[str, ...]
-) -> Written:
-    return Written(files=files, first=first, last=last, largest=formats.LONGEST, size=size, sha256=sha256, pieces=pieces)
-
-
-def _row(cls: type, number: int, when: Callable[[ClusterView], bool], then: Callable[[ClusterView], Decision]) -> Row:
-    return Row(number, when, does="", why="", then=then)
-
-
-def _session(self: Session, client: Any, address: str, port: int, deadline: float) -> None:
-    Session.__init__(self, client, address, port, deadline, deadline - time.monotonic())
-
-
-# The variants of the names in `zkboot.CHANGED_IN_PLACE`.
-IN_PLACE: Mapping[str, Function] = {
-    "own_claim": _own_claim,
-    "put_report": renamed(writing.put_report, view="words"),
-    "report_membership": renamed(writing.report_membership, view="words"),
-    "Written": _written,
-    "Decision": renamed(Decision, conditions="noted"),
-    "Observation": renamed(Observation, terminating="taken", condition_ages="held"),
-    "Row": _row,
-    "Session": _session,
-}

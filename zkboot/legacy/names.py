@@ -262,7 +262,7 @@ def variant_in_place(name: str, present: Function, arguments: Sequence[object], 
     """The variant that accepts a call of a name in `zkboot.CHANGED_IN_PLACE`. It is `present` if the call is no former one."""
     if accepts(present, arguments, named):  # so its body has raised the error, and must not run again
         return present
-    from zkboot.legacy.first_release import IN_PLACE
+    from zkboot.legacy.in_place import IN_PLACE
 
     return IN_PLACE[name] if accepts(IN_PLACE[name], arguments, named) else present
 

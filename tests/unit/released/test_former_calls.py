@@ -11,7 +11,7 @@ from zkboot import _with_former_arguments
 from zkboot.backup.place import Place
 from zkboot.legacy import backups
 from zkboot.legacy.arguments import variants_of
-from zkboot.model import Action
+from zkboot.model import Action, DiskState
 from zkboot.restore import whole
 from zkboot.restore.moment import END
 from zkboot.settings.keys import Aws, Settings
@@ -77,7 +77,8 @@ def test_a_restore_plan_takes_the_fields_of_each_release():
     assert chosen is whole.Chosen
 
 
-def test_classes_that_never_moved_take_the_arguments_of_0_1():
+def test_classes_that_never_moved_take_their_former_arguments():
+    assert kept("model.Disk")(DiskState.DATA, mismatch=5, restored=True).mismatch == 5
     assert kept("model.Decision")(1, Action.WAIT, "reason", noted=("a",)).conditions == ("a",)
     assert kept("policy.Row")(1, bool, print).then is print
     written = kept("backup.archive.Written")((), 1, 2, 300, "sum", ())

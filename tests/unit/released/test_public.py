@@ -10,7 +10,7 @@ import pytest
 from tests.unit.released.public import RELEASES, ROOT, lost, public
 from zkboot import CHANGED_IN_PLACE
 from zkboot.legacy.arguments import variants_of
-from zkboot.legacy.first_release import IN_PLACE
+from zkboot.legacy.in_place import IN_PLACE
 
 # Defaults that a release has changed, each with the words in which the changelog tells how to keep the former behaviour.
 CHANGED_DEFAULTS = {

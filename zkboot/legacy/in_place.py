@@ -1,0 +1,47 @@
+"""The former variants of the kept names that never moved: see `zkboot.CHANGED_IN_PLACE`."""
+
+import time
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from zkboot.actions import writing
+from zkboot.actions.context import ActionContext
+from zkboot.backup.archive import Written
+from zkboot.backup.manifest import File
+from zkboot.legacy.arguments import Function, ignoring, renamed
+from zkboot.model import Claim, Decision, Disk, Observation
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.table import Row
+from zkboot.zookeeper import formats
+from zkboot.zookeeper.membership import Session
+
+
+def _own_claim(a: ActionContext) -> Claim:
+    return writing.own_claim(a, a.view.record.members if a.view.record else {})
+
+
+def _written(
+    cls: type, files: tuple[File, ...], first: int, last: int, size: int, sha256: str, pieces: tuple[str, ...]
+) -> Written:
+    return Written(files=files, first=first, last=last, largest=formats.LONGEST, size=size, sha256=sha256, pieces=pieces)
+
+
+def _row(cls: type, number: int, when: Callable[[ClusterView], bool], then: Callable[[ClusterView], Decision]) -> Row:
+    return Row(number, when, does="", why="", then=then)
+
+
+def _session(self: Session, client: Any, address: str, port: int, deadline: float) -> None:
+    Session.__init__(self, client, address, port, deadline, deadline - time.monotonic())
+
+
+IN_PLACE: Mapping[str, Function] = {
+    "own_claim": _own_claim,
+    "put_report": renamed(writing.put_report, view="words"),
+    "report_membership": renamed(writing.report_membership, view="words"),
+    "Written": _written,
+    "Decision": renamed(Decision, conditions="noted"),
+    "Disk": ignoring(Disk, "restored"),
+    "Observation": renamed(Observation, terminating="taken", condition_ages="held"),
+    "Row": _row,
+    "Session": _session,
+}
