@@ -1,9 +1,10 @@
 """The order of the tests, and which tests one worker takes, if several workers share them (`pytest -n 3`).
 
-It also prints a failure when it happens, and not only at the end of the run. In CI it lets a skipped test fail.
+It also prints a failure when it happens, and the time of each suite at the end of the run. In CI it lets a skipped test fail.
 """
 
 import gc
+from collections import Counter
 from pathlib import Path
 from typing import Any
 
@@ -119,6 +120,26 @@ class ToldAtOnce:
             self.terminal.write_line(f"\nFAILED {report.nodeid}: {error.message if error else report.longreprtext}")
 
 
+class SuiteTimes:
+    """Add up the seconds of each suite, with its fixtures. Tests run side by side, so the sum is longer than the run."""
+
+    def __init__(self) -> None:
+        self.seconds: dict[str, float] = {}
+        self.tests: Counter[str] = Counter()
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        suite = "/".join(report.nodeid.split("/")[:2])
+        self.seconds[suite] = self.seconds.get(suite, 0.0) + report.duration
+        self.tests[suite] += report.when == "setup"
+
+    def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
+        if len(self.seconds) < 2:
+            return
+        terminalreporter.section("the time of each suite")
+        for suite in sorted(self.seconds, key=self.seconds.__getitem__, reverse=True):
+            terminalreporter.write_line(f"{self.seconds[suite]:7.0f} s {self.tests[suite]:6} tests  {suite}")
+
+
 @pytest.hookimpl(trylast=True)  # after pytest has registered its terminal plugin
 def pytest_configure(config: pytest.Config) -> None:
     from tests.lab.isolation import isolate
@@ -128,3 +149,4 @@ def pytest_configure(config: pytest.Config) -> None:
     terminal = config.pluginmanager.get_plugin("terminalreporter")
     if terminal is not None and not hasattr(config, "workerinput"):
         config.pluginmanager.register(ToldAtOnce(terminal))
+        config.pluginmanager.register(SuiteTimes())

@@ -12,7 +12,7 @@ def trials() -> dict[str, Trial]:
     return {t.mutant: t for t in found}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [m.name for m in MUTANTS])
 def test_mutant_is_killed(trials: dict[str, Trial], name: str) -> None:
     trial = trials[name]

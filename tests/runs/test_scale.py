@@ -23,19 +23,19 @@ def rows() -> Iterator[tuple[Row, Row]]:
     yield small, large
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_healthy_turn_makes_more_calls_only_for_more_pages_of_instances(rows: tuple[Row, Row]) -> None:
     small, large = rows
     assert small.healthy.called <= 5 and large.healthy.calls - small.healthy.calls == {"ec2:DescribeInstances": LARGE // PAGE}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_without_a_quorum_reports_that_have_not_changed_are_not_read_again(rows: tuple[Row, Row]) -> None:
     small, large = rows
     assert large.alone.calls - small.alone.calls == {"ec2:DescribeInstances": LARGE // PAGE}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_what_is_read_grows_no_faster_than_the_ensemble(rows: tuple[Row, Row]) -> None:
     small, large = rows
     assert large.record / LARGE <= small.record / SMALL

@@ -25,7 +25,7 @@ from zkboot.tls.authority import Authority
 from zkboot.tls.parameters import MEMBERS, Authorities
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_authorities_are_replaced_under_a_writing_client(region: Region) -> None:
     """Each client has its former file for 30 days, and its former certificate is accepted for 60 days."""
     zk = with_certificates(region, "on")

@@ -52,7 +52,7 @@ def test_aws_is_away_while_a_member_reboots(zk: Group) -> None:
     stories.aws_is_away_while_a_member_reboots(zk)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_aws_is_silent_while_all_reboot(zk: Group) -> None:
     with every_write_kept(zk), zk.region.aws_silence():
         for machine in zk.living:

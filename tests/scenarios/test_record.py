@@ -3,15 +3,21 @@
 Nothing is created over existing data, and the sentence names both sides.
 """
 
-import pytest
+from contextlib import suppress
 
+import pytest
+from botocore.exceptions import ClientError
+
+from tests.lab.break_in import delete_bucket
 from tests.lab.group import Group
 from tests.lab.machines import Machine
-from tests.lab.region import Region
+from tests.lab.region import BUCKET, REGION, Region
+from tests.lab.restores import back_up
 from tests.lab.story import (
     created_once,
     delete_record,
     every_write_kept,
+    have_it_look,
     hear,
     looked_again,
     nobody_serves,
@@ -20,6 +26,7 @@ from tests.lab.story import (
     record,
     says,
 )
+from tests.lab.survivors import ensemble_of
 
 
 @pytest.mark.slow
@@ -35,6 +42,31 @@ def test_the_record_deleted_under_a_live_ensemble_is_written_again(zk: Group) ->
     for fact in ("cluster_id", "generation", "state"):
         assert after[fact] == before[fact], fact
     created_once(zk, before["generation"])
+
+
+@pytest.mark.slow
+def test_the_ensemble_outlives_its_bucket_and_fills_a_new_one(region: Region) -> None:
+    """The steps of "The bucket is lost" in docs/backup-and-recovery.md."""
+    zk = ensemble_of(region, 1)
+    (voter,) = zk.living
+    before, server = record(zk), voter.server_pid
+
+    def bucket_is_deleted() -> bool:
+        with suppress(ClientError):  # the stream has just written another object
+            delete_bucket(region, BUCKET)
+            return True
+        return False
+
+    with every_write_kept(zk):
+        zk.wait_until(bucket_is_deleted, "the bucket is deleted")
+        have_it_look(voter)
+        assert "NoSuchBucket" in voter.zkboot("backup").stdout
+        region.client("s3").create_bucket(Bucket=BUCKET, CreateBucketConfiguration={"LocationConstraint": REGION})
+        with says(region, "the record is missing while .* serves: written again", voter):
+            have_it_look(voter)
+    back_up(zk, voter)
+    assert voter.zkboot("verify").returncode == 0 and voter.server_pid == server
+    assert all(record(zk)[fact] == before[fact] for fact in ("cluster_id", "generation"))
 
 
 def test_the_record_deleted_under_a_stopped_ensemble_halts(zk: Group) -> None:

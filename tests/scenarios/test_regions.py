@@ -229,7 +229,7 @@ def test_no_empty_cluster_begins_over_hidden_copies(region: Region) -> None:
     assert seen(new)["both"] == 5
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_data_outlives_a_break_in(region: Region) -> None:
     old = production(region, 3)
     began, cluster_id = break_in.under_writes(old), record(old)["cluster_id"]

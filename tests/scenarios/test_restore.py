@@ -62,7 +62,7 @@ def test_an_older_backup_is_named_by_its_time(region: Region) -> None:
     assert held <= written(zk) and not later & written(zk)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_backup_that_is_damaged_or_archived_is_refused_and_nothing_is_touched(zk: Group) -> None:
     """This is also true for a backup that was verified before.
 

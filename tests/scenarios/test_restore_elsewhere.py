@@ -94,7 +94,7 @@ def test_a_region_is_lost_and_its_cluster_goes_on_in_another(region: Region) -> 
 
 
 @pytest.mark.long
-def test_a_tree_of_another_cluster_that_halts_the_restore_can_be_accepted(region: Region) -> None:
+def test_a_restore_of_another_cluster_whose_digests_do_not_match_goes_on_and_marks_it(region: Region) -> None:
     zk = with_copies(region)
     with ensemble.client(zk.leader().address, **zk.client_options) as session:
         session.create("/precious", b"the truth")
@@ -107,9 +107,7 @@ def test_a_tree_of_another_cluster_that_halts_the_restore_can_be_accepted(region
     seed.stop_at_step()
     seed.thaw_zkboot()
     said = typed.communicate(timeout=LONG)[0]
-    assert "accepts this tree" in said, said
-    done = seed.zkboot("reseed", "--replace-live", *CONFIRM, timeout=LONG)
-    assert done.returncode == 0, done.stdout
+    assert typed.returncode == 0 and "does not match its digests" in said, said
     there.wait_serving(3, LONG)
     assert held <= written(there)
     assert region.client("s3", THERE).head_object(Bucket=COPIES, Key=f"{prefix(there)}{source}.moved.json")

@@ -32,7 +32,7 @@ def test_an_error_or_a_pause_is_noticed(results: list[tuple[float, bool]], text:
     assert experienced(10.0, results, rest=1.0) == text
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_kazoo_and_curator_stay_correct_when_a_majority_is_lost_with_writes(tmp_path: Path) -> None:
     try:
         built(CuratorDefaults.source)

@@ -34,7 +34,7 @@ IN_EACH_STORY = list(sequences(everywhere=True))
 
 
 # CI plays these stories: an ensemble's life, and its ways back. `make test-long` plays the others.
-IN_CI = ("create", "reseed", "certificate", "backup", "copy", "restore")
+IN_CI = ("create", "leave", "shut down", "rejoin", "mend", "reseed", "certificate", "backup", "copy", "restore", "drill")
 
 
 def once(stories: Iterable[str]) -> list[Any]:
