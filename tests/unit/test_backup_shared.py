@@ -69,7 +69,7 @@ def choose(settings: Settings, held: Sequence[tuple[str, str]], own: str | None,
     """Choose a backup. `own` is the cluster id in the region's parameter. There is no record."""
     store = SimpleNamespace(get=lambda key: None, secret=lambda name: own)
     shelf: Any = Shelf(held)
-    world: Any = SimpleNamespace(store=store, backups=SimpleNamespace(moved=lambda cluster_id: moved))
+    world: Any = SimpleNamespace(store=store, backups=SimpleNamespace(moved=lambda cluster_id: moved, copy_ahead=lambda *_: None))
     return whole.choose(world, Repository.of(shelf, settings), settings, Asked(*asked or (None, None, True)), lambda text: None)
 
 
@@ -162,6 +162,8 @@ def test_what_the_other_region_copied_later_hides_no_lacking_copy() -> None:
 
 def test_the_rules_of_one_region_delete_nothing_of_the_other(settings: Settings) -> None:
     """Neither its copies, nor the stream that continues them."""
+    Path(settings.node.data_dir).mkdir()
+    Generation(Identity("eu", 1), 1, seeded=False).write(settings.node.data_dir)
     first: Any = Shelf([(OLD, "eu"), (EU, "eu")])
     second: Any = Shelf([(OLD, "eu"), ("20261121T110000Z", "us"), (EU, "eu"), (US, "us")])
     streams = {whose: segments.key_of("streams/orders/", Identity(whose, 1), 1, 2, 1) for whose in ("eu", "us")}
@@ -170,28 +172,46 @@ def test_the_rules_of_one_region_delete_nothing_of_the_other(settings: Settings)
     strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0, stream_days=0))
     planned = prune.plan(world, Repository.of(second, strict), strict, table.read(repository(first, PREFIX)))
     assert planned.delete == (OLD,) and planned.segments == (streams["eu"],)
-    assert planned.kept[US] == "another region has copied it"
+    assert planned.kept[US] == "it belongs to cluster us, which may still run"
 
 
+@pytest.mark.parametrize("stream", ["on", "off", "unreadable"])
+@pytest.mark.parametrize("recorded", [True, False])
 def test_a_rehearsal_in_the_bucket_of_copies_deletes_nothing_of_production(
-    settings: Settings, monkeypatch: pytest.MonkeyPatch
+    settings: Settings, monkeypatch: pytest.MonkeyPatch, stream: str, recorded: bool
 ) -> None:
-    shelf: Any = Shelf(BOTH)
-    monkeypatch.setattr(prune.records, "read", lambda *_: (SimpleNamespace(cluster_id="us", intent=None, state=None), ""))
-    strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0))
-    world: Any = SimpleNamespace(store=None)
-    assert prune.plan(world, repository(shelf, PREFIX), strict).delete == (OLD,), "that cluster has ended"
-    shelf.objects[segments.key_of("streams/orders/", Identity("eu", 1), 1, 2, 1)] = b""
-    assert prune.plan(world, repository(shelf, PREFIX), strict).delete == ()
+    own_old = "20261122T140000Z"
+    shelf: Any = Shelf([*BOTH, (own_old, "us")])
+    record = SimpleNamespace(cluster_id="us", intent=None, state=None), ""
+    monkeypatch.setattr(prune.records, "read", lambda *_: record if recorded else None)
+    if stream == "on":  # of production, and of a cluster whose first backup has not arrived
+        shelf.objects |= {segments.key_of("streams/orders/", Identity(whose, 1), 1, 2, 1): b"" for whose in ("eu", "young")}
 
     def without_the_stream(prefix: str) -> Listing:
         if prefix != PREFIX:
             raise UnknownFact("SlowDown")
         return Shelf.list(shelf, prefix)
 
-    shelf.objects |= Shelf([("20261122T140000Z", "us")]).objects
-    shelf.list = without_the_stream
-    assert prune.plan(world, repository(shelf, PREFIX), strict).delete == ("20261122T140000Z",), "only its own"
+    if stream == "unreadable":
+        shelf.list = without_the_stream
+    strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0, stream_days=0))
+    world: Any = SimpleNamespace(store=None)
+    planned = prune.plan(world, repository(shelf, PREFIX), strict)
+    assert (planned.delete, planned.segments) == ((own_old,) if recorded else (), ())
+
+
+def test_older_imports_are_deleted_unless_they_may_be_another_clusters(
+    settings: Settings, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shelf: Any = Shelf([(OLD, "imported"), (EU, "imported"), (US, "us")])
+    for key in (f"{PREFIX}{name}{MANIFEST}" for name in (OLD, EU)):
+        shelf.objects[key] = shelf.objects[key].replace(b'"hot"', b'"import"')
+    monkeypatch.setattr(prune.records, "read", lambda *_: (SimpleNamespace(cluster_id="us", intent=None, state=None), ""))
+    strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0))
+    world: Any = SimpleNamespace(store=None)
+    assert prune.plan(world, repository(shelf, PREFIX), strict).delete == (OLD,)
+    shelf.objects |= Shelf([("20261122T140000Z", "eu")]).objects
+    assert prune.plan(world, repository(shelf, PREFIX), strict).delete == ()
 
 
 def test_the_list_judges_the_stream_of_the_cluster_that_is_meant() -> None:

@@ -8,10 +8,9 @@ from collections.abc import Callable, Collection, Mapping
 
 from zkboot.backup import catalogue, retention
 from zkboot.backup.manifest import ARCHIVE, CURRENT, DAMAGED, DIFFERS, DRILLED, MANIFEST, NAME_LENGTH, VERIFIED, Manifest, is_name
-from zkboot.backup.repository import Repository, Usable
+from zkboot.backup.repository import IMPORT, Repository, Usable
 from zkboot.backup.retention import Plan
 from zkboot.backup.source import source_of
-from zkboot.backup.store import Listing
 from zkboot.backup.verify import Tell
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Record, State
@@ -28,7 +27,6 @@ from zkboot.world import World
 # The manifest is deleted first: without it there is no backup. If zkboot is interrupted, the next prune deletes the rest.
 OBJECTS = (MANIFEST, VERIFIED, DAMAGED, CURRENT, DRILLED, DIFFERS, ARCHIVE)
 LEFT = 86_400.0  # seconds after which objects without a manifest count as left over
-MAY_RUN = "the stream cannot be listed, so it is unknown whether its cluster still runs"
 
 
 def delete_old(
@@ -47,7 +45,7 @@ def merge_stream(repository: Repository, settings: Settings, held: Lease, tell: 
 
 
 def plan(world: World, repository: Repository, settings: Settings, first: Listed | None = None) -> Plan:
-    """Decide which backups are deleted. A backup that a restore needs is always kept.
+    """Decide which backups are deleted. A backup that a restore needs is always kept, and so is all of another cluster.
 
     For copies in a second bucket, `first` has the backups of the first bucket: a copy is as current as its backup there. Another
     region may copy there too, and its cluster may have the same name.
@@ -61,26 +59,20 @@ def plan(world: World, repository: Repository, settings: Settings, first: Listed
         listed = listed.as_current_as(entry for entry, _ in first.rows)
     backups = _all_readable(table.of_catalogue(repository, listed))
     record, _ = records.read(world.store, settings.cluster) or (None, "")
-    streams = _streams(repository)
-    # If two clusters share a prefix, each deletes only its own backups, and those of a cluster that has ended here.
-    here = _cluster_ids(first.readable if first else backups)
-    if record and streams:
-        here -= _running(streams, repository.streams) - {record.cluster_id}
+    own_id = record.cluster_id if record else identity.cluster_id if (identity := identity_on_disk(settings)) else None
+    here = _prunable_ids(backups, own_id)
     kept = {entry.name: why for entry, manifest in backups if (why := foreign(manifest, settings.cluster, here))}
-    if record and streams is None:
-        kept = {entry.name: MAY_RUN for entry, manifest in backups if manifest.cluster_id != record.cluster_id} | kept
     own = [(entry, manifest) for entry, manifest in backups if entry.name not in kept]
     kept |= _kept_by_rules(own, settings, listed.date)
     needed = restored(record) if record else ()
     kept |= {entry.name: "a restore needs it" for entry, _ in backups if repository.prefix + entry.name in needed}
     names = [entry.name for entry in listed.entries]
     staying = [(entry, manifest) for entry, manifest in own if entry.name in kept]
-    others, own_id = _cluster_ids(backups) - _cluster_ids(own), record.cluster_id if record else None
     return Plan(
         delete=tuple(name for name in names if name not in kept),
         kept=kept,
         left=_left(listing.objects, repository.prefix, set(names), listed.date),
-        segments=_segments(streams, repository.streams, settings, staying, others, own_id) if streams else (),
+        segments=_outdated_segments(repository, settings, staying, own_id) if own_id else (),
     )
 
 
@@ -98,7 +90,7 @@ def _cluster_ids(backups: list[Usable]) -> set[str]:
 
 
 def _kept_by_rules(backups: list[Usable], settings: Settings, date: float) -> dict[str, str]:
-    """The backups that the retention rules keep, and why. Those of an earlier cluster with the same name count apart."""
+    """The backups that the retention rules keep, and why. Those of each cluster id count apart."""
     by_volume = {entry.name for entry, manifest in backups if manifest.by_volume and any(rules(settings))}
     streamed, interval = (settings.backup.stream_days + 1) * retention.DAY, settings.backup.interval or retention.DAY
     kept: dict[str, str] = {}
@@ -108,39 +100,32 @@ def _kept_by_rules(backups: list[Usable], settings: Settings, date: float) -> di
     return kept
 
 
-def foreign(manifest: Manifest, cluster: str, here: Collection[str]) -> str:
-    """Why a backup is not deleted by this cluster; "" if its rules hold for it.
+def _prunable_ids(backups: list[Usable], own_id: str | None) -> set[str]:
+    """The cluster ids whose backups this cluster's rules apply to: its own, and those of its imports.
 
-    `here` are the ids of the clusters that have backups in the first bucket.
+    Nothing proves that another cluster has ended: its stream may be off, or its region cut off. If another cluster has backups
+    here, the imports may be that cluster's too.
     """
+    if own_id is None:
+        return set()
+    is_shared = any(manifest.cluster_id != own_id and manifest.mode != IMPORT for _, manifest in backups)
+    return {own_id} if is_shared else {own_id, *_cluster_ids(backups)}
+
+
+def foreign(manifest: Manifest, cluster: str, here: Collection[str]) -> str:
+    """Why a backup is not deleted by this cluster; "" if its rules hold for it. They hold for the cluster ids `here`."""
     if manifest.cluster != cluster:
         return f"it belongs to cluster {manifest.cluster}"
-    return "" if manifest.cluster_id in here else "another region has copied it"
+    return "" if manifest.cluster_id in here else f"it belongs to cluster {manifest.cluster_id}, which may still run"
 
 
-def _streams(repository: Repository) -> Listing | None:
-    """None if the stream cannot be listed: a role of an earlier version may not do it, and its own backups are pruned still."""
+def _outdated_segments(repository: Repository, settings: Settings, staying: list[Usable], own_id: str) -> tuple[str, ...]:
+    """The segments of this cluster's own stream that no rule keeps. `staying` are the backups that are not deleted."""
     try:
-        return repository.store.list(repository.streams)
-    except UnknownFact:
-        return None
-
-
-def _owner(key: str, prefix: str) -> str:
-    return key.removeprefix(prefix).partition("/")[0]
-
-
-def _running(streams: Listing, prefix: str) -> set[str]:
-    """The clusters that have written within a day, such as production, whose copy is the first bucket of a rehearsal."""
-    return {_owner(key, prefix) for key, written in streams.objects.items() if streams.date - written < retention.DAY}
-
-
-def _segments(
-    streams: Listing, prefix: str, settings: Settings, backups: list[Usable], others: Collection[str], own: str | None
-) -> tuple[str, ...]:
-    """The stream's segments that no rule keeps. `backups` are those that stay. The clusters `others` delete their own."""
-    objects = {key: written for key, written in streams.objects.items() if _owner(key, prefix) not in others}
-    return keep.outdated(streams._replace(objects=objects), prefix, settings.backup.stream_days, backups, own)
+        stream = repository.store.list(f"{repository.streams}{own_id}/")
+    except UnknownFact:  # a role of an earlier version may not list the stream, and its backups are pruned still
+        return ()
+    return keep.outdated(stream, repository.streams, settings.backup.stream_days, staying, own_id)
 
 
 def restored(record: Record) -> tuple[str, ...]:

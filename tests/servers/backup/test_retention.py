@@ -30,6 +30,12 @@ PREFIX = f"backups/{CLUSTER}/"
 DAY = 86_400.0
 
 
+@pytest.fixture(autouse=True)
+def member_of_cluster_c(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A node prunes only the backups of its own cluster."""
+    monkeypatch.setattr(prune, "identity_on_disk", lambda settings: Identity("c", 1))
+
+
 class Shelf:
     """Backups of chosen ages in the bucket. Retention runs on them as on a node."""
 
@@ -203,7 +209,7 @@ def test_another_clusters_backups_under_the_same_prefix_do_not_count(aws: Node) 
     others = [shelf.add(days, VERIFIED, cluster_id="before") for days in (30, 20)]
     own = [shelf.add(days, VERIFIED) for days in (3, 2)]
     shelf.prune()
-    assert shelf.names() == [others[1], own[1]]
+    assert shelf.names() == [*others, own[1]]
 
 
 def test_of_clusters_that_share_a_prefix_each_deletes_its_own(aws: Node) -> None:
@@ -276,6 +282,7 @@ def test_a_copy_is_as_current_as_what_it_was_made_of(aws: Node) -> None:
 
 def test_old_segments_of_the_stream_are_deleted_in_batches(aws: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(aws_backups, "MOST_DELETED", 3)
+    monkeypatch.setattr(prune, "merge_stream", lambda *_: None)  # these segments have no content
     shelf = Shelf(aws, keep_count=1, keep_days=0, stream_days=0)
     old, _ = shelf.add(2, VERIFIED), shelf.add(1, VERIFIED)  # both go up to transaction 2
     keys = [
