@@ -6,12 +6,14 @@ import shlex
 import time
 from collections.abc import Iterator
 from typing import Any
+from uuid import uuid4
 
 import pytest
 from botocore.exceptions import ClientError
 from kazoo.security import make_acl
 
-from tests.lab import break_in, ensemble, laptop, vault
+from tests.lab import break_in, ensemble, faults, laptop, vault
+from tests.lab.faults import Fault
 from tests.lab.group import BUCKET, Group
 from tests.lab.iam import ADMIN
 from tests.lab.region import REGION, Region
@@ -173,7 +175,7 @@ def warning(zk: Group) -> str:
     return next((line for line in said.splitlines() if "WARNING: this cluster's data was restored" in line), "")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_old_region_returns_and_the_data_moves_back(region: Region) -> None:
     old = production(region, 1)
     old.living[0].power_cut()
@@ -187,13 +189,23 @@ def test_the_old_region_returns_and_the_data_moves_back(region: Region) -> None:
     assert set(re.findall(r"/(?:old|new|both)-\d", listed)) == {"/old-0", "/old-1"} and not warning(new)
 
     assert "Add `--of " in typed(old, "restore", "--from", IN_VAULT, "--replace-live", *CONFIRM, code=1)
-    typed(old, "restore", "--from", IN_VAULT, "--of", record(new)["cluster_id"], "--replace-live", *CONFIRM)
-    assert seen(old) == {"both": 5, "new": 3, "old": 0}
+    move_back = "restore", "--from", IN_VAULT, "--of", record(new)["cluster_id"], *CONFIRM
+    told = typed(old, *move_back, "--replace-live")
+    assert seen(old) == {"both": 5, "new": 3, "old": 0} and not warning(new), "a cluster that runs is not marked unasked"
+    write(old, "old", 4, VAULT)
+    generation = record(old)["generation"]
+    assert "keeps its data" in typed(old, *move_back, "--clients-stay-here", code=1)
+    (printed,) = re.findall(r"WARNING: this cluster is a rehearsal .* `zkboot (restore .*?)`", told)
+    assert laptop.zkboot(*shlex.split(printed), *CONFIRM, cluster="").code == 0
+    assert seen(old) == {"both": 5, "new": 3, "old": 4} and record(old)["generation"] == generation
     assert warning(new) and not warning(old)
+    assert [key for key in region.objects(bucket=VAULT) if "moved" in key] == [
+        f"backups/zk/{record(new)['cluster_id']}.moved.json"
+    ]
     assert [refusal for refusal in region.gateway.refused if "s3:" in refusal] == []
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_planned_move_loses_nothing_and_says_so(region: Region) -> None:
     old = production(region, 3)
     with ensemble.client(old.leader().address, **old.client_options) as session:
@@ -204,6 +216,20 @@ def test_a_planned_move_loses_nothing_and_says_so(region: Region) -> None:
     assert "Nothing is lost" in told and "; nothing was lost" in told and "skipped" not in told
     with ensemble.client(new.leader().address, **new.client_options) as session:
         assert session.create("/queue/n-", sequence=True) == "/queue/n-0000000001"
+
+
+@pytest.mark.long
+def test_a_cluster_halts_if_only_the_copy_has_its_last_writes(region: Region) -> None:
+    zk = production(region, 1)
+    to_the_first_bucket = Fault(faults.unavailable, (), "s3:*", 0, lambda environ: f"{BUCKET}/streams/" in environ["PATH_INFO"])
+    with region.gateway.add(to_the_first_bucket):
+        for _ in range(4):  # each round waits for the next segment
+            write(zk, f"new-{uuid4().hex}", 1, VAULT)
+        region.lose(zk.living[0])
+    (successor,) = zk.wait_until(lambda: zk.living, "it is replaced", LONG)
+    hear(successor, f"halted: .*`zkboot restore --from {IN_VAULT} .* the copy has the newest data", region, LONG)
+    typed(zk, "restore", "--from", IN_VAULT, "--of", record(zk)["cluster_id"], *CONFIRM)
+    assert seen(zk) == {"both": 5, "new": 4, "old": 0}
 
 
 def next_second(region: Region) -> str:

@@ -12,7 +12,10 @@ from tests.lab.sim import stories, streams
 from tests.lab.sim.backups import NodeBackups, allow
 from tests.lab.sim.director import Director
 from tests.lab.sim.files import REWOUND, written
+from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
+from zkboot.model import State
+from zkboot.restore import succession
 
 THEIRS = 1_000_000  # the numbers of the second region's writes begin here
 SENDS = 12.0  # seconds in which the members send some of their writes
@@ -30,18 +33,25 @@ def held(region: Director) -> set[int]:
     return written(leader.files.log or []) - {REWOUND}
 
 
-def take_over(old: Director, new: Director) -> None:
-    """Create the cluster in the new region from the old one's backup, with that bucket as its own."""
+def begin_to_take_over(old: Director, new: Director) -> Node:
+    """Begin to create the cluster in the new region from the old one's backup, with that bucket as its own. Returns the seed."""
     sim, backups = new.sim, new.sim.backups
     backups.objects, backups.made = old.sim.backups.objects, list(old.sim.backups.made)
     backups.objects._now = lambda: max(old.sim.now, sim.now)
     sim.ledger._number = THEIRS
+    catch_up(new, old)
+    new.run(succession.longest_silence(sim.settings))
     allow(sim)
     sim.scale(3)
     new.wait(lambda: len(sim.living()) == 3 and all("has no record" in node.said for node in sim.living()), "all halt")
     typing, source = sim.living()[0], backups.prefix + backups.made[0].about.name
     sim.command(typing, "restore --adopt-cluster-id", partial(stories.beginning, typing, source))
-    new.wait(lambda: typing.files.generation is not None, "the seed has its disk")
+    return typing
+
+
+def take_over(old: Director, new: Director) -> None:
+    sim, backups, seed = new.sim, new.sim.backups, begin_to_take_over(old, new)
+    new.wait(lambda: seed.files.generation is not None, "the seed has its disk")
     assert not marks(new), "the former data may still continue"
     new.wait(sim.settled, "the cluster serves there")
     assert marks(new) == [f"{backups.prefix}{old.record().cluster_id}.moved.json"]
@@ -64,9 +74,10 @@ def test_each_region_restores_only_its_own_history(
     directed.grow(3)
     directed.back_up()
     common = directed.sim.backups.made[0].writes
+    streams.send(directed.sim, choose)
+    directed.run(SENDS)
     take_over(directed, there)
-    for region in regions:
-        streams.send(region.sim, choose)
+    streams.send(there.sim, choose)
     # Each loses a majority or all disks, once or twice: so both begin generations of the same numbers.
     for region in choose.sample(2 * regions, 4):
         other = there if region is directed else directed
@@ -80,6 +91,22 @@ def test_each_region_restores_only_its_own_history(
         assert region.record().generation > generation and common < held(region) & before
         assert [write for write in held(region) - common if (write > THEIRS) != (region is there)] == []
     assert directed.record().zk_epoch < there.record().zk_epoch
+
+
+def test_the_source_is_marked_although_the_restore_is_completed_by_a_reseed(directed: Director, there: Director) -> None:
+    directed.grow(3)
+    directed.back_up()
+    streams.send(directed.sim, Random(1))
+    directed.run(SENDS)
+    seed = begin_to_take_over(directed, there)
+    others = [node for node in there.sim.living() if node is not seed]
+    holds = [there.hold(node, "reconfigure") for node in others]
+    there.wait(lambda: any(hold.there for hold in holds), "another node has the data, and no vote yet")
+    restoring = there.record()
+    assert restoring.state is State.RESTORING and not marks(there)
+    there.terminate(seed)
+    there.ends_well()
+    assert restoring.generation not in there.record().created and len(marks(there)) == 1
 
 
 @pytest.mark.parametrize("lost", [2, 3])

@@ -1,5 +1,8 @@
 """What a move to another region leaves in the buckets: last reports, and the mark for the old ensemble."""
 
+import re
+import struct
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -9,20 +12,25 @@ import pytest
 from tests.lab.stream import BACKUPS, STREAMS, Bucket, node_backups, repository
 from tests.unit.backups import manifest_of
 from tests.unit.streams import BEGAN, NOTHING
+from zkboot.actions import seeding
 from zkboot.actions.seeding import LEAP
 from zkboot.aws import places
 from zkboot.backup import moved
-from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, name_of, to_json
+from zkboot.backup.manifest import ARCHIVE, DIFFERS, MANIFEST, VERIFIED, name_of, to_json
 from zkboot.backup.moved import Mark, Why
 from zkboot.backup.place import Place
 from zkboot.backup.repository import Repository
 from zkboot.backup.store import ReadOnly
-from zkboot.errors import UnknownFact
-from zkboot.model import Configuration, Data, Holds, Identity, Origin, Report, Server
+from zkboot.cli import moves, parser
+from zkboot.errors import Denied, UnknownFact
+from zkboot.host.clock import NodeClock
+from zkboot.model import Configuration, Data, Holds, Identity, Origin, Report, Server, State
 from zkboot.operator.commands import Refused
 from zkboot.restore import whole
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import beginnings, last_reports, segments
+from zkboot.stream.buckets import Buckets
+from zkboot.zookeeper import formats, transactions
 from zkboot.zookeeper.rewind import EPOCH_MARGIN
 
 OWN = Identity("c", 2)
@@ -89,17 +97,24 @@ class Site:
         self.own, self.first = own, Bucket()
         self.settings = Settings("test", Aws("b"), node=node, backup=Backup(prefix=BACKUPS, bucket="b", copy_bucket="copies"))
         self.backups = node_backups(self.first, self.settings, copies)
-        self.world: Any = SimpleNamespace(store=SimpleNamespace(get=lambda key: None, secret=lambda name: None))
+        self.buckets = Buckets.of(self.settings, self.first, copies)
+        store = SimpleNamespace(get=lambda key: None, secret=lambda name: None)
+        self.world: Any = SimpleNamespace(store=store, backups=self.backups)
+        self.record: Any = SimpleNamespace(cluster_id=own, generation=3, source="", origin=None, created=())
 
     @property
     def warning(self) -> str:
         return self.backups.moved(self.own)
 
-    def restored(self, name: str, began: float, kept: bool = False, after: float = 3600.0) -> None:
-        """Its seed has restored that backup from the copies, and a majority serves."""
-        source, origin = f"s3://copies/{BACKUPS}{name}", Origin(began, 0x10, parent=0)
-        record: Any = SimpleNamespace(cluster_id=self.own, source=source, origin=origin, created=(1,) * kept)
-        self.backups.announce(record, began + after, print)
+    def restores(self, name: str, began: float) -> None:
+        """Its seed has restored that backup from the copies."""
+        self.record.source, self.record.origin = f"s3://copies/{BACKUPS}{name}", Origin(began, 0x10, parent=0)
+
+    def restored(self, name: str, began: float, after: float = 3600.0) -> None:
+        """The same, and a majority has served since."""
+        self.restores(name, began)
+        self.backups.announce(self.record, began + after, print)
+        self.record.created = (3,)
 
 
 @pytest.fixture
@@ -121,46 +136,213 @@ def ran(bucket: Bucket, identity: Identity, until: float, epoch: int = 5) -> str
     return name
 
 
+def marked(bucket: Bucket) -> set[str]:
+    return {key.removeprefix(BACKUPS).removesuffix(moved.MOVED) for key in bucket.objects if key.endswith(moved.MOVED)}
+
+
 def test_rehearsals_a_move_a_move_back_and_another_rehearsal(copies: Bucket, tmp_path: Path) -> None:
     home, there = Site("c", copies, tmp_path), Site("new", copies, tmp_path)
     name = ran(copies, OWN, BEGAN)
-    with pytest.raises(UnknownFact, match="not known yet whether cluster c still runs"):
+    with pytest.raises(UnknownFact, match="silent for less than 72 s"):
         there.restored(name, BEGAN + 1, after=60)
     for hour in (1, 2):
         ran(copies, OWN, BEGAN + hour * 3600 + 5)
-        there.restored(name, BEGAN + hour * 3600, kept=hour > 1)
+        there.restored(name, BEGAN + hour * 3600)
         assert not home.warning and "is a rehearsal with the data of cluster c" in there.warning
     for _ in range(2):
-        there.restored(name, BEGAN + 9000, kept=True)
+        there.restored(name, BEGAN + 9000)
         assert "was restored in cluster new" in home.warning and not there.warning
-    name = ran(copies, Identity("new", 3), BEGAN + 20_005)
+    name = ran(copies, Identity("new", 3), BEGAN + 19_000)
     for _ in range(2):
-        home.restored(name, BEGAN + 20_000, kept=True)
+        home.restored(name, BEGAN + 20_000)
         assert "was restored in cluster c" in there.warning and not home.warning
-    there.restored(ran(copies, OWN, BEGAN + 30_005), BEGAN + 30_000, kept=True)
+    there.restored(ran(copies, OWN, BEGAN + 30_005), BEGAN + 30_000)
     assert not home.warning and "is a rehearsal" in there.warning
 
 
-@pytest.mark.parametrize(("call", "of"), [("list", STREAMS), ("get", f"{BACKUPS}new{moved.MOVED}"), ("get", f"{BACKUPS}c.")])
+@pytest.mark.parametrize("has_served", [True, False])
+def test_a_rehearsal_in_the_former_region_does_not_mark_production(copies: Bucket, tmp_path: Path, has_served: bool) -> None:
+    former, production = Site("c", copies, tmp_path), Site("new", copies, tmp_path)
+    production.restored(ran(copies, OWN, BEGAN), BEGAN + 600)
+    former.record.created = (1,) * has_served
+    former.restored(ran(copies, Identity("new", 3), BEGAN + 20_005), BEGAN + 20_000)
+    assert not production.warning and "is a rehearsal with the data of cluster new" in former.warning
+
+
+def test_a_rehearsal_leaves_the_mark_of_its_source_alone(copies: Bucket, tmp_path: Path) -> None:
+    moved.write(repository(copies), "c", Mark("third", 0x10))
+    Site("new", copies, tmp_path).restored(ran(copies, OWN, BEGAN + 5), BEGAN)
+    assert marked(copies) == {"c", "new"} and moved.read(repository(copies), "c") == Mark("third", 0x10)
+
+
+def switch_stream_off(bucket: Bucket, keep_until: float = 0.0) -> None:
+    bucket.delete_all([key for key, written in bucket.written.items() if key.startswith(STREAMS) and written > keep_until])
+
+
+@pytest.mark.parametrize("case", ["stream off", "stream switched off", "backup since the restore", "listing denied"])
+def test_a_source_that_may_run_is_not_marked(copies: Bucket, tmp_path: Path, case: str) -> None:
+    there = Site("new", copies, tmp_path)
+    name = ran(copies, OWN, BEGAN)
+    if case == "stream off":
+        switch_stream_off(copies)
+    elif case == "listing denied":
+        listing = copies.list
+        copies.list = lambda prefix, after="": deny() if prefix.startswith(STREAMS) else listing(prefix, after)  # type: ignore[method-assign]
+    else:
+        ran(copies, OWN, BEGAN + (86_400 if case == "stream switched off" else 200), epoch=6)
+        switch_stream_off(copies, keep_until=BEGAN)
+    with pytest.raises(UnknownFact):
+        there.restored(name, BEGAN + (90_000 if case == "stream switched off" else 100))
+    assert marked(copies) == marked(there.first) == set()
+
+
+def deny() -> Any:
+    raise Denied("s3:ListBucket: AccessDenied")
+
+
+def test_the_last_backup_of_a_shutdown_is_no_sign_of_life(copies: Bucket, tmp_path: Path) -> None:
+    ran(copies, OWN, BEGAN)
+    name = ran(copies, OWN, BEGAN + 90, epoch=6)
+    switch_stream_off(copies, keep_until=BEGAN)
+    Site("new", copies, tmp_path).restored(name, BEGAN + 900)
+    assert marked(copies) == {"c"}
+
+
+@pytest.mark.parametrize(("call", "of"), [("list", STREAMS), ("list", BACKUPS), ("get", f"{BACKUPS}c.")])
 def test_a_failed_call_to_the_source_decides_nothing(copies: Bucket, tmp_path: Path, call: str, of: str) -> None:
     home, there = Site("c", copies, tmp_path), Site("new", copies, tmp_path)
-    name, answer = ran(copies, OWN, BEGAN + 5), getattr(copies, call)
+    name, answer = ran(copies, OWN, BEGAN), getattr(copies, call)
     setattr(copies, call, lambda key, *more: Away().get() if key.startswith(of) else answer(key, *more))
     with pytest.raises(UnknownFact, match="timeout"):
-        there.restored(name, BEGAN)
+        there.restored(name, BEGAN + 100)
     delattr(copies, call)
     assert not home.warning and not there.warning
 
 
-def test_a_rehearsal_without_any_mark_is_known_by_the_newer_backups_of_its_source(copies: Bucket, tmp_path: Path) -> None:
-    home, there = Site("c", copies, tmp_path), Site("new", copies, tmp_path)
-    ran(copies, OWN, BEGAN)
+def test_newer_backups_of_the_source_make_no_cluster_a_rehearsal(copies: Bucket, tmp_path: Path) -> None:
+    """The old cluster makes a last backup when it is scaled to zero after a failover."""
     ran(copies, Identity("new", 3), BEGAN + 10, epoch=5 + LEAP * EPOCH_MARGIN)
-    assert not home.warning and not there.warning
     ran(copies, OWN, BEGAN + 20)
-    assert not home.warning and f"`zkboot restore --from s3://copies/{BACKUPS} --of c`" in there.warning
-    moved.write(repository(copies), "c", Mark("new", 1))
-    assert home.warning and not there.warning, "the old region has returned"
+    assert Site("new", copies, tmp_path).warning == ""
+
+
+def action_context(site: Site, said: list[str]) -> Any:
+    site.record.state = State.RESTORING
+    return SimpleNamespace(record=site.record, world=site.world, seen=SimpleNamespace(date=BEGAN + 3600), tell=said.append)
+
+
+def test_a_generation_is_created_although_the_source_has_gone_away(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    site, said, steps = Site("new", Away(), tmp_path), list[str](), list[str]()
+    monkeypatch.setattr(places, "read_only", lambda settings, place: repository(Away()))
+    monkeypatch.setattr(seeding, "amend_record", lambda context, change, name: steps.append(name))
+    site.restores(name_of(BEGAN), BEGAN)
+    seeding.set_created(action_context(site, said))
+    assert steps == ["set created"] and "is not marked as moved" in said[0]
+
+
+@pytest.fixture
+def typed(monkeypatch: pytest.MonkeyPatch) -> Callable[..., int]:
+    """Type `zkboot restore --clients-stay-here` at a site."""
+
+    def type_at(site: Site, *more: str) -> int:
+        with monkeypatch.context() as patch:
+            stand_in_for(site, patch)
+            return parser.run(["restore", "--clients-stay-here", *more])
+
+    return type_at
+
+
+def stand_in_for(site: Site, patch: pytest.MonkeyPatch) -> None:
+    """Let the command line work on that site. It has no servers, so a restore would fail."""
+    patch.setattr("zkboot.cli.bucket.settings_of", lambda options: site.settings)
+    patch.setattr(moves, "world", lambda settings: site.world)
+    patch.setattr(moves, "buckets_of", lambda settings: site.buckets)
+    patch.setattr("zkboot.record.store.read", lambda *_: (site.record, ""))
+
+
+CONFIRM = ("--confirm", "test")
+
+
+def test_the_operators_word_marks_a_source_that_runs(copies: Bucket, tmp_path: Path, typed: Callable[..., int]) -> None:
+    old, new = Site("c", copies, tmp_path), Site("new", copies, tmp_path)
+    name = ran(copies, OWN, BEGAN + 5)
+    new.restored(name, BEGAN)
+    assert re.findall("`(.*?)`", new.warning) == ["zkboot restore --clients-stay-here --of c"]
+    assert (typed(new, "--dry-run"), typed(new), marked(copies)) == (0, 2, {"new"})
+    for flags in (("--of", "c"), ()):
+        assert typed(new, *flags, *CONFIRM) == 0
+        assert moved.remembered(new.settings.node.state_dir) == "", "the alarm ends"
+        assert "was restored in cluster new" in old.warning and "--since 0x11" in old.warning and not new.warning
+    new.restored(name, BEGAN)
+    assert marked(copies) == {"c"}, "a member that is late does not undo it"
+
+    assert "`zkboot restore --clients-stay-here --of new`" in old.warning and typed(old, *CONFIRM) == 0
+    assert new.warning and not old.warning
+
+
+def test_the_word_wins_over_a_member_that_is_just_marking_a_rehearsal(
+    copies: Bucket, tmp_path: Path, typed: Callable[..., int], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    new, listing = Site("new", copies, tmp_path), copies.list
+
+    def list_after_the_word(prefix: str, after: str = "") -> Any:
+        monkeypatch.setattr(copies, "list", listing)
+        assert typed(new, *CONFIRM) == 0
+        return listing(prefix, after)
+
+    name = ran(copies, OWN, BEGAN + 5)
+    monkeypatch.setattr(copies, "list", list_after_the_word)
+    new.restored(name, BEGAN)
+    assert marked(copies) == marked(new.first) == {"c"}
+
+
+def test_the_word_needs_another_cluster_and_every_bucket(
+    copies: Bucket, tmp_path: Path, typed: Callable[..., int], capsys: pytest.CaptureFixture[str]
+) -> None:
+    new = Site("new", copies, tmp_path)
+    ran(copies, OWN, BEGAN)
+    ran(copies, Identity("new", 3), BEGAN + 10)
+    assert [typed(new, *flags, *CONFIRM) for flags in ((), ("--of", "typo"), ("--of", "new"))] == [1, 1, 1]
+    assert [typed(new, *flags, *CONFIRM) for flags in (("--abort",), ("--path", "/a"), ("--to", "a"))] == [2, 2, 2]
+    assert marked(copies) == marked(new.first) == set()
+    copies.put = Away().put  # type: ignore[method-assign]
+    assert typed(new, "--of", "c", *CONFIRM) != 0 and "s3://copies/backups/test/ are not up to date" in "".join(
+        capsys.readouterr()
+    )
+    del copies.put
+    assert typed(new, "--of", "c", *CONFIRM) == 0 and marked(copies) == {"c"}
+
+
+@pytest.mark.parametrize(
+    ("flags", "stream", "marks", "says"),
+    [
+        ((), True, {"c"}, ""),
+        ((), False, set(), "it is unknown whether cluster c still runs .* `zkboot restore --clients-stay-here --of c`"),
+        (("--clients-stay-here",), False, {"c"}, "the clients stay here"),
+        (("--planned-move",), False, {"c"}, "the clients stay here"),
+    ],
+)
+def test_the_command_marks_the_source_although_no_member_has(
+    copies: Bucket,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    flags: tuple[str, ...],
+    stream: bool,
+    marks: set[str],
+    says: str,
+) -> None:
+    """A member of zkboot 0.9.0 completes a generation without writing a mark."""
+    new, name = Site("new", copies, tmp_path), ran(copies, OWN, BEGAN)
+    if not stream:
+        switch_stream_off(copies)
+    chosen = choose_from(copies, new)
+    new.restores(name, BEGAN + 600)
+    new.world.clock = NodeClock()
+    stand_in_for(new, monkeypatch)
+    moves.settle_after_restore(parser.parse(["restore", *flags]), new.world, new.settings, chosen)
+    said = capsys.readouterr().out
+    assert marked(copies) == marks and re.search(says, said) and ("WARNING" in said) == (not marks)
 
 
 def test_a_node_keeps_what_the_copy_said_last(copies: Bucket, tmp_path: Path) -> None:
@@ -187,15 +369,83 @@ def test_the_copy_counts_for_the_next_generation_and_for_a_halt(copies: Bucket, 
     assert backups.highest("c") == (66, 9)
 
 
+def test_a_restore_without_the_copy_leaps_over_what_it_may_show(copies: Bucket, tmp_path: Path) -> None:
+    """An earlier restore from elsewhere may have left its generation only there."""
+    site = Site("c", Away(), tmp_path)
+    ran(site.first, OWN, BEGAN)
+    generation, epoch = site.backups.highest("c")
+    assert generation > OWN.generation + LEAP + 1 and epoch > 5 + (LEAP + 1) * EPOCH_MARGIN
+
+
+def send(bucket: Bucket, zxid: int, kind: int) -> None:
+    """Add one transaction of that kind to the stream."""
+    record = formats.pack_record(transactions.HEAD.pack(1, 1, zxid, BEGAN * 1000, kind) + struct.pack(">i", 0))
+    bucket.put(segments.key_of(STREAMS, OWN, zxid - 1, zxid, 1), segments.pack([record]))
+
+
+def test_the_copy_is_ahead_only_by_writes_and_a_node_remembers_that(copies: Bucket, tmp_path: Path) -> None:
+    backups, cut_off = Site("c", copies, tmp_path).backups, Site("c", Away(), tmp_path).backups
+    ran(copies, OWN, BEGAN)
+    send(copies, END + 8, formats.CREATE_SESSION)
+    assert backups.copy_ahead("c", END + 7) is None
+    with pytest.raises(UnknownFact):
+        cut_off.copy_ahead("c", END + 7)
+    send(copies, END + 9, transactions.SET_DATA)
+    for node in (backups, cut_off):
+        ahead = node.copy_ahead("c", END + 7)
+        assert ahead and (ahead.identity, ahead.zxid) == (OWN, END + 9)
+    assert backups.copy_ahead("c", END + 9) is None
+    with pytest.raises(UnknownFact):
+        cut_off.copy_ahead("c", END + 9)
+
+
+def test_a_typed_restore_says_that_it_passes_over_the_copy(copies: Bucket, tmp_path: Path) -> None:
+    def choose(site: Site) -> whole.Chosen:
+        ran(site.first, OWN, BEGAN)
+        return whole.choose(site.world, site.buckets.first, site.settings, whole.Asked(None, None, adopt=True), print)
+
+    assert "WARNING: It is unknown whether the copy has later writes" in choose(Site("c", Away(), tmp_path)).done
+    ran(copies, OWN, BEGAN)
+    assert "WARNING" not in choose(Site("c", copies, tmp_path)).done
+    send(copies, END + 8, transactions.SET_DATA)
+    chosen = choose(Site("c", copies, tmp_path))
+    assert f"`zkboot restore --from s3://copies/{BACKUPS} --of c`" in chosen.effect
+    assert f"The copy has later writes, up to {END + 8:#x}" in chosen.done and "zkboot restore" not in chosen.done
+
+
+def choose_from(copies: Bucket, site: Site, planned: bool = False, as_of: int | None = None) -> whole.Chosen:
+    there = Repository(ReadOnly(copies), Place("copies", BACKUPS, as_of))
+    return whole.choose(site.world, there, site.settings, whole.Asked(None, None, True, of="c", planned=planned), print)
+
+
 def test_last_reports_in_a_copy_prove_nothing_without_the_operators_word(copies: Bucket, tmp_path: Path) -> None:
-    site, there = Site("new", copies, tmp_path), Repository(ReadOnly(copies), Place("copies", BACKUPS))
+    site = Site("new", copies, tmp_path)
+    ran(copies, OWN, BEGAN)
+    with pytest.raises(Refused, match="has no proof that cluster c has stopped"):
+        choose_from(copies, site, planned=True)
+    last_reports.write(repository(copies), last(1, 7, voters(1, 1)))
+    planned, unplanned = choose_from(copies, site, planned=True), choose_from(copies, site)
+    assert planned.whole and "; nothing was lost" in planned.done
+    assert not unplanned.whole and "add --planned-move" in unplanned.effect
+
+
+def test_last_reports_prove_nothing_as_of_an_earlier_time_or_for_a_backup_that_differed(copies: Bucket, tmp_path: Path) -> None:
+    site, name = Site("new", copies, tmp_path), ran(copies, OWN, BEGAN)
+    last_reports.write(repository(copies), last(1, 7, voters(1, 1)))
+    assert choose_from(copies, site, planned=True).whole
+    with pytest.raises(Refused, match="has no proof"):
+        choose_from(copies, site, planned=True, as_of=BEGAN + 60)
+    copies.put(f"{BACKUPS}{name}{DIFFERS}", b"{}")
+    with pytest.raises(Refused, match="has no proof"):
+        choose_from(copies, site, planned=True)
+
+
+def test_a_verified_archive_that_cannot_be_read_now_is_refused_before_a_server_stops(copies: Bucket, tmp_path: Path) -> None:
     ran(copies, OWN, BEGAN)
 
-    def chosen(planned: bool) -> whole.Chosen:
-        return whole.choose(site.world, there, site.settings, whole.Asked(None, None, True, of="c", planned=planned), print)
+    def read_from_glacier(key: str) -> Iterator[bytes]:
+        yield deny()
 
-    with pytest.raises(Refused, match="has no proof that cluster c has stopped"):
-        chosen(planned=True)
-    last_reports.write(repository(copies), last(1, 7, voters(1, 1)))
-    assert chosen(planned=True).whole and "; nothing was lost" in chosen(planned=True).done
-    assert not chosen(planned=False).whole and "add --planned-move" in chosen(planned=False).effect
+    copies.read = read_from_glacier  # type: ignore[method-assign]
+    with pytest.raises(Denied):
+        choose_from(copies, Site("new", copies, tmp_path))

@@ -81,6 +81,7 @@ def reseed(a: ActionContext) -> None:
     write_report(a, Holds.JOINING)
     whose = (archive or a.seen.disk).identity
     replace_record(a, next_generation(a, State.RESEEDING, archive.name if archive else "", zxid, whose), "reseed")
+    announce_restore(a, whose)
 
 
 def restore(a: ActionContext) -> None:
@@ -90,6 +91,7 @@ def restore(a: ActionContext) -> None:
     stop(a)
     write_report(a, Holds.JOINING)
     replace_record(a, restoring(a, backup, a.settings.backup.prefix + backup.source), "restore")
+    announce_restore(a, backup.identity)
 
 
 def restoring(a: ActionContext, backup: Backup, source: str) -> Record:
@@ -268,9 +270,22 @@ def set_created(a: ActionContext) -> None:
 
     A restore is announced only now: until a majority serves, the former data may still continue in its place.
     """
-    if a.record.state is State.RESTORING:
-        a.world.backups.announce(a.record, a.seen.date, a.tell)
+    announce_restore(a, Identity(a.record.cluster_id, a.record.generation))
     amend_record(a, created, "set created")
+
+
+def announce_restore(context: ActionContext, continuing: Identity | None) -> None:
+    """Mark the inactive cluster if the record is of a restore, and the data with the identity `continuing` is the restored data.
+
+    That is so when the generation is created, or when the next one continues it because its seed was lost before that. The
+    ensemble never waits for this: the operator's command tries again, and says if nobody could be marked.
+    """
+    record = context.record
+    if record.state is State.RESTORING and continuing == Identity(record.cluster_id, record.generation):
+        try:
+            context.world.backups.announce(record, context.seen.date, context.tell)
+        except UnknownFact as error:
+            context.tell(f"the source of the restore is not marked as moved, because it may still run: {error.problem}")
 
 
 def created(record: Record) -> Record:

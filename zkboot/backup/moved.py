@@ -21,13 +21,13 @@ MOVED = ".moved.json"
 
 class Why(StrEnum):
     MOVE = "move"  # also in a mark of zkboot 0.9.0, which does not say
-    MOVE_BACK = "move back"
+    MOVE_BACK = "move back"  # only zkboot 0.10.0 writes it; it means the same as MOVE
     REHEARSAL = "rehearsal"
 
 
 class Mark(NamedTuple):
     to: str  # the id of the cluster in which the data goes on; "" if the mark cannot be read
-    zxid: int  # the last transaction that both have
+    zxid: int  # the last transaction that both have; 0 if that is unknown
     why: Why = Why.MOVE
 
     def __str__(self) -> str:

@@ -29,6 +29,8 @@ from zkboot.settings.keys import Settings
 if TYPE_CHECKING:
     from zkboot.backup.manifest import Manifest
     from zkboot.backup.repository import Repository
+    from zkboot.loop.turn import Say
+    from zkboot.world import World
 
 BESIDE_A_SERVER = 10  # nice: a tenth of a busy processor, as an operator waits for it; the timer's unit gets less
 COPIES = option("--copies", "use the copies in the second bucket (backup.copy_bucket)")
@@ -273,6 +275,7 @@ def _past(options: Namespace) -> tuple[Settings, "Repository", str]:
     AS_OF,
     OF,
     option("--planned-move", "that cluster was scaled to zero and has not been started since: keep its sessions"),
+    option("--clients-stay-here", "mark the other cluster as moved, even if it still runs; alone, this restores nothing"),
     option("--path PATH", "bring only this znode back, and everything below it, while the ensemble serves"),
     option("--delete-newer", "with --path: delete the znodes that came later"),
     option("--reuse-numbers", "with --path: do not let parents count on; quicker, but sequence numbers are given out again"),
@@ -282,7 +285,7 @@ def _past(options: Namespace) -> tuple[Settings, "Repository", str]:
     on_member=OnMember(
         Document.RESCUE,
         "--latest --before --adopt-cluster-id --from --as-of --of --path --delete-newer --reuse-numbers --dry-run --confirm"
-        " --planned-move --replace-live --abort",
+        " --planned-move --clients-stay-here --replace-live --abort",
         when=lambda options: options.to is None,
     ),
 )
@@ -298,14 +301,19 @@ def restore(options: Namespace) -> int:
     no record (another region, a new bucket) and no node has its data, the cluster is created from the backup. If no cluster of
     this name has existed here, it gets a new id, and needs --from or --adopt-cluster-id.
 
+    After a restore from another cluster of this name, that cluster is marked as moved if its stream has stopped. If it runs, or
+    may run, only --clients-stay-here marks it. That flag also works later: alone, or with --of, it restores and stops nothing.
+
     With --path, nothing stops: it shows how one znode and everything below it differ from what they were, asks, and writes the
     differences into the ensemble. If a client changes one of these znodes meanwhile, the command stops. Up to 1 MB is
     written in one transaction; of a larger subtree, the earlier parts stay written.
     """
-    from zkboot.cli import question
+    from zkboot.cli import moves, question
     from zkboot.restore import whole
     from zkboot.restore.moment import Point, point_of
 
+    if options.clients_stay_here and (options.to is not None or options.path is not None or options.abort):
+        raise UsageError("--clients-stay-here does not work with --to, --path or --abort")
     if options.to is not None:
         return _restore_to(options)
     settings = settings_of(options)
@@ -318,10 +326,13 @@ def restore(options: Namespace) -> int:
         raise UsageError("--abort has no dry run", "`zkboot status` shows the command that is in progress")
     if options.abort:
         return new_generation(options, "restore", "")
+    if moves.only_marks(options):
+        return moves.mark_competitors(options, settings)
     end = Point(zxid=point_of(getattr(options, "end", None)).zxid)
     before, adopt = point_of(options.before), options.adopt_cluster_id or options.place is not None
     with nothing_done(), advice_on_damage("nothing was done; zkboot backups lists the other backups"):
         _, repository = opened(options)
+        moves.expect_restore_is_meant(options, world(settings), settings)
         asked = whole.Asked(options.name, before, adopt, end, meant(options, repository), options.planned_move)
         chosen = whole.choose(world(settings), repository, settings, asked, speaker(options))
         effect = question.of_restore(options, world(settings), buckets_of(settings).first, settings, chosen)
@@ -329,7 +340,14 @@ def restore(options: Namespace) -> int:
         speaker(options)(f"without --dry-run, this command {effect}")
         return DONE
     confirm(options, settings, effect, f"{chosen.manifest.cluster_id} {chosen.last}", None if options.name else chosen.last)
-    return with_first_backup(options, lambda w, s, tell: whole.restore(w, s, tell, chosen, options.replace_live), chosen.done)
+
+    def restore_and_settle(here: "World", own_settings: Settings, say: "Say") -> int:
+        code = whole.restore(here, own_settings, say, chosen, options.replace_live)
+        if code == DONE:
+            moves.settle_after_restore(options, here, own_settings, chosen)
+        return code
+
+    return with_first_backup(options, restore_and_settle, chosen.done)
 
 
 def _restore_to(options: Namespace) -> int:

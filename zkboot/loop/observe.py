@@ -37,6 +37,7 @@ from zkboot.model import (
 )
 from zkboot.policy import canary, losses, plan, reported, rolling
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.majority_lost import may_lose_writes
 from zkboot.policy.ranking import Rank
 from zkboot.policy.shared import hung
 from zkboot.policy.table import BY_NUMBER
@@ -201,11 +202,17 @@ def with_backup(world: World, seen: Observation) -> Observation:
         return seen
     seen = seen._replace(moved=world.backups.moved(record.cluster_id))
     seen = seen._replace(backup=learn(lambda: best_backup(world, ClusterView(reported(seen)[1]), record)))
-    if seen.moved or plan(seen).name != "operator_chooses":
-        return seen
-    view = ClusterView(reported(seen)[1])
-    at_hand = [view.backup.zxid if view.backup else 0, *(held.rank[1] for held in view.holdings)]
-    return seen._replace(copy=world.backups.better_copy(record.cluster_id, max(at_hand)))
+    return seen if seen.moved else with_copy(world, seen, record)
+
+
+def with_copy(world: World, seen: Observation, record: Record) -> Observation:
+    """The observation with what the second bucket has, if the turn would otherwise halt, or go on without a proof."""
+    row, view = plan(seen).name, ClusterView(reported(seen)[1])
+    at_hand = max([view.backup.zxid if view.backup else 0, *(held.rank[1] for held in view.holdings)])
+    if row in ("reseed", "restore") and may_lose_writes(view):
+        seen = seen._replace(copy_ahead=learn(lambda: world.backups.copy_ahead(record.cluster_id, at_hand)))
+        row = plan(seen).name
+    return seen._replace(copy=world.backups.better_copy(record.cluster_id, at_hand)) if row == "operator_chooses" else seen
 
 
 def best_backup(world: World, view: ClusterView, record: Record) -> Backup | None:

@@ -1,12 +1,15 @@
 """The quorum is lost."""
 
-from zkboot.model import Action, Backup, Data, Decision, DiskState, Holds, Identity, Report, Server, State
+from zkboot.model import Action, Backup, Data, Decision, DiskState, Holds, Identity, Report, Server, State, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.creating import adopting
 from zkboot.policy.losses import has_all, loses_nothing
 from zkboot.policy.ranking import Rank
 from zkboot.policy.shared import halt, lasting, say, why_it_goes
 from zkboot.policy.terms import NO_QUORUM, majority, rank
+
+STREAM_LAG = 4.0  # seconds of writes that a bucket may lack although its stream works
+CLOCK_SKEW = 2.0  # seconds by which S3 may date an object after the listing that shows it
 
 
 def wait_for_election(w: ClusterView) -> Decision:
@@ -99,7 +102,47 @@ def stream_may_be_ahead(w: ClusterView) -> bool:
     return w.backup is not None and bool(w.backup.unread) and not has_all(w, w.holdings[0].rank)
 
 
+def may_lose_writes(view: ClusterView) -> bool:
+    """Whether neither a survivor nor the first bucket is proved to have every acknowledged write."""
+    return not (view.holdings and has_all(view, view.holdings[0].rank)) and not bucket_has_all(view)
+
+
+def bucket_has_all(view: ClusterView) -> bool:
+    return view.backup is not None and loses_nothing(view, view.backup)
+
+
+def copy_is_ahead(view: ClusterView) -> bool:
+    """Whether only the copy has some writes, because its stream went on after that of the first bucket was interrupted.
+
+    The two streams are sent independently, so under writes either may end a moment after the other. That is no reason to halt.
+    """
+    copy, first = view.seen.copy_ahead, view.backup
+    if not isinstance(copy, Backup) or not view.counts(copy.identity):
+        return False
+    return first is None or first.age is None or copy.age is None or first.age - copy.age > STREAM_LAG
+
+
+def about_copy(view: ClusterView) -> str:
+    """What a new generation leaves out of the copy, or may leave out; "" for nothing."""
+    copy = view.seen.copy_ahead
+    if isinstance(copy, Unknown):
+        return f"; it is unknown whether the copy has later writes ({copy.why})"
+    if copy is not None and view.counts(copy.identity):
+        return f"; the copy has the writes of at most {STREAM_LAG:.0f} s more, up to {copy.zxid:#x}, which are left out"
+    return ""
+
+
+def shrinks_to_zero(view: ClusterView) -> bool:
+    return view.seen.terminating is True and view.group is not None and view.group.desired == 0
+
+
+def wait_for_termination() -> Decision:
+    return say(Action.WAIT, "waiting: the group's desired capacity is 0, and the bucket has the data: no generation is begun")
+
+
 def reseed(w: ClusterView) -> Decision:
+    if shrinks_to_zero(w) and bucket_has_all(w):
+        return wait_for_termination()
     (epoch, zxid), best, archive = w.holdings[0]
     where = f"in its archive {archive.name}" if archive else "on its disk"
     text = f"too few voters remain; {best} has the newest data, {zxid:#x} of epoch {epoch} {where}"
@@ -113,7 +156,9 @@ def reseed(w: ClusterView) -> Decision:
 
 def with_proof(w: ClusterView, found: Decision, held: Rank) -> Decision:
     proof = "nothing was lost, because no majority of the voters had newer data"
-    return found._replace(reason=f"{found.reason}; {proof}", whole=True) if has_all(w, held) else found
+    if has_all(w, held):
+        return found._replace(reason=f"{found.reason}; {proof}", whole=True)
+    return found._replace(reason=found.reason + about_copy(w))
 
 
 def last_known_data(w: ClusterView, server: Server) -> str:
@@ -141,13 +186,15 @@ def may_restore(w: ClusterView) -> bool:
     backup, limits = w.backup, w.seen.limits
     if backup is None or not backup_is_ahead(w):
         return False
-    young = backup.age is not None and 0 < backup.age <= limits.auto_restore
+    young = limits.auto_restore > 0 and backup.age is not None and -CLOCK_SKEW <= backup.age <= limits.auto_restore
     return young or (limits.any_age and loses_nothing(w, backup))
 
 
 def restore(w: ClusterView) -> Decision:
     backup = w.backup
     assert backup is not None
+    if shrinks_to_zero(w):
+        return wait_for_termination()
     able = (i.id for i in w.registered if w.reports[i.id].holds is not Holds.UNKNOWN)
     chosen = next((i for _, i, _ in w.holdings if i not in w.observers), None) or min(able, default="")
     kind = "the stream after backup" if backup.streamed else "the backup"

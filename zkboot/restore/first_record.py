@@ -37,7 +37,7 @@ def begin(world: World, settings: Settings, source: str, whole: bool = False) ->
     identities = [i for r in reports.values() for i in (r.identity, *(a.identity for a in r.archives)) if i is not None]
     backup, known = world.backups.backup(source), cluster_id(world, settings, identities)
     # No generation is given out twice. An earlier restore under this id may have left its own only in the copy. Another place may
-    # lack the later ones, or is read as it was before them.
+    # lack the later ones, or is read as it was before them. `highest` leaps over what an unreadable bucket may hold.
     generation, epoch = world.backups.highest(known) if known else (0, 0)
     unseen = backup.identity.generation + LEAP if known and source_of(source).place else 0
     former = Record(

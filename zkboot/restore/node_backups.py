@@ -1,16 +1,18 @@
 """The backups, as a turn needs them: `zkboot.world.BackupsApi` says what each method does."""
 
+import json
 import os
 from collections.abc import Callable
 from contextlib import suppress
 
+from zkboot import files
+from zkboot.actions.seeding import LEAP
 from zkboot.aws import places
 from zkboot.backup import catalogue, moved, progress
-from zkboot.backup.moved import Mark, Why
-from zkboot.backup.repository import IMPORT, Repository
+from zkboot.backup.repository import Repository
 from zkboot.backup.source import Source, source_of
 from zkboot.backup.verify import Tell
-from zkboot.errors import Damaged, Denied, ZkbootError
+from zkboot.errors import Damaged, UnknownFact, ZkbootError
 from zkboot.model import Backup, Identity, Origin, Record, Report
 from zkboot.restore import moment, succession, traces, unpack
 from zkboot.restore.moment import Moment, TooEarly
@@ -22,6 +24,10 @@ from zkboot.stream.buckets import Buckets
 from zkboot.stream.replay import DamagedStream
 from zkboot.stream.tail import Tail
 from zkboot.text import span
+from zkboot.zookeeper.rewind import EPOCH_MARGIN
+
+# Generations that a bucket which cannot be read may show: an earlier restore may have leapt, and its cluster may have gone on.
+UNSEEN = 2 * LEAP
 
 
 class NodeBackups:
@@ -57,16 +63,37 @@ class NodeBackups:
         age = "" if newest.age is None else f", {span(newest.age)} old"
         return f"{command} goes back to {newest.zxid:#x}{age}: the copy has the newest data"
 
+    def copy_ahead(self, cluster_id: str, zxid: int) -> Backup | None:
+        if (copy := self._buckets.copy) is None:
+            return None
+        # A node that has halted for the copy's writes must not give them up because one later request fails.
+        note = f"{self._settings.node.state_dir}/copy-ahead"
+        try:
+            ahead = newest_with_writes_after(copy, cluster_id, zxid)
+        except ZkbootError as error:
+            noted = _read_note(note)
+            if noted and noted.identity.cluster_id == cluster_id and noted.zxid > zxid:
+                return noted
+            raise UnknownFact(error.problem) from error
+        if ahead:
+            _write_note(note, ahead)
+        return ahead
+
     def highest(self, cluster_id: str) -> tuple[int, int]:
-        used = [(0, 0)]
+        used, leap = [(0, 0)], 0
         for repository in self._buckets.both:
-            backups = repository.usable(repository.catalogue(), cluster_id)
-            used += [(manifest.generation, manifest.epoch) for _, manifest in backups]
-            stream = replay.stream_of(repository, cluster_id, rests=True)
+            try:
+                backups = repository.usable(repository.catalogue(), cluster_id)
+                used += [(manifest.generation, manifest.epoch) for _, manifest in backups]
+                stream = replay.stream_of(repository, cluster_id, rests=True)
+            except UnknownFact:
+                leap = UNSEEN
+                continue
+            leap = UNSEEN if stream.whose.refused and repository.streamed else leap
             used += [(segment.generation, segment.last >> 32) for segment in stream.segments]
             used += [(generation, 0) for generation in stream.whose.began]
         generations, epochs = zip(*used, strict=True)
-        return max(generations), max(epochs)
+        return max(generations) + leap, max(epochs) + leap * EPOCH_MARGIN
 
     def moved(self, cluster_id: str) -> str:
         state_dir, warning = self._settings.node.state_dir, ""
@@ -105,28 +132,7 @@ class NodeBackups:
             raise
 
     def announce(self, record: Record, now: float, tell: Tell) -> None:
-        wanted, origin, own_id = source_of(record.source), record.origin, record.cluster_id
-        if origin is None or origin.parent or not record.source:
-            return
-        try:
-            manifest = self._repository(wanted).manifest(wanted.name)
-        except (Damaged, Denied) as error:
-            return tell(f"WARNING: the cluster whose data was restored cannot be marked: {error}")
-        source_id = wanted.cluster_id or manifest.cluster_id
-        if (
-            manifest.cluster != self._settings.cluster
-            or source_id == own_id
-            or (manifest.mode == IMPORT and not wanted.cluster_id)
-        ):
-            return
-        there = places.read_only(self._settings, wanted.place._replace(as_of=None)) if wanted.place else self._first
-        own, theirs = succession.mark_of(self._buckets.both, there, own_id), succession.mark_of([there], there, source_id)
-        why = succession.judge(own, theirs, own_id, kept=bool(record.created))
-        if why is None:
-            running = succession.writes_on(there, self._buckets, manifest, source_id, origin.at, now, self._settings)
-            why = Why.REHEARSAL if running else Why.MOVE
-        marked, to = (own_id, source_id) if why is Why.REHEARSAL else (source_id, own_id)
-        self._buckets.mark_moved(marked, Mark(to, origin.zxid, why), tell)
+        succession.announce(self._buckets, self._settings, record, now, tell)
 
     def _repository(self, wanted: Source) -> Repository:
         if wanted.place:
@@ -160,6 +166,35 @@ def newest_in(repository: Repository, cluster_id: str) -> Backup | None:
         return of_moment(end)
     alone = newest_alone(repository, cluster_id)
     return alone._replace(age=None, unread=end.gap) if alone and end.stream.whose.refused and end.gap else alone
+
+
+def newest_with_writes_after(repository: Repository, cluster_id: str, zxid: int) -> Backup | None:
+    """The newest state of a cluster, unless only sessions and refused writes lie between `zxid` and it. Raises ZkbootError."""
+    newest = newest_in(repository, cluster_id)
+    if newest is None or newest.zxid <= zxid:
+        if newest and newest.unread:
+            raise UnknownFact(newest.unread)
+        return None
+    with suppress(Damaged, TooEarly):  # transactions that cannot be examined count as writes
+        end = moment.find(repository, moment.END, cluster_id)
+        parts = end.stream.whole_way(zxid, newest.zxid)
+        if parts is not None and not any(record.changes for record in end.stream.records(parts)):
+            return None
+    return newest
+
+
+def _write_note(path: str, state: Backup) -> None:
+    with suppress(OSError):
+        files.make_folder(os.path.dirname(path))
+        files.write(path, json.dumps([state.name, *state.identity, state.epoch, state.zxid]))
+
+
+def _read_note(path: str) -> Backup | None:
+    try:
+        name, cluster_id, generation, epoch, zxid = json.loads(files.read_text(path) or "")
+        return Backup(name, Identity(cluster_id, int(generation)), int(epoch), int(zxid), age=None)
+    except (OSError, ValueError, TypeError):
+        return None
 
 
 def newest_alone(repository: Repository, cluster_id: str) -> Backup | None:

@@ -1,75 +1,180 @@
-"""After a restore from a cluster with the same name, two clusters have the data. This says in which of them it goes on.
+"""Decides which of two clusters is the active one, after one was restored from the other.
 
-The other one is marked (`backup.moved`): it warns, and begins no generation by itself.
+The inactive cluster gets a mark (`backup.moved`). It raises an alarm, and never reseeds or restores automatically. A cluster that
+runs, or may run, gets a mark from another cluster only on the operator's word.
 
-- If the source has fallen silent, the restore is a move, and the source is marked.
-- If the source writes on, the restore is a rehearsal. The new cluster marks itself, and the source learns nothing.
-- If a cluster that has moved away takes the data back, the source is marked although it writes on.
+| the source of the restore | who is marked |
+|---|---|
+| its stream has stopped | the source: the restore is a move |
+| its stream goes on | the restored cluster: the restore is a rehearsal |
+| its stream is off, or cannot be read | nobody |
+| the operator says that the clients stay in the restored cluster | the source |
 
-A cluster with another name, such as staging, leaves no mark.
+A move back follows the same rules. A cluster with another name, such as staging, leaves no mark.
 """
 
-from collections.abc import Callable, Iterator, Sequence
-from typing import TypeVar
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import NamedTuple
 
-from zkboot.actions.seeding import LEAP
+from zkboot.aws import places
 from zkboot.backup import moved
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.moved import MOVED, Mark, Why
+from zkboot.backup.moved import Mark, Why
+from zkboot.backup.place import Place
 from zkboot.backup.repository import IMPORT, Repository
-from zkboot.errors import Denied, UnknownFact
+from zkboot.backup.source import Source, source_of
+from zkboot.backup.verify import Tell
+from zkboot.errors import Damaged, Denied, UnknownFact, ZkbootError
+from zkboot.model import Record
+from zkboot.settings import forms
 from zkboot.settings.keys import Settings
 from zkboot.stream import replay, ship
 from zkboot.stream.buckets import Buckets
-from zkboot.zookeeper.rewind import EPOCH_MARGIN
 
-T = TypeVar("T")
 SENDING = 3.0  # seconds that a segment may need to arrive
+SHUTDOWN = 600.0  # seconds by which the last backup of a group that is scaled to zero may follow its last segment
 
 
-def judge(own: Mark | None, theirs: Mark | None, own_id: str, kept: bool) -> Why | None:
-    """What the restore is by the marks of both clusters; None if only the source's stream can tell.
+class NoEvidence(UnknownFact):
+    """The buckets do not show whether a cluster runs, and asking again will not change that."""
 
-    `kept` says that this cluster has served before, under the same record.
+
+class SourceCluster(NamedTuple):
+    """The other cluster of the same name whose data a generation was restored from."""
+
+    cluster_id: str
+    backup: Manifest
+    repository: Repository  # where its data was read, as that place is now
+
+
+def source_cluster_id(source: Source, backup: Manifest, own_id: str, settings: Settings) -> str | None:
+    """The id of the cluster that competes with this one after the restore; None if there is no such cluster."""
+    source_id = source.cluster_id or backup.cluster_id
+    is_import = backup.mode == IMPORT and not source.cluster_id
+    return None if backup.cluster != settings.cluster or source_id == own_id or is_import else source_id
+
+
+def find_source_cluster(buckets: Buckets, settings: Settings, record: Record) -> SourceCluster | None:
+    """The competing cluster that the record's generation was restored from, if any. Raises Damaged, UnknownFact."""
+    if record.origin is None or record.origin.parent or not record.source:
+        return None
+    source = source_of(record.source)
+    if source.place is None:
+        repository = Repository(buckets.first.store, buckets.first.place._replace(prefix=source.prefix))
+        backup = repository.manifest(source.name)
+    else:
+        repository = _open(buckets, settings, source.place._replace(as_of=None))
+        backup = _open(buckets, settings, source.place).manifest(source.name)
+    source_id = source_cluster_id(source, backup, record.cluster_id, settings)
+    return SourceCluster(source_id, backup, repository) if source_id else None
+
+
+def _open(buckets: Buckets, settings: Settings, place: Place) -> Repository:
+    """Prefer the cluster's own client of a bucket, because that gives up quickly."""
+    return next((own for own in buckets.both if own.place == place), None) or places.read_only(settings, place)
+
+
+def announce(buckets: Buckets, settings: Settings, record: Record, now: float, tell: Tell) -> None:
+    """Mark the inactive cluster after a restore, as far as the source's stream shows which that is. See `BackupsApi.announce`."""
+    try:
+        source = find_source_cluster(buckets, settings, record)
+        if source is None:
+            return
+        assert record.origin is not None
+        own_id, zxid = record.cluster_id, record.origin.zxid
+        if not _has_moved_to(source, own_id) and source_is_running(source, buckets, record.origin.at, now, settings):
+            buckets.mark_moved(own_id, Mark(source.cluster_id, zxid, Why.REHEARSAL), tell)
+            if not _has_moved_to(source, own_id):  # the operator's word may have come meanwhile, and it wins
+                return
+        buckets.mark_moved(source.cluster_id, Mark(own_id, zxid), tell)
+    except (Damaged, Denied) as error:
+        raise NoEvidence(error.problem) from error
+
+
+def _has_moved_to(source: SourceCluster, own_id: str) -> bool:
+    """Whether the source's own mark names this cluster already.
+
+    Only the place of the source's data counts. This cluster's first bucket keeps the source's old mark after a move back, because
+    the source cannot delete it there.
     """
-    if theirs is not None and theirs.to == own_id:  # by an earlier attempt; or the source is a rehearsal of this cluster
-        return Why.MOVE if theirs.why is Why.MOVE else Why.MOVE_BACK
-    return Why.MOVE_BACK if kept and own is not None and own.why is Why.MOVE else None
+    mark = moved.read(source.repository, source.cluster_id)
+    return mark is not None and mark.to == own_id
 
 
-def writes_on(
-    there: Repository, own: Buckets, backup: Manifest, source_id: str, began: float, now: float, settings: Settings
-) -> bool:
-    """Whether the source has sent a segment since the restore `began`. Raises UnknownFact while one may still come."""
-    streams = _answers([there, *own.both], there, lambda place: replay.stream_of(place, source_id, backup))
-    last = max((segment.written for stream in streams for segment in stream.segments), default=0.0)
-    silence = min(ship.QUIET, settings.timing.recover_interval) + ship.INTERVAL + SENDING
-    if last <= began and now - last < silence:
-        raise UnknownFact(f"it is not known yet whether cluster {source_id} still runs; that takes up to {silence:.0f} s")
-    return last > began
+def source_is_running(source: SourceCluster, buckets: Buckets, began: float, now: float, settings: Settings) -> bool:
+    """Whether the source has sent a segment since the restore `began`. False means that its stream has provably stopped.
 
-
-def mark_of(places: Sequence[Repository], there: Repository, cluster_id: str) -> Mark | None:
-    return next(filter(None, _answers(places, there, lambda place: moved.read(place, cluster_id))), None)
-
-
-def _answers(places: Sequence[Repository], there: Repository, ask: Callable[[Repository], T]) -> Iterator[T]:
-    """The answers of the places, each asked once. One that fails is left out: its region may be lost.
-
-    But the restore has just read from `there`, so that place will answer again. Its failure raises UnknownFact.
+    This cluster's own buckets are asked too: the source would read its mark there. Raises UnknownFact, NoEvidence.
     """
-    for repository in {one.place: there if one.place == there.place else one for one in places}.values():
+    last_segment = last_backup = 0.0
+    for repository in (source.repository, *(own for own in buckets.both if own.place != source.repository.place)):
+        stream = replay.stream_of(repository, source.cluster_id, source.backup)
+        if stream.whose.refused:
+            raise NoEvidence(f"its stream cannot be listed: {stream.whose.refused}")
+        last_segment = max([last_segment, *(segment.written for segment in stream.segments)])
+        if last_segment > began:
+            return True
+        if newest := next(repository.usable(repository.catalogue(), source.cluster_id), None):
+            last_backup = max(last_backup, newest[0].as_of)
+    if not last_segment:
+        raise NoEvidence(f"{source.repository.place} has no stream of it")
+    silence = longest_silence(settings)
+    if now - last_segment < silence:
+        raise UnknownFact(f"its stream has been silent for less than {silence:.0f} s")
+    if last_backup > min(began, last_segment + SHUTDOWN):
+        raise NoEvidence("it has made a backup after the end of its stream")
+    return False
+
+
+def longest_silence(settings: Settings) -> float:
+    """The most seconds between two segments of a cluster that runs."""
+    return min(ship.QUIET, settings.timing.recover_interval) + ship.INTERVAL + SENDING
+
+
+def find_competitors(buckets: Buckets, settings: Settings, record: Record, named: str | None) -> dict[str, int]:
+    """The clusters to mark if the clients stay here, each with the last transaction that both have, or 0 if that is unknown.
+
+    They are the source of the last restore, the cluster that this one's own mark names, and the cluster that the operator has
+    `named`, if that has backups here. Raises UnknownFact.
+    """
+    marks, unknown = marks_of(buckets.both, record.cluster_id)
+    competitors = {mark.to: mark.zxid for mark in marks.values() if forms.NAME.fits(mark.to)}
+    with suppress(ZkbootError):  # the backup may have been pruned since, or its region is lost
+        if (source := find_source_cluster(buckets, settings, record)) and record.origin:
+            competitors[source.cluster_id] = record.origin.zxid
+    if named and named not in competitors and any(named in repository.writers() for repository in buckets.both):
+        competitors[named] = 0
+    if unknown and not competitors:
+        raise unknown
+    return {cluster_id: zxid for cluster_id, zxid in competitors.items() if cluster_id != record.cluster_id}
+
+
+def keep_clients_here(buckets: Buckets, own_id: str, competitors: Mapping[str, int]) -> None:
+    """Mark the competitors as moved, and delete this cluster's own mark, in each bucket that answers.
+
+    Raises UnknownFact if a bucket does not.
+    """
+    failures = []
+    for repository in buckets.both:
         try:
-            yield ask(repository)
+            for cluster_id, zxid in competitors.items():
+                moved.write(repository, cluster_id, Mark(own_id, zxid))
         except UnknownFact as error:
-            if repository is there and not isinstance(error, Denied):
-                raise
+            failures.append(f"the marks in {repository.place} are not up to date ({error.problem})")
+    if failures:
+        raise UnknownFact(" and ".join(failures), f"when that is mended, type {command_to_stay(next(iter(competitors)))}")
 
 
-def marks_of(places: Sequence[Repository], cluster_id: str) -> tuple[dict[Repository, Mark], UnknownFact | None]:
+def command_to_stay(other_id: str) -> str:
+    """The command by which an operator says that the clients stay in this cluster, and not in the other."""
+    return f"`zkboot restore --clients-stay-here --of {other_id or 'OTHER_CLUSTER_ID'}`"
+
+
+def marks_of(repositories: Sequence[Repository], cluster_id: str) -> tuple[dict[Repository, Mark], UnknownFact | None]:
     """A cluster's mark in each bucket that has one, and the error of a bucket that does not answer."""
     marks, unknown = {}, None
-    for repository in places:
+    for repository in repositories:
         try:
             if mark := moved.read(repository, cluster_id):
                 marks[repository] = mark
@@ -84,39 +189,15 @@ def warning(buckets: Buckets, cluster_id: str) -> str:
     if unknown and not marked:
         raise unknown
     if not marked:
-        return next(filter(None, (_unmarked_rehearsal(repository, cluster_id) for repository in buckets.both)), "")
+        return ""
     *_, (there, mark) = marked.items()
-    unmark = " and ".join(f"`aws s3 rm {repository.place}{cluster_id}{MOVED}`" for repository in marked)
+    stay = f"{command_to_stay(mark.to)}, which restores nothing, and marks the other cluster instead"
     if mark.why is Why.REHEARSAL:
-        return (
-            f"this cluster is {mark}, which was still running: keep clients away from here. After a disaster, restore again with "
-            f"`--of {mark.to}`. If the clients are to stay here, stop that cluster, and type {unmark}"
-        )
-    where, since = (f"in cluster {mark.to}", f" --since {mark.zxid + 1:#x}") if mark.to else ("elsewhere", "")
+        return f"this cluster is {mark}, which was still running. If this is no rehearsal, and the clients stay here, type {stay}"
+    where = f"in cluster {mark.to}" if mark.to else "elsewhere"
+    history = f"`zkboot history / --below --since {mark.zxid + 1:#x} --from {there.place} --of {cluster_id}`"
     return (
         f"this cluster's data was restored {where}, and goes on there: keep clients away from here. "
-        f"`zkboot history / --below{since} --from {there.place} --of {cluster_id}` lists what was written only here. "
-        f"If that restore was a rehearsal, type {unmark}"
+        + (f"{history} lists what was written only here. " if mark.zxid else "")
+        + f"If that restore was a rehearsal, and the clients stay here, type {stay}"
     )
-
-
-def _unmarked_rehearsal(repository: Repository, cluster_id: str) -> str:
-    """The warning for a rehearsal that passed for a move, and whose mark on the source was deleted.
-
-    The source has made newer backups since. It has the far lower epochs, because a restore from elsewhere leaps over many.
-    """
-    newer: list[Manifest] = []
-    for _, own in repository.usable(repository.catalogue()):
-        if own.cluster_id == cluster_id:
-            break
-        newer.append(own)
-    else:
-        return ""
-    for other in newer:
-        is_source = other.cluster == own.cluster and other.mode != IMPORT and own.epoch - other.epoch > EPOCH_MARGIN * LEAP / 2
-        if is_source and moved.read(repository, other.cluster_id) is None:
-            return (
-                f"this cluster seems to be a rehearsal: it was restored, and cluster {other.cluster_id} has newer backups. "
-                f"`zkboot restore --from {repository.place} --of {other.cluster_id}` brings that cluster's data"
-            )
-    return ""

@@ -15,7 +15,7 @@ from zkboot.backup.repository import Repository, Usable
 from zkboot.backup.sequence import expect_fit
 from zkboot.backup.source import source_of
 from zkboot.backup.verify import Tell, read_back
-from zkboot.errors import DONE, FAILED, UsageError
+from zkboot.errors import DONE, FAILED, UnknownFact, UsageError
 from zkboot.loop.repeat import bootstrap
 from zkboot.loop.turn import Say, Turn, plan
 from zkboot.model import Backup, Identity, Record, State
@@ -64,7 +64,7 @@ class Chosen(NamedTuple):
     had_all: bool  # it is known to contain everything that was written by then
     differed: bool  # in a drill, its tree differed from the ensemble's
     recorded: bool  # the cluster has a record
-    warning: str = ""  # about the data of another cluster
+    warning: str = ""  # about the data of another cluster, or about newer data in the copy
     advice: str = ""  # on what else the operator may have meant
     whole: bool = False  # it creates the cluster here, and it is a planned move with every acknowledged write
 
@@ -176,10 +176,16 @@ def choose(world: World, repository: Repository, settings: Settings, asked: Aske
     warning = "" if manifest.cluster == settings.cluster else clone.warning(repository, settings, state)
     if record is None and own not in (None, cluster_id) and not (asked.name or asked.of or repository.read_only):
         warning = warning or f"{repository.place} has no backup of this cluster, {own}: this is the data of another"
+    last = state.last if state.parts else manifest.last
+    advice = PLANNED if proved and record is None and not asked.planned else ""
+    may_pass_over_copy = settings.backup.copy_bucket and asked.to_the_end and not (asked.name or repository.read_only)
+    if may_pass_over_copy and (about_copy := warning_about_copy(world, cluster_id, last)):
+        # Only the question names the command. After the restore, it would replace a cluster that takes writes.
+        warning, advice = ". ".join(filter(None, (warning, about_copy))), world.backups.better_copy(cluster_id, last) or advice
     return Chosen(
         source=str(state.source(str(repository.place) if repository.read_only else repository.prefix)),
         manifest=manifest,
-        last=state.last if state.parts else manifest.last,
+        last=last,
         instant=state.instant,
         gap=state.gap,
         age=state.age if state.parts else listed.date - entry.as_of,
@@ -187,9 +193,18 @@ def choose(world: World, repository: Repository, settings: Settings, asked: Aske
         differed=entry.differs is not None,
         recorded=record is not None,
         warning=warning,
-        advice=PLANNED if proved and record is None and not asked.planned else "",
+        advice=advice,
         whole=asked.planned and record is None,
     )
+
+
+def warning_about_copy(world: World, cluster_id: str, last: int) -> str:
+    """That the copy has writes after the transaction `last`, or may have; "" if it has none."""
+    try:
+        ahead = world.backups.copy_ahead(cluster_id, last)
+    except UnknownFact as error:
+        return f"It is unknown whether the copy has later writes ({error.problem})"
+    return f"The copy has later writes, up to {ahead.zxid:#x}, which this restore leaves out" if ahead else ""
 
 
 def cluster_of(repository: Repository, settings: Settings, asked: Asked, picked: Manifest, own: str | None) -> str:
@@ -314,7 +329,7 @@ def passed_over(listed: Catalogue, chosen: Entry, point: Point) -> list[str]:
 def restore(world: World, settings: Settings, say: Say, chosen: Chosen, live: bool) -> int:
     """Restore the chosen backup. Raises Refused before anything was changed, and Halted if members do not stop in time.
 
-    The caller makes the new generation's first backup, and then says `chosen.done`.
+    The caller marks the inactive cluster, makes the new generation's first backup, and then says `chosen.done`.
     """
     latest: list[Turn] = []
 
@@ -334,6 +349,4 @@ def restore(world: World, settings: Settings, say: Say, chosen: Chosen, live: bo
         instead = "the ensemble continues with the newest data of its members"
         say(latest[0]._replace(sentence=f"not restored: {chosen.told} could not be used, and {instead}"))
         return FAILED
-    if warning := world.backups.moved(recorded[0].cluster_id):
-        say(latest[0]._replace(sentence=f"WARNING: {warning}"))
     return DONE

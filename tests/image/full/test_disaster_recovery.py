@@ -251,7 +251,7 @@ def the_old_ensemble_learns_it(walk: Walk) -> None:
     logged = walk.type("zkboot logs --unit zkboot-backup --cluster orders")
     history = re.findall(rf"`(zkboot history / --below --since 0x\w+ --from {PLACE} --of {walk.ids[HOME]}.*?)`", logged)[-1]
     assert set(re.findall(r"/configs/\S+", walk.type(history))) == {"/configs/only-old"}
-    assert f"`aws s3 rm {PLACE}{walk.ids[HOME]}.moved.json`" in logged
+    assert f"`zkboot restore --clients-stay-here --of {walk.ids[THERE]}" in logged
 
 
 def after_a_rehearsal(walk: Walk) -> None:
@@ -263,6 +263,7 @@ def after_a_rehearsal(walk: Walk) -> None:
 
 def move_back(walk: Walk) -> None:
     walk.type(f"zkboot restore --from {PLACE} --of {walk.ids[THERE]} --replace-live --cluster orders --confirm orders")
+    walk.type("zkboot restore --clients-stay-here --cluster orders --confirm orders")  # the source still runs
     assert names(walk.zk(HOME)) == {"app", "after-the-backup", "only-new"}
     timer_fires(walk.zk(THERE))
     expect_alarm_moved(walk.zk(THERE), True)

@@ -1,0 +1,124 @@
+"""The part of `zkboot restore` that settles which of two clusters is active. `restore.succession` has the rules."""
+
+from argparse import Namespace
+from collections.abc import Callable
+
+from zkboot.backup.source import source_of
+from zkboot.cli.places import meant
+from zkboot.cli.shared import buckets_of, confirm, nothing_done, speaker, world
+from zkboot.errors import DONE, UnknownFact, if_ended
+from zkboot.loop.turn import plan
+from zkboot.model import Record, State
+from zkboot.operator import commands
+from zkboot.operator.commands import Refused
+from zkboot.record import store as records
+from zkboot.restore import succession
+from zkboot.restore.whole import Chosen
+from zkboot.settings.keys import Settings
+from zkboot.stream.buckets import Buckets
+from zkboot.world import World
+
+# With one of these options, `--clients-stay-here` is part of a restore. Without them, it only writes marks.
+RESTORE_OPTIONS = ("name", "latest", "before", "place", "as_of", "adopt_cluster_id", "planned_move", "replace_live")
+
+
+def only_marks(options: Namespace) -> bool:
+    """Whether the command line asks for no restore. An empty value, as from an unset variable, is for the restore to refuse."""
+    return options.clients_stay_here and all(getattr(options, name) in (None, False) for name in RESTORE_OPTIONS)
+
+
+def mark_competitors(options: Namespace, settings: Settings) -> int:
+    """Carry out `zkboot restore --clients-stay-here` without a restore. Raises Refused, UnknownFact."""
+    here, buckets, speak = world(settings), buckets_of(settings), speaker(options)
+    with nothing_done():
+        record, _ = records.read(here.store, settings.cluster) or (None, "")
+        if record is None:
+            raise Refused(f"cluster {settings.cluster} has no record: nothing was done", "to restore it too, add --from")
+        named = meant(options, buckets.first)
+        competitors = succession.find_competitors(buckets, settings, record, named)
+    if named is not None and named not in competitors:
+        problem = "is this cluster" if named == record.cluster_id else "has no backup in this cluster's buckets"
+        raise Refused(f"{named} {problem}: nothing was done", "--of takes the id of the other cluster")
+    if not competitors:
+        raise Refused("no other cluster with this data is known: nothing was done", "name it with --of CLUSTER_ID")
+    names = " and ".join(sorted(competitors))
+    effect = (
+        f"restores nothing. It marks cluster {names} as moved, which then raises an alarm and no longer heals a lost majority. "
+        f"The clients stay in this cluster, {record.cluster_id}"
+    )
+    if options.dry_run:
+        speak(f"without --dry-run, this command {effect}")
+        return DONE
+    confirm(options, settings, effect)
+    _keep_clients_here(here, buckets, record, competitors, speak)
+    return DONE
+
+
+def expect_restore_is_meant(options: Namespace, here: World, settings: Settings) -> None:
+    """Refuse a restore that may only be repeated to add `--clients-stay-here`: it would discard the writes since then."""
+    if not options.clients_stay_here or options.replace_live or options.dry_run:
+        return
+    seen = plan(here, settings).observation
+    if seen is None or not isinstance(seen.record, Record) or seen.record.state is not State.CREATED or seen.record.intent:
+        return
+    if serving := commands.may_serve(seen, seen.record):
+        raise Refused(
+            f"{serving}: nothing was done",
+            "if it has been restored already, `zkboot restore --clients-stay-here` keeps its data and marks the other cluster. "
+            "Only if its data shall be replaced, add --replace-live",
+        )
+
+
+def settle_after_restore(options: Namespace, here: World, settings: Settings, chosen: Chosen) -> None:
+    """Mark the inactive cluster once the restored one serves, and tell the operator the result.
+
+    The member that has completed the generation has tried this once. But it does not wait for the source's stream, and it may run
+    an older zkboot. A failure is only a warning: a pipeline that repeats the command would replace the data again.
+    """
+    buckets, speak = buckets_of(settings), speaker(options)
+    unfinished = "the restored cluster serves. If the clients stay here, type `zkboot restore --clients-stay-here`"
+    try:
+        record, _ = records.read(here.store, settings.cluster) or (None, "")
+        if record is None:
+            raise UnknownFact("the record is missing")
+        source_id = succession.source_cluster_id(source_of(chosen.source), chosen.manifest, record.cluster_id, settings)
+        with if_ended(unfinished):
+            if source_id and (options.clients_stay_here or options.planned_move):
+                _keep_clients_here(here, buckets, record, {source_id: chosen.last}, speak)
+            elif source_id:
+                _announce_when_known(here, buckets, settings, record, source_id, speak)
+            elif options.clients_stay_here and (competitors := succession.find_competitors(buckets, settings, record, None)):
+                _keep_clients_here(here, buckets, record, competitors, speak)
+    except UnknownFact as error:
+        speak(f"WARNING: the restored cluster serves, but {error}")
+        return
+    if warning := here.backups.moved(record.cluster_id):
+        speak(f"WARNING: {warning}")
+
+
+def _keep_clients_here(
+    here: World, buckets: Buckets, record: Record, competitors: dict[str, int], speak: Callable[[str], None]
+) -> None:
+    succession.keep_clients_here(buckets, record.cluster_id, competitors)
+    here.backups.moved(record.cluster_id)  # this node's alarm ends at once
+    where = " and ".join(str(repository.place) for repository in buckets.both)
+    speak(f"the clients stay here: cluster {' and '.join(sorted(competitors))} is marked as moved in {where}")
+
+
+def _announce_when_known(
+    here: World, buckets: Buckets, settings: Settings, record: Record, source_id: str, speak: Callable[[str], None]
+) -> None:
+    """Wait for as long as a running source may be silent, and a little longer for a bucket that fails."""
+    deadline = here.clock.monotonic() + succession.longest_silence(settings) + 2 * settings.timing.turn_pause
+    while True:
+        try:
+            here.backups.announce(record, buckets.first.listing().date, speak)
+            return
+        except UnknownFact as error:
+            if isinstance(error, succession.NoEvidence) or here.clock.monotonic() >= deadline:
+                speak(
+                    f"WARNING: it is unknown whether cluster {source_id} still runs ({error.problem}), so it is not marked as "
+                    f"moved. If the clients stay here, type {succession.command_to_stay(source_id)}, which restores nothing"
+                )
+                return
+        here.clock.sleep(settings.timing.turn_pause)
