@@ -198,7 +198,7 @@ def history(options: Namespace) -> int:
     since = moment.point_of(options.since)
     _, repository, cluster_id = _past(options)
     told = history.read(repository, cluster_id, options.path, options.below, since)
-    print_as(options, told, lambda told: past.history(told, options.below, place_of(options)), past.history_json)
+    print_as(options, told, lambda told: past.format_history(told, options.below, place_of(options)), past.history_json)
     return DONE if told.events else FAILED
 
 
