@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 from contextlib import closing, suppress
+from itertools import pairwise
 from pathlib import Path
 
 from tests.lab.machines import Machine
@@ -11,6 +12,7 @@ from tests.tools.sequences.client import Connection
 from tests.tools.sequences.events import SOON, at_once
 from tests.tools.sequences.operator import Advice, is_leaders_fault, read
 from tests.tools.sequences.scene import Scene, voters_of
+from tests.tools.sequences.znodes import Tree
 
 # The halts that the manual allows while the bucket is whole
 HALTS = ("data was restored", "is stuck, and no other voter")
@@ -30,18 +32,23 @@ def of_strength(scene: Scene) -> Iterator[str]:
 
 
 def of_members(scene: Scene) -> Iterator[str]:
-    """All members must have the tree that the client has seen last."""
-    expected, trees = scene.history().sights[-1].tree, []
+    """All members must have the tree that the client has seen last, with the same data, ACL and stat in each znode."""
+    writer, expected_writes = scene.writer, scene.history().sights[-1].tree
+    trees: dict[str, Tree] = {}
     for machine in scene.living:
         if (tree := read(scene, machine)) is None:
             if scene.region.lifecycle(machine) == "InService":  # else it is just being replaced, to spread the voters
                 yield f"{machine.instance_id} does not let the application read"
-            continue
-        trees.append({name: znode for name, znode in tree.items() if name not in scene.writer.unanswered})
-        if differing := (expected ^ tree.keys()) - scene.writer.unanswered:
-            yield f"the tree of {machine.instance_id} differs in {len(differing)} znodes, such as {min(differing)}"
-        elif trees[-1] != trees[0] or any(data != name.encode() for name, (data, _) in tree.items()):
-            yield f"the znodes of {machine.instance_id} have other data or stats"
+        elif faults := writer.expected.faults_of(tree):
+            yield from (f"on {machine.instance_id}, {fault}" for fault in faults)
+        elif differing := (expected_writes ^ writer.expected.writes_in(tree)) - writer.unanswered:
+            yield f"the tree of {machine.instance_id} differs in {len(differing)} writes, such as {min(differing)}"
+        else:
+            trees[machine.instance_id] = {path: znode for path, znode in tree.items() if path not in writer.unanswered}
+    for (first, first_tree), (second, second_tree) in pairwise(trees.items()):
+        if differing := first_tree.items() ^ second_tree.items():
+            path = min(path for path, _ in differing)
+            yield f"/{path} is {first_tree.get(path)} on {first}, and {second_tree.get(path)} on {second}"
 
 
 def of_certificates(scene: Scene) -> Iterator[str]:

@@ -23,9 +23,12 @@ WORDS = {
     "observers": "a second group has an observer",
     "late": "successors are launched only when nothing goes on without them",
     "plain": "the copy is a plain bucket, and the other region uses it as its first bucket",
+    "acls": "ACLs change while the servers write their last snapshot before the first backup",
+    "containers": "every second write is a container of go-zookeeper, so the digests never match",
     "idle": "nothing is written from the first event until the ensemble is whole",
     "applications": "applications use locks, queues and elections meanwhile; members speak TLS, and die silently",
 }
+CLIENTS = {"acls": 0.5, "containers": 0.3}  # the share of the drawn sequences that have this word
 TYPED = ("import", "restore")
 # Half of the time, the next event is one that needs what the former has left unsettled.
 AFTER_A_SEED = ("one-dies", "one-terminated", "all-terminated")
@@ -39,6 +42,7 @@ SORE_POINTS = {
     "purge": ("all-terminated", "all-die"),
     "aws-away": ("purge", "server-killed"),
     "container": ("majority-dies", "all-die", "all-lose-power"),
+    "acls-change": ("all-lose-power", "restart", "server-killed", "one-dies", "majority-dies", "restore", "backup", "patch"),
     "other-locale": ("one-dies", "all-terminated"),
     "scaled-to-zero": ("copy-refused",),
     "copy-refused": ("region-lost", "all-terminated"),
@@ -78,7 +82,8 @@ class Sequence(NamedTuple):
 
     @property
     def needs(self) -> set[str]:
-        return {need for step in self.steps for need in EVENTS[step.event].needs}
+        of_words = {events.SNAPSHOTS} if "acls" in self.words else set()
+        return of_words.union(*(EVENTS[step.event].needs for step in self.steps))
 
     @property
     def name(self) -> str:
@@ -93,6 +98,10 @@ class Sequence(NamedTuple):
         event, moves = EVENTS[name], [step.event for step in self.steps if step.event in copies.MOVES]
         if self.size < event.fewest or {events.COPY, events.NO_COPY} <= self.needs | set(event.needs):
             return False
+        if "containers" in self.words and events.RIGHT_DIGESTS in event.needs:
+            return False
+        if name == "patch":  # a group has one instance refresh at a time, and the end of a cancelled one may take long
+            return all(step.event != name for step in self.steps)
         if name == "move-back":
             return len(moves) == 1
         return not moves or events.COPY not in event.needs
@@ -105,6 +114,7 @@ def drawn(seed: int) -> Sequence:
     ensembles = {"": 7, "alone": 10 if with_copy else 3, "five": 3, "spare": 1, "observers": 2}
     while True:
         words = {*choose.choices(list(ensembles), list(ensembles.values())), choose.choice(("", "late"))}
+        words |= {word for word, share in CLIENTS.items() if choose.random() < share}
         sequence = Sequence(seed, (), frozenset(words - {""} | ({"plain"} if seed % 6 == 0 else set())))
         for _ in range(choose.choice((2, 2, 3, 3, 4))):
             name = following(sequence, choose, with_copy)

@@ -25,10 +25,13 @@ End = Callable[[], object] | None
 Struck = Sequence[Machine]
 Strike = Callable[[Scene, Struck], End]
 SOON = 30.0  # seconds for what an event waits for; it goes on without it
+CANARY_DIFFERS = r"not as good as the others: .*(differ|digest)"
 # What an event needs
 SMALL_DISKS, APART = "a volume for each machine", "a network for each machine"  # both need root
 COPY, NO_COPY = "a copy", "no copy"
 HOLDS = "the next event at once"
+SNAPSHOTS = "frequent and slow snapshots"
+RIGHT_DIGESTS = "a client for whose writes the leader logs right digests"
 
 
 class Event(NamedTuple):
@@ -247,7 +250,8 @@ def import_(scene: Scene, struck: Struck) -> End:
     typed = scene.type(machine, "import", str(old.folder))
     scene.within(4 * SOON, lambda: typed not in scene.running())
     if printed := re.search(r"zkboot (restore \w+ --adopt-cluster-id)", typed.output or ""):
-        replace(scene, machine, printed[1].split(), old.names)
+        scene.writer.expected.remember_stats(old.tree)
+        replace(scene, machine, printed[1].split(), frozenset(old.tree))
     elif scene.was_whole:
         raise Wrong(f"the import of whole data fails: {typed.output}")
     return None
@@ -285,6 +289,28 @@ def has_begun_or_ended(scene: Scene, typed: Command) -> bool:
 def restart(scene: Scene, struck: Struck) -> End:
     typed = scene.type(struck[0], "restart", *CONFIRM)
     scene.within(SOON, lambda: typed not in scene.running())
+    return None
+
+
+@event("patch", weight=2, settings={"timing": {"canary": 3}})
+def patch(scene: Scene, struck: Struck) -> End:
+    """An instance refresh, which is cancelled when the canary has passed and replaces a member."""
+    group, members = scene.zk, set(scene.zk.living)
+    group.new_version()
+    group.refresh(CheckpointPercentages=[1, 100])
+    scene.launches(True)
+
+    def is_rejected() -> bool:
+        return any(machine.said(CANARY_DIFFERS) for machine in group.living)
+
+    scene.within(2 * SOON, lambda: group.last_refresh()["PercentageComplete"] or is_rejected())
+    if is_rejected() and not scene.hidden:
+        raise Wrong(f"a patch stops, although all trees are equal: {max(one.said(CANARY_DIFFERS) for one in group.living)}")
+    if not group.last_refresh()["PercentageComplete"]:
+        scene.missed("the patch has replaced no member")
+    if group.last_refresh()["Status"] == "InProgress":
+        group.cancel_refresh()
+    scene.note_gone([machine for machine in members if scene.region.lifecycle(machine) != "InService"])
     return None
 
 

@@ -16,6 +16,7 @@ from tests.lab.group import DEADLINE
 from tests.lab.servers import new_address
 from tests.lab.settings import SMALL_JVM, zookeeper_home
 from tests.tools.sequences.client import Connection
+from tests.tools.sequences.znodes import Tree
 
 ZNODES = 8
 ZOO_CFG = """\
@@ -31,7 +32,7 @@ server.1={address}:2888:3888;{address}:2181
 
 class Foreign(NamedTuple):
     folder: Path
-    names: frozenset[str]
+    tree: Tree
 
 
 @cache
@@ -54,7 +55,7 @@ def data(epoch: int) -> Foreign:
             server.kill()
 
 
-def fill(address: str, prefix: str) -> frozenset[str]:
+def fill(address: str, prefix: str) -> Tree:
     until = time.monotonic() + DEADLINE
     while not ensemble.ask(address):
         if time.monotonic() > until:
@@ -64,4 +65,4 @@ def fill(address: str, prefix: str) -> frozenset[str]:
         connection.attach()
         for number in range(ZNODES):
             connection.create(f"{prefix}-{number}")
-        return connection.names()
+        return connection.tree()

@@ -1,7 +1,8 @@
 """The model of the tree, and the judgement of what happened to it. Nothing here does I/O, or knows zkboot's code.
 
-One client writes. On each new connection it first lists the tree: a *sight*. From one sight to the next, the tree may change
-only by the client's own writes, by what an operator has ordered, and by a loss that the README allows and zkboot has told.
+One client writes. On each new connection it first reads the whole tree: a *sight*. From one sight to the next, the tree may
+change only by the client's own writes, by what an operator has ordered, and by a loss that the README allows and zkboot has
+told. A tree counts here as the set of the writes that it has; `znodes.py` judges each znode.
 """
 
 from collections.abc import Iterator, Mapping, Sequence, Set
@@ -14,7 +15,7 @@ BUSY = "but the machine was too busy to tell whose fault that is"
 
 
 class Write(NamedTuple):
-    """An acknowledged write, which has made the znode `name`. `at` is in seconds, of which the machine had `stalled`."""
+    """An acknowledged write, named like the znode if it made one. `at` is in seconds, of which the machine had `stalled`."""
 
     name: str
     zxid: int
@@ -29,6 +30,7 @@ class Sight(NamedTuple):
     names: frozenset[str]
     session_ended: bool  # since the former sight
     writes: list[Write]
+    faults: Sequence[str] = ()  # of its znodes
 
     @property
     def tree(self) -> frozenset[str]:
@@ -98,6 +100,8 @@ class History:
 
 def wrongs(history: History) -> Iterator[str]:
     """Yield each broken promise, as a sentence."""
+    for sight in [sight for sight in history.sights if sight.faults][:1]:  # later sights would repeat them
+        yield from (f"in generation {history.generation_of(sight)}, {fault}" for fault in sight.faults)
     for former, later in pairwise(history.sights):
         first, last = history.generation_of(former), history.generation_of(later)
         if last < first:
@@ -174,4 +178,4 @@ def of_status(history: History, status: str) -> Iterator[str]:
 
 
 def _some(names: Set[str]) -> str:
-    return f"{len(names)} znodes ({min(names)} to {max(names)})"
+    return f"{len(names)} writes ({min(names)} to {max(names)})"

@@ -5,17 +5,22 @@ import time
 from functools import partial
 
 from tests.lab import gray
-from tests.tools.sequences.client import Connection
-from tests.tools.sequences.events import HOLDS, SOON, End, Struck, event
+from tests.lab.settings import SMALL_JVM
+from tests.tools.sequences.client import CONTAINER, Connection
+from tests.tools.sequences.events import HOLDS, RIGHT_DIGESTS, SNAPSHOTS, SOON, End, Struck, event
 from tests.tools.sequences.faults import ail
 from tests.tools.sequences.scene import Scene
 
-CONTAINER = 4  # a flag of `create`
+SNAP_COUNT = 400  # each server begins a snapshot within so many transactions
+# A small tree is written too fast for a change to fall into its snapshot. Without the compiler it takes as long as a larger one.
+INTERPRETED = ("java.util.zip.CheckedOutputStream", "java.util.zip.Adler32", "java.io.DataOutputStream")
+SLOW_SNAPSHOTS = ("-XX:CompileCommand=quiet", *(f"-XX:CompileCommand=exclude,{name}::*" for name in INTERPRETED))
+SNAPSHOT_SETTINGS = {"zookeeper": {"snap_count": SNAP_COUNT, "jvm_flags": (*SMALL_JVM, *SLOW_SNAPSHOTS)}}
 # A greeting. In the middle of a connection, the server takes the epoch of its zxid, 1, for the request `create`.
 GREETING = struct.pack("!iqiqi16s?", 0, 0x1000004E4, 30_000, 1, 16, b"", False)
 
 
-@event("broken-request", weight=2, fewest=3)
+@event("broken-request", weight=2, fewest=3, needs=[RIGHT_DIGESTS])
 def broken_request(scene: Scene, struck: Struck) -> End:
     """ZooKeeper's Java client 3.9.3 greets again after a request's timeout. Here its write still waits for the followers."""
 
@@ -24,7 +29,7 @@ def broken_request(scene: Scene, struck: Struck) -> End:
         with ail(scene, followers, partial(gray.stuck, name=gray.FSYNC)):
             connection.send_create(name, then=GREETING)
             time.sleep(1)
-        return connection.created()
+        return connection.acknowledgement()
 
     followers = [machine for machine, mode in scene.modes().items() if mode == "follower"]
     scene.writer.odd.append(write)
@@ -47,6 +52,16 @@ def container(scene: Scene, struck: Struck) -> End:
         scene.writer.odd.clear()
         scene.missed("the client has no connection")
     return scene.writer.go_on
+
+
+@event("acls-change", weight=4, needs=[SNAPSHOTS])
+def change_acls(scene: Scene, struck: Struck = ()) -> End:
+    """The client changes ACLs without a pause, until each server has written a snapshot meanwhile."""
+    scene.writer.acl_changes_left = SNAP_COUNT // 2  # each changes two znodes
+    if not scene.within(SOON, lambda: scene.writer.acl_changes_left <= 0):
+        scene.writer.acl_changes_left = 0
+        scene.missed("the client has no connection")
+    return None
 
 
 @event("other-locale", weight=2)

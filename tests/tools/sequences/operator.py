@@ -4,12 +4,13 @@ import re
 import shlex
 from collections.abc import Iterator
 from contextlib import closing, suppress
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from tests.lab.machines import Machine
 from tests.tools.sequences import events
 from tests.tools.sequences.client import Connection
-from tests.tools.sequences.scene import CONFIRM, Scene, Wrong, voters_of
+from tests.tools.sequences.scene import CONFIRM, LONG, Scene, Wrong, voters_of
+from tests.tools.sequences.znodes import Tree
 
 GLANCE = 8.0  # seconds without progress until the operator looks for a halt
 PATIENCE = 5  # glances until the command in a message that only waits is typed
@@ -60,6 +61,21 @@ def settle(scene: Scene) -> list[Advice]:
     return typed
 
 
+def back_up(scene: Scene) -> bool:
+    """Type `zkboot backup` on one member after the other, and return whether one has made it.
+
+    Raises Wrong if each member refuses because of the digests: a member may only leave the backup to another.
+    """
+    refusals = []
+    for machine in scene.living:
+        if (typed := machine.zkboot("backup", timeout=LONG)).returncode == 0:
+            return True
+        refusals.append(typed.stdout.strip())
+    if refusals and all(re.search("differs|digest", refusal) for refusal in refusals):
+        raise Wrong(f"all members refuse a backup because of the digests: {refusals[0]}")
+    return False
+
+
 def replace_wrong_members(scene: Scene) -> None:
     """Take the steps of "A drill failed, or a tree differs", if a member lacks a hidden write. zkboot must name it."""
     hidden = scene.history().sights[-1].tree.intersection(scene.hidden)
@@ -80,7 +96,7 @@ def replace_wrong_members(scene: Scene) -> None:
         settle(scene)
 
 
-def read(scene: Scene, machine: Machine) -> dict[str, Any] | None:
+def read(scene: Scene, machine: Machine) -> Tree | None:
     trees = []
 
     def attempt() -> bool:

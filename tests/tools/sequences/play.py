@@ -18,11 +18,11 @@ from tests.lab.network import Namespaces
 from tests.lab.region import Region
 from tests.lab.settings import WITH_TLS, merged
 from tests.tools.apps.lab import judged as applications
-from tests.tools.sequences import checks, copies, events, model
+from tests.tools.sequences import checks, copies, events, model, odd
 from tests.tools.sequences.client import PAUSE, SESSION
 from tests.tools.sequences.draw import Sequence, Step
 from tests.tools.sequences.events import EVENTS
-from tests.tools.sequences.operator import Advice, NothingIsLeft, replace_wrong_members, settle
+from tests.tools.sequences.operator import Advice, NothingIsLeft, back_up, replace_wrong_members, settle
 from tests.tools.sequences.remembered import Remembered
 from tests.tools.sequences.scene import LONG, ROLES, Scene, Wrong
 from zkboot.aws.imds import OBSERVERS
@@ -93,6 +93,7 @@ def attempt(sequence: Sequence) -> tuple[str, str]:
 def staged(sequence: Sequence) -> Iterator[Scene]:
     """Open a region with groups that are still empty."""
     tables = [SETTINGS, WITH_TLS if "applications" in sequence.words else {}]
+    tables += [odd.SNAPSHOT_SETTINGS] * (events.SNAPSHOTS in sequence.needs)
     tables += [EVENTS[step.event].settings for step in sequence.steps]
     tables += [copies.settings("plain" in sequence.words)] * (events.COPY in sequence.needs)
     environment: dict[str, str] = {}
@@ -129,9 +130,10 @@ def judged(scene: Scene, sequence: Sequence) -> str:
     """Return what happened. Raises Wrong."""
     begin(scene, sequence)
     with ExitStack() as stack:
+        scene.writer.makes_containers = "containers" in sequence.words
         scene.writer.start()
         stack.callback(scene.writer.stop)
-        first_backup(scene)
+        first_backup(scene, sequence)
         try:
             typed, found = settled(scene, sequence)
         except NothingIsLeft:
@@ -183,11 +185,13 @@ def begin(scene: Scene, sequence: Sequence) -> None:
         scene.roles = dict(zip(ROLES[:4], members, strict=False))
 
 
-def first_backup(scene: Scene) -> None:
+def first_backup(scene: Scene, sequence: Sequence) -> None:
     """Make the backup that follows the image's first boot, with some znodes in it."""
     if not scene.within(LONG, lambda: scene.writer.acknowledged > 2):
         raise Wrong("the new ensemble takes no writes")
-    if not scene.within(LONG, lambda: scene.zk.living[0].zkboot("backup", timeout=LONG).returncode == 0):
+    if "acls" in sequence.words:
+        odd.change_acls(scene)
+    if not scene.within(LONG, lambda: back_up(scene)):
         raise Wrong("the new ensemble makes no backup")
     scene.backed_up = scene.writer.acknowledged + 1
     scene.within(LONG, lambda: scene.writer.acknowledged > scene.backed_up + 1)
