@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.tools.scale.measure import Row, cost, measure
-from tests.tools.scale.world import VOTERS, ensemble, other_clusters
+from tests.tools.bench.scale import Row, cost, measure
+from tests.tools.bench.scale_world import VOTERS, ensemble, other_clusters
 
 SMALL, LARGE = 2 * VOTERS, 210  # one request asks EC2 for at most 200 instances
 PAGE = 100  # instances in an answer of the lab's EC2

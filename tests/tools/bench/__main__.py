@@ -17,10 +17,10 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from tests.lab import interrupts
 from tests.lab.isolation import forget_aws_settings, isolate
-from tests.tools.bench import backups, busy, ensembles, felt, large, machine, month, tls, tuned
+from tests.tools.bench import backups, busy, ensembles, felt, half_dead, large, machine, month, tls, tuned
 from tests.tools.bench.figures import Figure, Figures, as_json, heading, row
+from tests.tools.bench.scale import scale
 from tests.tools.bench.silent import silent
-from tests.tools.scale.measure import scale
 
 
 class Measurement(NamedTuple):
@@ -38,6 +38,20 @@ MEASUREMENTS = {
     "join": Measurement("one joins two", ensembles.join, 2),
     "replace": Measurement("a terminated instance is replaced", ensembles.replace, 2),
     "silent": Measurement("the leader's host dies silently, at production's settings, against etcd (root)", silent, 2),
+    "stuck": Measurement(
+        "a half-dead server is healed, at production's timing",
+        half_dead.measure_healing,
+        len(half_dead.FAULTS),
+        ("ailments",),
+        samples=1,
+    ),
+    "overload": Measurement(
+        "slow disks and long queues cause no restart and no election, at production's timing (root)",
+        half_dead.measure_overload,
+        1,
+        ("minutes",),
+        samples=1,
+    ),
     "large": Measurement(
         "what each event costs with a large tree, at production's settings (root; 12 GB of memory)",
         large.large,
@@ -126,9 +140,11 @@ def parse() -> argparse.Namespace:
     )
     parser.add_argument("names", nargs="*", choices=[[], *MEASUREMENTS], metavar="name", help="measure these alone")
     parser.add_argument("--json", action="store_true")
-    parser.add_argument("--samples", type=int, help="of each (5; 1 of `large` and `shutdown`); a median of fewer says little")
+    parser.add_argument("--samples", type=int, help="of each (5; 1 of the longest ones); a median of fewer says little")
     parser.add_argument("--znodes", type=int, default=tuned.ZNODES, help=f"of `large`, `shutdown` and `tuned` ({tuned.ZNODES:,})")
     parser.add_argument("--events", nargs="+", choices=large.EVENTS, default=large.USUAL, help="of `large` (all but kill)")
+    parser.add_argument("--ailments", nargs="+", choices=half_dead.FAULTS, default=[*half_dead.FAULTS], help="of `stuck` (all)")
+    parser.add_argument("--minutes", type=float, default=5, help="of `overload` (5)")
     parser.add_argument("--logs", type=Path, help="a folder for the members' logs of `large` and `shutdown`")
     options = parser.parse_args()
     if options.znodes < tuned.FEWEST:

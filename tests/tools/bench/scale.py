@@ -1,4 +1,4 @@
-"""The calls of a turn to AWS, and the bytes in them."""
+"""The calls of a turn to AWS and their bytes, while the ensemble grows to 255 members and the bucket to 1,000 clusters."""
 
 from collections import Counter
 from typing import NamedTuple
@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 from tests.lab.sim.quick import in_turn
 from tests.tools.bench.figures import Figure, Figures, Step
-from tests.tools.scale.world import Ensemble, ensemble, other_clusters
+from tests.tools.bench.scale_world import Ensemble, ensemble, other_clusters
 from zkboot import parallel
 from zkboot.loop.turn import turn
 from zkboot.model import Action
