@@ -10,7 +10,7 @@ from tests.lab.machines import Machine
 from tests.tools.sequences import model
 from tests.tools.sequences.client import Connection
 from tests.tools.sequences.events import SOON, at_once
-from tests.tools.sequences.operator import Advice, is_leaders_fault, read
+from tests.tools.sequences.operator import Advice, read
 from tests.tools.sequences.scene import Scene, voters_of
 from tests.tools.sequences.znodes import Tree
 
@@ -84,7 +84,7 @@ def of_words(scene: Scene, history: model.History, typed: list[Advice]) -> Itera
         yield "a new generation has begun, although enough voters remained"
     for advice in typed:
         allowed = scene.bucket_was_deleted or "--abort" in advice.words or any(halt in advice.message for halt in HALTS)
-        if advice.halted and not allowed and not is_leaders_fault(scene, advice.message):
+        if advice.halted and not allowed:
             yield f"it does not go on by itself: {advice.message}"
     yield from (f"the role lacks a right: {refusal}" for refusal in scene.region.gateway.refused[:1])
     for command in scene.commands:

@@ -13,7 +13,7 @@ from tests.lab.machines import Machine
 from tests.lab.region import REGION
 from tests.lab.settings import merged
 from tests.lab.vault import THERE, VAULT
-from tests.tools.sequences import foreign, operator
+from tests.tools.sequences import foreign
 from tests.tools.sequences.events import COPY, NO_COPY, End, Struck, at_once, empty_bucket, event, lose, to_zero
 from tests.tools.sequences.scene import CONFIRM, LONG, Scene, Wrong, has_halted
 
@@ -190,10 +190,6 @@ def restore(scene: Scene, group: Group, *more: str) -> None:
     while True:
         typed = scene.type(machine, *words, *CONFIRM)
         scene.within(LONG, lambda typed=typed: typed not in scene.running())
-        if operator.is_leaders_fault(scene, typed.output or ""):
-            operator.follow(scene, next(operator.advised(scene, {machine: machine.zkboot("plan").stdout})))
-            typed = scene.commands[-1]
-            scene.within(LONG, lambda typed=typed: typed not in scene.running())
         if typed.process.returncode == 0:
             return
         answers = {"--of": ["--of", scene.record["cluster_id"]], "--replace-live": ["--replace-live"]}

@@ -292,7 +292,7 @@ def restart(scene: Scene, struck: Struck) -> End:
     return None
 
 
-@event("patch", weight=2, settings={"timing": {"canary": 3}})
+@event("patch", weight=2, settings={"timing": {"canary": 6}})
 def patch(scene: Scene, struck: Struck) -> End:
     """An instance refresh, which is cancelled when the canary has passed and replaces a member."""
     group, members = scene.zk, set(scene.zk.living)

@@ -17,7 +17,6 @@ PATIENCE = 5  # glances until the command in a message that only waits is typed
 LIMIT = 14  # glances until a wait counts as one without a limit: longer than two of `timing.start_limit`, and what follows
 MOST_COMMANDS = 4
 PRINTED = re.compile(r"`(?:sudo )?((?:zkboot (?:restore|reseed|create|adopt)|aws ec2 \w+-instances)[^`]*)`(?: on (i-\w+))?")
-DIGESTS = "Writes may be missing or changed in this restored data"
 COMPARE = r"`zkboot (restore --path [^`]* --dry-run)`"
 
 
@@ -147,14 +146,8 @@ def advised(scene: Scene, plans: dict[Machine, str]) -> Iterator[Advice]:
     for machine, plan in plans.items():
         if f"add `--from {scene.copy_url}`" in plan and not any(scene.modes().values()):
             yield Advice(machine, ["zkboot", "restore", "--from", scene.copy_url, "--of", scene.record["cluster_id"]], plan)
-        printed = PRINTED.findall(plan)
-        for command, where in printed[-1:] if is_leaders_fault(scene, plan) else printed:
+        for command, where in PRINTED.findall(plan):
             yield Advice(scene.region.machine(where) if where else machine, shlex.split(command), plan)
-
-
-def is_leaders_fault(scene: Scene, message: str) -> bool:
-    """Whether a restore halts for its digests after a broken request. "The tree is wrong" then says to accept the tree."""
-    return DIGESTS in message and bool(scene.hidden)
 
 
 def follow(scene: Scene, advice: Advice) -> None:
