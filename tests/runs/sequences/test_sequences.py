@@ -5,7 +5,10 @@ import pytest
 from tests.tools.sequences import chaos, draw
 from tests.tools.sequences.play import IMPOSSIBLE, RIGHT, play
 
-SLOW = ("late majority-terminated:serving all-terminated",)  # a seed that serves alone leaves a last report
+SLOW = (
+    "late majority-terminated:serving all-terminated",  # a seed that serves alone leaves a last report
+    "alone acls containers all-terminated:serving",  # a restore keeps each ACL, and does not halt for wrong digests
+)
 LONG = (
     "alone import:done all-terminated",  # the imported tree comes back, and status still tells of the restore
     "alone move:serving move-back",
@@ -14,6 +17,9 @@ LONG = (
     "joining/process killed/leader",
     "broken-request:serving",
     "container majority-dies",
+    "containers patch all-die:serving",
+    "acls all-lose-power:serving acls-change restart",
+    "alone copy-ahead:serving",
     "alone backups-deleted all-terminated",
     "alone scaled-to-zero copy-refused:serving region-lost",
     "backup/AWS out/all",

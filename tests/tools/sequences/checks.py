@@ -1,5 +1,6 @@
 """What is checked on the servers when a sequence has settled. Each check yields the broken promises, as sentences."""
 
+import math
 import re
 from collections.abc import Iterator
 from contextlib import closing, suppress
@@ -9,13 +10,16 @@ from pathlib import Path
 from tests.lab.machines import Machine
 from tests.tools.sequences import model
 from tests.tools.sequences.client import Connection
+from tests.tools.sequences.copies import is_marked
 from tests.tools.sequences.events import SOON, at_once
 from tests.tools.sequences.operator import Advice, read
-from tests.tools.sequences.scene import Scene, voters_of
+from tests.tools.sequences.scene import CLIENTS_STAY, CONFIRM, Scene, voters_of
 from tests.tools.sequences.znodes import Tree
 
-# The halts that the manual allows while the bucket is whole
-HALTS = ("data was restored", "is stuck, and no other voter")
+# Words in the halts that the manual allows while the bucket is whole
+ONLY_VOTER_IS_STUCK = "is stuck, and no other voter"
+HAS_MOVED = "data was restored"
+COPY_HAS_MORE = "the copy has the newest data"
 
 
 def of_strength(scene: Scene) -> Iterator[str]:
@@ -74,6 +78,25 @@ def gets_in(machine: Machine, certificate: Path) -> bool:
     return False
 
 
+def of_marks(scene: Scene) -> Iterator[str]:
+    """The cluster that takes the writes must have no mark of a move. If it was taken for silent, one command must mend that."""
+    if not is_marked(scene):
+        return
+    if not scene.may_be_marked:
+        yield "the cluster that takes the writes is marked as moved or as a rehearsal, although it was never silent"
+    elif (typed := scene.living[0].zkboot("restore", CLIENTS_STAY, *CONFIRM)).returncode or is_marked(scene):
+        yield f"`zkboot restore {CLIENTS_STAY}` does not remove the wrong mark: {typed.stdout}"
+
+
+def may_halt(scene: Scene, advice: Advice) -> bool:
+    """Whether the manual allows this halt. After an interruption of both streams, the one to the copy may have resumed first."""
+    copy_may_have_more = scene.copy_is_ahead or any(excuse.seconds == math.inf for excuse in scene.excuses)
+    allowed = {ONLY_VOTER_IS_STUCK: True, HAS_MOVED: scene.may_be_marked, COPY_HAS_MORE: copy_may_have_more}
+    return (
+        scene.bucket_was_deleted or "--abort" in advice.words or any(allowed[halt] for halt in allowed if halt in advice.message)
+    )
+
+
 def of_words(scene: Scene, history: model.History, typed: list[Advice]) -> Iterator[str]:
     """What zkboot has said must be true, and it may halt only if the README does not promise that it goes on by itself."""
     if not scene.bucket_was_deleted:  # with the record that told of the loss
@@ -83,8 +106,7 @@ def of_words(scene: Scene, history: model.History, typed: list[Advice]) -> Itera
     if scene.generation > 1 and not (scene.majority_has_gone or scene.commands or scene.bucket_was_deleted):
         yield "a new generation has begun, although enough voters remained"
     for advice in typed:
-        allowed = scene.bucket_was_deleted or "--abort" in advice.words or any(halt in advice.message for halt in HALTS)
-        if advice.halted and not allowed:
+        if advice.halted and not may_halt(scene, advice):
             yield f"it does not go on by itself: {advice.message}"
     yield from (f"the role lacks a right: {refusal}" for refusal in scene.region.gateway.refused[:1])
     for command in scene.commands:

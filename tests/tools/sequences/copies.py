@@ -1,5 +1,7 @@
 """The events of the copy, with the steps of docs/disaster-recovery.md."""
 
+import math
+import re
 from collections.abc import Callable
 
 from moto.sts.models import sts_backends
@@ -15,7 +17,8 @@ from tests.lab.settings import merged
 from tests.lab.vault import THERE, VAULT
 from tests.tools.sequences import foreign
 from tests.tools.sequences.events import COPY, NO_COPY, End, Struck, at_once, empty_bucket, event, lose, to_zero
-from tests.tools.sequences.scene import CONFIRM, LONG, Scene, Wrong, has_halted
+from tests.tools.sequences.model import LAST_SECONDS
+from tests.tools.sequences.scene import CLIENTS_STAY, CONFIRM, LONG, Command, Scene, Stream, Wrong, has_halted
 
 MOVES = ("move", "region-lost", "move-back")
 OWN, PLAIN = "zkboot-lab-there", "zkboot-lab-copies"  # buckets in the other region
@@ -68,12 +71,31 @@ def disturb(scene: Scene, effect: faults.Effect) -> Callable[[], None]:
 
     fault = scene.region.gateway.add(Fault(effect, (), "s3:*", 0, from_home))
     scene.copy_stream.interrupt(fault)
+    if scene.copy_is_ahead and scene.excuses_now:  # a copy that cannot be read does not hold up a restore
+        scene.excuse(math.inf)
 
     def end() -> None:
         fault.end()
         scene.copy_stream.resume(fault)
 
     return end
+
+
+@event("copy-ahead", weight=4, who="all", replaces=True, needs=[COPY])
+def copy_ahead(scene: Scene, struck: Struck) -> End:
+    """The first bucket fails while the stream to the copy goes on, and then all hosts die. The copy's writes must come back."""
+
+    def is_for_first_bucket(environ: faults.Environ) -> bool:
+        return scene.bucket.name == environ["PATH_INFO"].split("/")[1]
+
+    with scene.region.gateway.add(Fault(faults.unavailable, (), "s3:*", 0, is_for_first_bucket)) as outage:
+        scene.within(3 * LAST_SECONDS, lambda: False, stretched=False)
+        lose(scene, scene.living)
+    if not outage.met:
+        scene.missed("nobody has asked the first bucket")
+    scene.copy_is_ahead = True
+    scene.excuse(scene.copy_stream.may_lack() if scene.was_whole else math.inf)
+    return None
 
 
 @event("backups-deleted", weight=3, needs=[COPY])
@@ -95,16 +117,28 @@ def all_deleted(scene: Scene, struck: Struck) -> End:
 def rehearsal(scene: Scene, struck: Struck) -> End:
     """The other region restores the copy, writes, and is taken down. Its buckets and parameters stay.
 
-    Only if production sends nothing meanwhile, zkboot takes that for a move, and the operator must delete the mark.
+    Only if production sends nothing meanwhile, zkboot may take that for a move, and mark production.
     """
     there = applied(scene, 1)
     restore(scene, there)
+    note_silence(scene, scene.copy_stream)
     foreign.fill(there.living[0].address, "rehearsal")
     to_zero(scene, there)
-    if not scene.was_whole or scene.copy_stream.interrupted or scene.writer.resting:
-        owner = scene.region.client("s3", THERE, OTHER_ADMIN_KEY if scene.copy == VAULT else ADMIN_KEY)
-        owner.delete_object(Bucket=scene.copy, Key=f"backups/{CLUSTER}/{scene.record['cluster_id']}.moved.json")
     return None
+
+
+def note_silence(scene: Scene, stream: Stream) -> None:
+    """Call this after another region has restored production's data, which this stream has brought."""
+    scene.may_be_marked |= stream.interrupted or not (scene.was_whole and scene.is_whole())
+
+
+def is_marked(scene: Scene) -> bool:
+    """Whether a bucket of the client's cluster says that this cluster has moved, or is a rehearsal."""
+    key = f"backups/{CLUSTER}/{scene.record['cluster_id']}.moved.json"
+    if not scene.copy:
+        return key in scene.bucket.keys
+    owner = scene.region.client("s3", THERE, OTHER_ADMIN_KEY if scene.copy == VAULT else ADMIN_KEY)
+    return key in scene.bucket.keys or bool(owner.list_objects_v2(Bucket=scene.copy, Prefix=key)["KeyCount"])
 
 
 @event("move", weight=4, needs=[COPY])
@@ -128,7 +162,7 @@ def region_lost(scene: Scene, struck: Struck) -> End:
 
 def go_there(scene: Scene, *more: str) -> End:
     there = applied(scene, scene.size)
-    restore(scene, there, *more)
+    confirm_move(scene, restore(scene, there, *more))
     scene.move_to(there)
     return None
 
@@ -148,7 +182,7 @@ def move_back(scene: Scene, struck: Struck) -> End:
             machine.power_on()
     if not scene.within(LONG, lambda: any(one.answer() or has_halted(one) for one in home.living)):
         raise Wrong("the old region neither serves nor halts")
-    restore(scene, home, "--of", scene.record["cluster_id"], "--replace-live")
+    confirm_move(scene, restore(scene, home, "--of", scene.record["cluster_id"], "--replace-live"))
     scene.move_to(home)
     return None
 
@@ -160,6 +194,7 @@ def restored_elsewhere(scene: Scene, struck: Struck) -> End:
         return None
     there = applied(scene, 1)
     restore(scene, there, "--of", scene.record["cluster_id"])
+    note_silence(scene, scene.stream)
     foreign.fill(there.living[0].address, "there")
     there.living[0].zkboot("backup", timeout=LONG)
     return lambda: to_zero(scene, there)
@@ -182,7 +217,7 @@ def applied(scene: Scene, size: int) -> Group:
     return there
 
 
-def restore(scene: Scene, group: Group, *more: str) -> None:
+def restore(scene: Scene, group: Group, *more: str) -> Command:
     """Type the page's restore, and wait for its end. Add what it asks for: which cluster is meant, and consent."""
     shares_the_bucket = group.plan.aws_region == THERE and scene.copy != VAULT
     words = ["restore", *(["--adopt-cluster-id"] if shares_the_bucket else ["--from", scene.copy_url]), *more]
@@ -191,9 +226,19 @@ def restore(scene: Scene, group: Group, *more: str) -> None:
         typed = scene.type(machine, *words, *CONFIRM)
         scene.within(LONG, lambda typed=typed: typed not in scene.running())
         if typed.process.returncode == 0:
-            return
+            return typed
         answers = {"--of": ["--of", scene.record["cluster_id"]], "--replace-live": ["--replace-live"]}
         if not (asked := [flag for flag in answers if flag in (typed.output or "") and flag not in words]):
             break
         words += answers[asked[0]]
     raise Wrong(f"`zkboot {' '.join(words)}` in {group.plan.aws_region} ends with {typed.process.returncode}: {typed.output}")
+
+
+def confirm_move(scene: Scene, restored: Command) -> None:
+    """The old cluster is off. Only if its stream was interrupted, the restore may ask for the operator's word on that."""
+    if not (printed := re.search(rf"`zkboot (restore {CLIENTS_STAY}[^`]*)`", restored.output or "")):
+        return
+    if scene.was_whole and not scene.copy_stream.interrupted:
+        raise Wrong(f"the restore asks for {CLIENTS_STAY}, although its source is provably silent: {restored.output}")
+    if (typed := restored.machine.zkboot(*printed[1].split(), *CONFIRM)).returncode:
+        raise Wrong(f"`zkboot {printed[1]}` ends with {typed.returncode}: {typed.stdout}")

@@ -47,6 +47,7 @@ SORE_POINTS = {
     "scaled-to-zero": ("copy-refused",),
     "copy-refused": ("region-lost", "all-terminated"),
     "copy-late": ("region-lost", "majority-dies"),
+    "copy-ahead": ("copy-refused", "all-terminated", "region-lost"),
     "rehearsal": ("region-lost", "move", "all-terminated"),
     "backups-deleted": ("all-terminated", "all-die"),
     "move": ("move-back",),
@@ -100,8 +101,8 @@ class Sequence(NamedTuple):
             return False
         if "containers" in self.words and events.RIGHT_DIGESTS in event.needs:
             return False
-        if name == "patch":  # a group has one instance refresh at a time, and the end of a cancelled one may take long
-            return all(step.event != name for step in self.steps)
+        if name == "patch":  # the lab refreshes only in the first region, and a cancelled refresh may take long to end
+            return not moves and all(step.event != name for step in self.steps)
         if name == "move-back":
             return len(moves) == 1
         return not moves or events.COPY not in event.needs

@@ -306,9 +306,9 @@ def patch(scene: Scene, struck: Struck) -> End:
     scene.within(2 * SOON, lambda: group.last_refresh()["PercentageComplete"] or is_rejected())
     if is_rejected() and not scene.hidden:
         raise Wrong(f"a patch stops, although all trees are equal: {max(one.said(CANARY_DIFFERS) for one in group.living)}")
-    if not group.last_refresh()["PercentageComplete"]:
+    if not (refresh := group.last_refresh())["PercentageComplete"]:
         scene.missed("the patch has replaced no member")
-    if group.last_refresh()["Status"] == "InProgress":
+    if refresh["InstancesToUpdate"] and refresh["Status"] == "InProgress":
         group.cancel_refresh()
     scene.note_gone([machine for machine in members if scene.region.lifecycle(machine) != "InService"])
     return None

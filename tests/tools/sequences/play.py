@@ -141,6 +141,7 @@ def judged(scene: Scene, sequence: Sequence) -> str:
         scene.writer.rest()
         if not found:
             found += [*checks.of_members(scene), *checks.of_certificates(scene), *checks.of_words(scene, scene.history(), typed)]
+            found += checks.of_marks(scene)
         if len(scene.living) >= scene.size and all(scene.modes().values()):
             found += checks.of_strength(scene)
     history = scene.history()

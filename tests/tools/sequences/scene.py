@@ -26,6 +26,7 @@ from tests.tools.sequences.model import LAST_SECONDS, Excuse, Generation, Histor
 
 RECORD = f"control/{CLUSTER}/record.json"
 CONFIRM = ("--confirm", CLUSTER)
+CLIENTS_STAY = "--clients-stay-here"
 LOOK_EVERY = 0.4  # seconds
 LONG = 300.0  # seconds
 CATCHING_UP = 20.0  # seconds after an interruption, until each voter has tried again
@@ -94,6 +95,8 @@ class Scene:
         self.backed_up = 0  # so many of the first writes may be in the first backup
         self.revoked: list[Path] = []
         self.bucket_was_deleted = self.majority_has_gone = False
+        self.copy_is_ahead = False  # an event has kept the last writes from the first bucket only
+        self.may_be_marked = False  # as moved: another region has restored the data while this cluster was silent
         self._destroyed: set[str] = set()  # the addresses of disks that went without a shutdown
         self._gone: set[str] = set()  # and those that went in any way
         self._records: list[dict[str, Any]] = []  # oldest first
@@ -192,7 +195,7 @@ class Scene:
         typed = [
             one for one in self.commands if (one.machine.instance_id, one.words[0]) == (intent["instance_id"], intent["command"])
         ]
-        typed = [one for one in typed if one.generation <= record["generation"] and "--abort" not in one.words]
+        typed = [one for one in typed if one.generation <= record["generation"] and not {"--abort", CLIENTS_STAY} & {*one.words}]
         command = next((one for one in typed[::-1] if "nothing was done" not in (one.output or "")), None)
         if command is None or command.tree is None:
             return None
@@ -244,7 +247,7 @@ class Scene:
         newest = self.record["generation"]
         self._records[known:] = [record for record in self._records[known:] if record["generation"] == newest]
         self.backed_up = self.writer.acknowledged + 1
-        self.majority_has_gone = True
+        self.majority_has_gone, self.may_be_marked = True, False
         self.writer.go_on()
 
     def destroy(self, machines: Sequence[Machine]) -> None:
