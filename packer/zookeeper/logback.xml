@@ -8,8 +8,11 @@
 <configuration>
   <appender name="stdout" class="ch.qos.logback.core.ConsoleAppender">
     <encoder>
-      <!-- These lines come from the logger of ZooKeeperServer, which is needed at INFO for the rest. They are replaced by nothing. -->
-      <pattern>%replace(%d{ISO8601} [myid:%X{myid}] %-5p [%t:%C{1}@%L] %m%n){'^.*\] (got auth packet|Session 0x\w+: (auth success|adding SASL)|Submitting \w+ closeSession request) .*\n$', ''}</pattern>
+      <!--
+        The routine lines come from the logger of ZooKeeperServer, which is needed at INFO for the rest. They are replaced by nothing.
+        The dump of a request that failed loses its bytes, because they hold the znode's data and the hashes in its ACLs.
+      -->
+      <pattern>%replace(%d{ISO8601} [myid:%X{myid}] %-5p [%t:%C{1}@%L] %replace(%m){'^(Dumping request buffer[^:]*: ).*', '$1***'}%n){'^.*\] (got auth packet|Session 0x\w+: (auth success|adding SASL)|Submitting \w+ closeSession request) .*\n$', ''}</pattern>
     </encoder>
   </appender>
   <!-- One line each time that this server looks for a leader. zkboot is started when this file changes. -->
@@ -24,10 +27,14 @@
     With audit.enable, one line for each write. Clients choose parts of it, so it has an appender of its own: no znode's name can
     hide a line, and no line break can begin a false one. A refused write is routine, and not the ERROR that ZooKeeper calls it.
     zkboot's write probe is left out.
+
+    The field acl has a password's unsalted hash (digest:NAME:HASH:PERMS), or the password itself if a client sends one by mistake
+    (also as auth:NAME:PASSWORD:PERMS). Both become ***. ZooKeeper puts nothing between two entries, so a secret ends where
+    permissions are followed by a scheme or by the end of the field. No replacement passes a tab, so none can hide another field.
   -->
   <appender name="audit" class="ch.qos.logback.core.ConsoleAppender">
     <encoder>
-      <pattern>%replace(%d{ISO8601} [myid:%X{myid}] INFO  [audit] %replace(%m){'\R', ' '}%n){'^.*\toperation=setData\tznode=/zkboot/none\tresult=failure\n', ''}</pattern>
+      <pattern>%replace(%d{ISO8601} [myid:%X{myid}] INFO  [audit] %replace(%replace(%m){'\R', ' '}){'(\tacl=|\G(?!^))([^\t]*?(?:digest:[^:\t]*:|auth:(?!:)))[^\t]*?(?=:[cdrwa]*+\t|:[cdrwa]*(?:world|auth|digest|ip|x509|sasl):|\t)', '$1$2***'}%n){'^.*\toperation=setData\tznode=/zkboot/none\tresult=failure\n', ''}</pattern>
     </encoder>
   </appender>
   <logger name="org.apache.zookeeper.audit.Slf4jAuditLogger" additivity="false">
