@@ -173,11 +173,22 @@ locals {
     ] if contains(["on", "required"], local.chosen["zookeeper.tls"])
   ])
 
+  # See NEEDED_FOR_PASSWORDS in zkboot/settings/sasl_properties.py.
+  has_own_jaas_file = anytrue([for parts in values(local.jvm_flags) : parts.name == "-Djava.security.auth.login.config"])
+  sasl_login_blockers = flatten([
+    for given in local.given_to_zookeeper : [
+      for name, needed in { "fips-mode" = "false", "sasl.serverconfig" = "Server" } :
+      "${given.said}: with sasl = \"on\", no login with a password works unless ${name} is ${needed}: remove it"
+      if contains(given.names, name) && !contains(["", lower(needed)], lower(given.value))
+    ] if local.chosen["zookeeper.sasl"] == "on" && !local.has_own_jaas_file
+  ])
+
   unfit_settings = concat(
     local.settings_out_of_bounds,
     local.settings_out_of_form,
     local.settings_not_passed_on,
     local.tls_by_hand,
+    local.sasl_login_blockers,
     local.contradictions,
   )
 }

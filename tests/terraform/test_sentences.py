@@ -202,6 +202,14 @@ WRONG = {
         "zookeeper.client_port: client_port and quorum_port are both 2181: "
         "no instance could boot with these settings.",
     ),
+    "sasl-without-a-working-login": Wrong(
+        """settings = {
+          zookeeper = { sasl = "on", extra = { "fips-mode" = true }, jvm_flags = ["-Dzookeeper.sasl.serverconfig=Mine"] }
+        }""",
+        'settings: zookeeper.extra.fips-mode: with sasl = "on", no login with a password works unless fips-mode is false: '
+        'remove it; zookeeper.jvm_flags: -Dzookeeper.sasl.serverconfig: with sasl = "on", no login with a password works '
+        "unless sasl.serverconfig is Server: remove it: no instance could boot with these settings.",
+    ),
     "a-volume-that-the-image-would-not-find": Wrong(
         'instance_type = "r4.large"\n    data_volume = { size = 20 }',
         "data_volume: the image finds the data volume only as an NVMe device, which r4.large does not have",

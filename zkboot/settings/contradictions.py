@@ -9,6 +9,7 @@ from zkboot.model import HIGHEST_ID
 from zkboot.settings import metrics_properties
 from zkboot.settings.keys import EXTRA, KEYS, Settings, Zookeeper
 from zkboot.settings.problems import of_flags, session_timeouts
+from zkboot.settings.sasl_properties import find_login_blockers
 from zkboot.settings.tls_properties import by_hand
 
 PORTS = ("client_port", "quorum_port", "election_port")
@@ -83,6 +84,8 @@ def between(settings: Settings) -> Iterator[tuple[tuple[str, ...], str]]:
     if zookeeper.tls in ("on", "required"):
         for key, written in by_hand(zookeeper):
             yield (key, "zookeeper.tls"), f'zkboot writes {written} itself with tls = "{zookeeper.tls}": remove it'
+    for key, problem in find_login_blockers(settings):
+        yield (key, "zookeeper.sasl"), problem
     if zookeeper.metrics_port:
         yield from _metrics(zookeeper)
     if flags := "; ".join(of_flags(settings)):

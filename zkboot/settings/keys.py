@@ -133,8 +133,8 @@ class Zookeeper(NamedTuple):
     tls: Annotated[
         str,
         Rule(
-            "TLS between members, and for clients that want it; required (mTLS): all of these need a certificate;"
-            ' "" keeps what the ensemble has, and a new one uses TLS',
+            "off: plain text; on: TLS between members, and optional for clients; required: each client needs a certificate"
+            ' (mTLS), or a login if sasl is on; "": an existing ensemble keeps its mode, and a new one gets on',
             form=TLS,
         ),
     ] = ""

@@ -3,16 +3,47 @@
 The quick check of each minute reads the settings, so this module imports nothing slow.
 """
 
-from zkboot.settings.keys import Settings
+from collections.abc import Iterator
+
+from zkboot.settings.keys import Settings, Zookeeper
 
 SASL = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
 JAAS = "java.security.auth.login.config"
+SECTION = "Server"  # the section of a JAAS file that ZooKeeper reads by default
+# With any other value of these properties, no user of zkboot's JAAS file can log in. terraform/settings.tf has the same table.
+NEEDED_FOR_PASSWORDS = {"fips-mode": "false", "sasl.serverconfig": SECTION}
+
+
+def users_parameter(cluster: str) -> str:
+    """The name of the SSM parameter with the users and their passwords."""
+    return f"/zkboot/{cluster}/sasl"
+
+
+def own_jaas_file(zookeeper: Zookeeper) -> str | None:
+    """The JAAS file that the operator names in the JVM's options; None without one."""
+    return next((flag.partition("=")[2] for flag in reversed(zookeeper.jvm_flags) if flag.startswith(f"-D{JAAS}=")), None)
+
+
+def given_value(zookeeper: Zookeeper, name: str) -> str:
+    """The value that the operator has given to a property of ZooKeeper, in `extra` or as a JVM flag; "" without one."""
+    flags = dict(flag.partition("=")[::2] for flag in zookeeper.jvm_flags)
+    return str(zookeeper.extra.get(name, flags.get(f"-Dzookeeper.{name}", "")))
 
 
 def jaas_file(settings: Settings) -> str:
     """The path of the JAAS file that zkboot writes; "" without SASL, or if the operator names a file in the JVM's options."""
-    own = any(flag.startswith(f"-D{JAAS}=") for flag in settings.zookeeper.jvm_flags)
+    own = own_jaas_file(settings.zookeeper) is not None
     return f"{settings.node.conf_dir}/tls/jaas.conf" if settings.zookeeper.sasl == "on" and not own else ""
+
+
+def find_login_blockers(settings: Settings) -> Iterator[tuple[str, str]]:
+    """The properties with which no user of the SSM parameter could log in: for each, its setting and the problem."""
+    if not jaas_file(settings):
+        return
+    for name, needed in NEEDED_FOR_PASSWORDS.items():
+        if (given := given_value(settings.zookeeper, name)) and given.lower() != needed.lower():
+            key = f"zookeeper.extra.{name}" if name in settings.zookeeper.extra else "zookeeper.jvm_flags"
+            yield key, f'with sasl = "on", no login with a password works unless {name} is {needed}: remove it'
 
 
 def lines(settings: Settings) -> dict[str, str]:
