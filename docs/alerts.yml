@@ -42,6 +42,10 @@ groups:
         expr: min by (cluster) (zkboot_certificate_days) < 10
         for: 15m
         annotations: {summary: "a certificate of {{ $labels.cluster }} ends in {{ $value }} days"}
+      - alert: auth-problem
+        expr: zkboot_auth_problem > 0
+        for: 15m
+        annotations: {summary: "{{ $labels.instance }} of {{ $labels.cluster }} cannot use a secret, or accepts former SASL users: type zkboot status"}
       - alert: new-generation
         expr: max by (cluster) (zkboot_new_generation) > 0
         for: 2m

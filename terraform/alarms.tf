@@ -101,6 +101,15 @@ locals {
         missing    = "notBreaching"
         meaning    = "A member cannot set timing.silence_limit, so writes pause for 10 s or more if the leader's host dies. `zkboot status --cluster ${var.cluster}` names the member."
       }
+      auth-problem = {
+        metric     = "AuthProblem"
+        statistic  = "Maximum"
+        comparison = "GreaterThanThreshold"
+        threshold  = 0
+        minutes    = 15
+        missing    = "notBreaching"
+        meaning    = "A member cannot use one of its secrets, still accepts former SASL users, or can accept no SASL login. Access that you took away may still work, and a new instance may not be able to join. `zkboot status --cluster ${var.cluster}` says why."
+      }
       zone-majority = {
         metric     = "ZoneMajority"
         statistic  = "Maximum"

@@ -70,7 +70,7 @@ def test_a_leader_is_lost_while_only_one_member_knows_the_new_authorities(region
     with every_write_kept(zk):
         for name in parameters.names(zk.plan.cluster):
             region.client("ssm").delete_parameter(Name=name)
-        assert "all CAs are new" in renew(region)
+        assert "CAs are new" in renew(region)
         first = zk.followers()[0]
         have_it_look(first)
         first.zkboot("recover")

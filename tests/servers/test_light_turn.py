@@ -251,6 +251,7 @@ def test_its_figures_are_one_line_to_the_journal_and_as_light(node: Node, tmp_pa
         "Halted": 0,
         "StreamStalled": 0,
         "SlowFailover": 0,
+        "AuthProblem": 0,
         "Znodes": second["Znodes"],
         "ZxidLag": 0,
         "ConnectionsRefused": 0,

@@ -5,7 +5,7 @@ from argparse import Namespace
 
 from zkboot.cli.command import CONFIRM, FROM_ANYWHERE, Document, Group, OnMember, command, one_of, option
 from zkboot.cli.shared import confirm, settings_of, speaker, world
-from zkboot.errors import DONE, Stale, UsageError, ZkbootError
+from zkboot.errors import DONE, Stale, UnknownFact, UsageError, ZkbootError
 from zkboot.text import table
 
 RESTART = OnMember(Document.OPERATE, "--abort --confirm", lambda options: not options.new_password)
@@ -25,7 +25,8 @@ def restart(options: Namespace) -> int:
     """Restart the servers, one after the other and the leader last.
 
     The command returns at once, and the members go on by themselves, only while all of them serve. `zkboot status --cluster NAME
-    --wait` follows them. While a restart is under way, the command changes nothing.
+    --wait` follows them. While a restart is under way, the command changes nothing. The command refuses if the SASL users,
+    the CAs, the list of client certificates or the super password cannot be used.
     """
     from zkboot.operator import restart as rolling
 
@@ -75,8 +76,9 @@ def client(options: Namespace) -> int:
     """Issue, list or revoke the mTLS certificate of an application.
 
     Each certificate has its own identity for ACLs. Its file is the SSM parameter /zkboot/CLUSTER/clients/NAME. Issuing a name
-    again keeps the certificate, and puts the servers' present CAs into the file. A revoked certificate is refused at its next
-    connection; open connections last until their server restarts.
+    again keeps the key and the certificate, and puts the servers' present CAs into the file; for a new key, revoke the name
+    first. The members refuse a revoked certificate within a minute, and `revoke` exits with 3 if it cannot tell them. Open
+    connections last until `zkboot restart`.
     """
     from zkboot.aws.s3 import S3Store
     from zkboot.operator import clients
@@ -95,6 +97,7 @@ def client(options: Namespace) -> int:
         print(json.dumps({"clients": [one._asdict() for one in found]}) if options.json else "\n".join(table(rows)))
         return DONE
     if options.task == "issue":
+        issued_before = clients.has_valid_key(store, settings.cluster, options.name)
         made = clients.issue(store, settings, options.name, options.ca)
         fetch = f"aws ssm get-parameter --region {settings.aws.region} --name {made.parameter} --with-decryption"
         fetch += " --query Parameter.Value --output text"
@@ -106,6 +109,11 @@ def client(options: Namespace) -> int:
         else:
             speak(f"{made.name} has the identity x509:{made.identity} until {made.expires}", **made._asdict())
             speak(f"fetch its file: (umask 077; {fetch} > client.pem)")
+            if issued_before:
+                revoke = f"zkboot client revoke {made.name}"
+                speak(f"the former key of {made.name} stays valid; if it was stolen, run `{revoke}` and issue it again")
+        if not _reloaded(options):
+            speak("the members learn this within an hour; `sudo zkboot reload` on one of them tells all at once")
     else:
         clients.expect_known(store, settings.cluster, options.name)
         confirm(options, settings, f"revokes the certificate {options.name} for good")
@@ -113,9 +121,12 @@ def client(options: Namespace) -> int:
         plain = (
             "" if settings.zookeeper.tls == "required" else '; without zookeeper.tls = "required", clients need no certificate'
         )
-        speak(f"the certificate {options.name} is revoked; its open connections last until their server restarts{plain}")
-    if not _reloaded(options):
-        speak("the members learn this within an hour; `sudo zkboot reload` on one of them tells all at once")
+        if not _reloaded(options):
+            raise UnknownFact(
+                f"the revocation of {options.name} is stored, but the members may still accept its certificate",
+                f"run `zkboot reload --cluster {settings.cluster}`, or `sudo zkboot reload` on a member, until it succeeds",
+            )
+        speak(f"the certificate {options.name} is revoked; its open connections last until `zkboot restart`{plain}")
     return DONE
 
 

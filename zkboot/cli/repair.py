@@ -116,9 +116,10 @@ def new_generation(options: Namespace, name: str, effect: str) -> int:
 def authority(options: Namespace) -> int:
     """Rotate the certificate authorities (CAs) for TLS and mTLS.
 
-    Use it if the CAs expire soon or a key was stolen. Each run says when to run it again. Clients get their new file once every
-    member trusts the new CA. No server restarts. The old CAs stay valid for 60 more days; to end them at once, first delete the
-    parameter /zkboot/CLUSTER/ca.
+    Use it if the CAs expire soon. Each run says when to run it again. Clients get their new file once every member trusts the
+    new CA. No server restarts. The old CAs stay valid for 60 more days. If the key of a member or a CA was stolen, first delete
+    the parameter /zkboot/CLUSTER/ca, which ends them at once. The keys of applications stay valid in both cases: only
+    `zkboot client revoke` ends those.
 
     It needs your own credentials (AWS_PROFILE), with ssm:GetParameter and ssm:PutParameter for /zkboot/CLUSTER/ca and
     /zkboot/CLUSTER/client. The nodes' role may not overwrite them.

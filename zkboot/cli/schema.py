@@ -21,7 +21,7 @@ KEYS: Mapping[type, str] = {
     model.Server: "id address role client_port quorum_port election_port",
     Figures: "version behind connections uptime refused mismatches stalls counters_unknown=unknown",
     Pause: "until left by",
-    TlsStatus: "levels wish certificate_days why_off",
+    TlsStatus: "levels wish certificate_days why_off auth_problem",
     Next: "backup drill audit",
     Stream: "age gap",
     model.Observation: "me limits cluster terminating record reports group witnesses backup disk server quorum foreign date"

@@ -38,7 +38,9 @@ CHORES = {
         urgent=True,
     ),
     "renew the certificate": Chore(
-        "A member renews its certificate if that is due.", lambda a: a.world.tls.prepare(None), warns=True
+        "A member renews its certificate if that is due, reads the revocations and the SASL users, and checks its secrets.",
+        lambda a: a.world.tls.refresh_secrets(),
+        warns=True,
     ),
     "end the termination hooks of dead instances": Chore(
         "The leader tells Auto Scaling not to wait for instances that were terminated without leaving.",

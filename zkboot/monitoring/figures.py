@@ -23,6 +23,7 @@ from zkboot.monitoring import metrics
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
 from zkboot.stream import sent
+from zkboot.tls.problems import find_auth_problem
 from zkboot.zookeeper import configuration, fourletter, silence, state_file
 from zkboot.zookeeper import tls_folder as certificates
 from zkboot.zookeeper.fourletter import number
@@ -76,6 +77,9 @@ def write(settings: Settings, verdict: Verdict) -> None:
         more |= {"Code": verdict.code, "Detail": verdict.detail, "Choices": verdict.choices}
     if values.get("DnsFailure"):
         more["DnsError"] = notes.get("dns_failure", "")
+    if values.get("AuthProblem"):
+        with contextlib.suppress(OSError):
+            more["AuthError"] = find_auth_problem(settings)
     told = metrics.document(settings.cluster, instance, clock.NodeClock().now(), values, more)
     if settings.zookeeper.metrics_port:
         with contextlib.suppress(OSError):
@@ -128,6 +132,8 @@ def measure(settings: Settings, verdict: Verdict, address: str) -> Iterator[tupl
         yield from _stream(settings, server)  # without a leader there is nothing to send, and `Quorum` tells of that
         with contextlib.suppress(OSError):
             yield "SlowFailover", int(bool(silence.failure(settings)))
+        with contextlib.suppress(OSError):
+            yield "AuthProblem", int(bool(find_auth_problem(settings)))
     if mode == Mode.LEADER:
         yield from _of_the_leader(server, notes)
 

@@ -42,6 +42,9 @@ METRICS: Mapping[str, Metric] = {
     "CertificateDays": Metric(
         "Count", "days until this node's certificate expires, or until the CAs must be renewed; not sent without TLS"
     ),
+    "AuthProblem": Metric(
+        "None", "1 if this member cannot use a secret, still accepts former SASL users, or can accept no SASL login, else 0"
+    ),
     "ImageDays": Metric("Count", "days since this node's image was built; not sent if the image does not say it"),
     "Halted": Metric("None", "1 if zkboot has halted and an operator must decide, else 0"),
     "RestartDue": Metric("None", "1 while this member has a rolling restart ahead; else it is not sent"),

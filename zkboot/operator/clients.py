@@ -74,6 +74,11 @@ def issue(store: Store, settings: Settings, name: str, ca_file: str | None = Non
     return _client(cluster, name, file.ca)
 
 
+def has_valid_key(store: Store, cluster: str, name: str) -> bool:
+    """Whether the servers accept a certificate of this name, which `issue` would keep."""
+    return name in clients.read(store, cluster).without_revoked(ledger.read(store, cluster).words).cas
+
+
 def expect_known(store: Store, cluster: str, name: str) -> None:
     """A name is known too if only its file is left, because `issue` would bring that certificate back."""
     if name in clients.read(store, cluster).marks or (NAME.fits(name) and store.secret(clients.parameter_of(cluster, name))):
@@ -97,8 +102,13 @@ def revoke(store: Store, settings: Settings, name: str) -> None:
 
 
 def reload(world: World, settings: Settings) -> None:
-    """Make each member do a full turn."""
-    if not wake_members(world, settings, observe(world, settings, Notes(world)).observation):
+    """Make each member do a full turn. Raises UnknownFact if they cannot be told, or cannot use what they will read."""
+    woken = wake_members(world, settings, observe(world, settings, Notes(world)).observation)
+    try:
+        world.tls.check_secrets()
+    except UnknownFact as error:
+        raise UnknownFact(f"the members cannot use all their secrets: {error.problem}", error.next_step) from error
+    if not woken:
         raise UnknownFact("the members could not be told", "see `zkboot status`, then run the command again")
 
 

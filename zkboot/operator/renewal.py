@@ -12,14 +12,17 @@ from typing import NamedTuple
 
 from zkboot.aws.s3 import S3Store
 from zkboot.aws.session import asking, clients, region_of_environment
-from zkboot.errors import UsageError
+from zkboot.errors import UnknownFact, UsageError
 from zkboot.settings.forms import NAME
 from zkboot.settings.keys import Aws, Settings
 from zkboot.settings.loading import load
 from zkboot.tls import parameters
+from zkboot.tls.clients import read_from_ssm
 from zkboot.tls.parameters import CLIENTS, MEMBERS, SPREAD, Authorities
+from zkboot.world import Store
 
 KNOWN = 2 * 3600.0  # seconds after which every running member trusts a new CA
+STOLEN = "docs/security.md#a-key-was-stolen"
 
 
 class Step(NamedTuple):
@@ -47,7 +50,26 @@ def renew(options: argparse.Namespace) -> str:
         if value is not None:
             overwrite(aws, name, value)
     own = "; for each application with a certificate of its own, first run `zkboot client issue NAME` again"
-    return step.said + (own if step.client else "")
+    said = step.said + (own if step.client else "")
+    if step.authorities and step.client:
+        return said + _warn_of_application_keys(store, cluster)
+    if step.authorities:
+        return f"{said}. The former keys stay valid for 60 days; for a stolen key, see {STOLEN}"
+    return said
+
+
+def _warn_of_application_keys(store: Store, cluster: str) -> str:
+    """Each application has a CA of its own, which outlives the cluster's CAs. An operator who ends those must know that."""
+    try:
+        names = ", ".join(read_from_ssm(store, cluster).cas)
+    except UnknownFact:  # the command needs no right to read these parameters
+        names = "all applications in `zkboot client list`"
+    if not names:
+        return ""
+    return (
+        f". WARNING: the keys of {names} stay valid, also if you issue them again. For each one that may be stolen, first run"
+        f" `zkboot client revoke NAME`; see {STOLEN}"
+    )
 
 
 def overwrite(aws: Aws, name: str, value: str) -> None:
@@ -60,7 +82,7 @@ def overwrite(aws: Aws, name: str, value: str) -> None:
 def next_step(cluster: str, known: Authorities | None, client: str | None, now: float) -> Step:
     if known is None or known.of(MEMBERS)[-1].ends <= now:
         new = parameters.new(cluster, now)
-        said = "all CAs are new. Members use them within an hour, and then every client must fetch its file again"
+        said = "the cluster's CAs are new. Members use them within an hour, and then every client must fetch its file again"
         return Step(parameters.to_text(new), parameters.client_file(new, now), said)
     newest = known.of(CLIENTS)[-1]
     learned, signs = newest.begins + KNOWN, newest.begins + SPREAD

@@ -4,7 +4,7 @@ import math
 import secrets
 from collections.abc import Callable, Iterable
 
-from zkboot.errors import Stale, ZkbootError
+from zkboot.errors import Stale, UnknownFact, ZkbootError
 from zkboot.loop import pause
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import observe
@@ -25,10 +25,18 @@ SHORT_SESSION = 4  # seconds: a server grants no shorter session by default
 
 def begin(world: World, settings: Settings, confirm: Callable[[str], None]) -> str:
     """Begin a rolling restart, unless one is under way. Returns what to say. Raises ZkbootError if nothing was done."""
+    try:
+        world.tls.check_secrets()
+    except UnknownFact as error:
+        problem = f"nothing was done, and the former passwords and certificates still work, because {error.problem}"
+        raise Stale(problem, error.next_step or LATER) from error
     seen, etag, peers = observe(world, settings, Notes(world))
     view = ClusterView(seen)
     if view.record and view.to_restart.intersection(view.record.restart.waiting):
-        said = f"a rolling restart is under way already, with {len(view.to_restart)} to restart"
+        said = (
+            f"a rolling restart is under way already, with {len(view.to_restart)} to restart; no server restarts twice, so if you"
+            " have taken access away since it began, run the command again after its end"
+        )
     else:
         if obstacle := rolling.unsettled(view) or pause.read(world.store, settings.cluster):
             raise Stale(f"nothing was done: {obstacle}", LATER)

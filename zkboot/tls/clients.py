@@ -72,9 +72,14 @@ def read(store: Store, cluster: str) -> Accepted:
     if (stored := _stored(store, cluster)) is not None:
         return stored
     try:
-        return _rebuilt(store, cluster, ledger.read(store, cluster).words)
+        return read_from_ssm(store, cluster)
     except UnknownFact as error:
         raise type(error)(f"the bucket has no {key_of(cluster)}, so SSM was asked: {error.problem}", error.next_step) from error
+
+
+def read_from_ssm(store: Store, cluster: str) -> Accepted:
+    """The list that the ledger and the applications' files give, for a caller without the bucket. Raises UnknownFact."""
+    return _rebuilt(store, cluster, ledger.read(store, cluster).words)
 
 
 def write(store: Store, cluster: str, accepted: Accepted) -> str:

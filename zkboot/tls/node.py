@@ -6,7 +6,8 @@ The CAs' keys are only in the memory of this process, and only while it signs a 
 
 import hashlib
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from zkboot import files
@@ -15,16 +16,18 @@ from zkboot.model import Level
 from zkboot.policy.names import names_of
 from zkboot.record import store as records
 from zkboot.settings.keys import Settings
-from zkboot.settings.sasl_properties import jaas_file
+from zkboot.settings.sasl_properties import jaas_file, own_jaas_file
 from zkboot.steps import step
 from zkboot.tls import sasl
 from zkboot.tls.levels import for_new_member, speaks
+from zkboot.tls.problems import remember_secret_failure
 from zkboot.tls.wish import of_newcomer
 from zkboot.world import Clock, Metadata, Store, Tls
 from zkboot.zookeeper import configuration, tls_folder, zoo_cfg
 from zkboot.zookeeper.tls_folder import Contents, Held
 
 if TYPE_CHECKING:
+    from zkboot.tls.authority import Authority
     from zkboot.tls.parameters import Authorities
 
 LOCAL = ("127.0.0.1", "localhost")  # for connections from the same machine
@@ -54,13 +57,73 @@ class NodeTls(Tls):
         return held.level if held and held.level else Level.PLAIN
 
     def prepare(self, level: Level | None) -> str:
-        said = self._prepare_certificate(level)
-        if path := jaas_file(self._settings):
-            with files.unknown_on_error():
-                said += sasl.follow(self._store, self._settings.cluster, path)
-        return said
+        failures: list[str] = []
+        said = self._prepare_certificate(level, failures) + self._prepare_sasl_users(failures)
+        return said + _as_warnings(failures)
 
-    def _prepare_certificate(self, level: Level | None) -> str:
+    def refresh_secrets(self) -> str:
+        said, failures = "", list[str]()
+        with _collecting(failures):
+            said += self._prepare_certificate(None, failures)
+        with _collecting(failures):
+            said += self._prepare_sasl_users(failures)
+        with _collecting(failures):
+            self._check_super_password()
+        remember_secret_failure(self._settings, "; ".join(failures))
+        return said + _as_warnings([*failures, *self._find_ignored_logins()])
+
+    def check_secrets(self) -> None:
+        """A success is not remembered: only `refresh_secrets` can tell that the server's files are up to date again."""
+        try:
+            if self.level():
+                self._check_certificates()
+            if jaas_file(self._settings):
+                sasl.read_users(self._store, self._settings.cluster)
+            self._check_super_password()
+        except UnknownFact as error:
+            remember_secret_failure(self._settings, str(error))
+            raise
+
+    def _check_certificates(self) -> None:
+        from zkboot.tls import clients
+
+        now = self._clock.now()
+        with files.unknown_on_error():
+            _signing_authority(self._authorities(tls_folder.read(self._conf_dir), now, in_use=True), now)
+        clients.read(self._store, self._settings.cluster)
+
+    def _check_super_password(self) -> None:
+        if self._store.secret(name := self._settings.aws.secret) is None:
+            raise UnknownFact(
+                f"the parameter {name} is missing, and without the super password no member can join or leave",
+                "create it again as a SecureString, with its former value if you have it",
+            )
+
+    def _find_ignored_logins(self) -> Iterator[str]:
+        """This is only a warning, because the operator's JAAS file may be meant for the logins between members."""
+        zookeeper = self._settings.zookeeper
+        if own_jaas_file(zookeeper) and zookeeper.tls == "required" and zookeeper.sasl != "on":
+            yield 'with tls = "required", a login by the JAAS file lets no client in; if it should, set zookeeper.sasl = "on"'
+
+    def _prepare_sasl_users(self, failures: list[str]) -> str:
+        """Write the JAAS file. If the parameter cannot be used, the present file stays, and `failures` gets the reason.
+
+        Without a file this raises UnknownFact, so that no server starts and then refuses the applications.
+        """
+        if not (path := jaas_file(self._settings)):
+            return ""
+        with files.unknown_on_error():
+            try:
+                users = sasl.read_users(self._store, self._settings.cluster)
+            except UnknownFact as error:
+                if not files.exists(path):
+                    raise
+                failures.append(f"the present SASL passwords stay in use, because of this error: {error}")
+                return ""
+            return sasl.write_jaas_file(path, users)
+
+    def _prepare_certificate(self, level: Level | None, failures: list[str]) -> str:
+        """If the present files must stay, `failures` gets the reason. Raises UnknownFact without a valid certificate."""
         with files.unknown_on_error():
             held = tls_folder.read(self._conf_dir)
             if level is None:
@@ -77,7 +140,10 @@ class NodeTls(Tls):
                 if held.ends <= self._clock.now():
                     raise UnknownFact(f"this node's certificate has expired, and there is no new one: {error}") from error
                 tls_folder.write(self._conf_dir, held._replace(level=level))
-                return f"; WARNING: the present certificate stays in use, because of this error: {error}"
+                failures.append(
+                    f"no revocation takes effect, and the present certificate stays in use, because of this error: {error}"
+                )
+                return ""
 
     def to_connect(self) -> Mapping[str, Any]:
         with files.unknown_on_error():
@@ -113,12 +179,7 @@ class NodeTls(Tls):
 
         now = self._clock.now()
         authorities = self._authorities(held, now, in_use=held is not None or level is None)
-        signing = authorities.signing(parameters.MEMBERS, now)
-        ended = time.strftime("%Y-%m-%d", time.gmtime(signing.ends))
-        if signing.ends <= now:
-            raise UnknownFact(
-                f"the CAs expired on {ended}: if this node's clock is right (chronyc tracking), run `zkboot authority renew`"
-            )
+        signing = _signing_authority(authorities, now)
         me = self._metadata.me()
         names = (me.address, *LOCAL, load_balancer(me.scope.region), *self._names(), *self._settings.zookeeper.tls_names)
         made_for = hashlib.sha256("\n".join((signing.pem, *names)).encode()).hexdigest()
@@ -134,7 +195,7 @@ class NodeTls(Tls):
         with step("write certificate"):
             tls_folder.write(self._conf_dir, held, contents)
         due = authorities.renew_by - now < parameters.LIFE / 2
-        return said + (f"; WARNING: the CAs expire on {ended}: run `zkboot authority renew`" if due else "")
+        return said + (f"; WARNING: the CAs expire on {_date(signing.ends)}: run `zkboot authority renew`" if due else "")
 
     def _names(self) -> tuple[str, ...]:
         """This server's names in DNS."""
@@ -165,3 +226,33 @@ class NodeTls(Tls):
         if client is None:
             self._store.create_secret(client_at, parameters.client_file(found, now))
         return found
+
+
+def _signing_authority(authorities: "Authorities", now: float) -> "Authority":
+    """The CA that signs for members. Raises UnknownFact if it has expired."""
+    from zkboot.tls import parameters
+
+    signing = authorities.signing(parameters.MEMBERS, now)
+    if signing.ends <= now:
+        raise UnknownFact(
+            f"the CAs expired on {_date(signing.ends)}: if this node's clock is right (chronyc tracking), run"
+            " `zkboot authority renew`"
+        )
+    return signing
+
+
+def _date(seconds: float) -> str:
+    return time.strftime("%Y-%m-%d", time.gmtime(seconds))
+
+
+@contextmanager
+def _collecting(failures: list[str]) -> Iterator[None]:
+    """One secret that cannot be used must not keep the others from being refreshed."""
+    try:
+        yield
+    except UnknownFact as error:
+        failures.append(str(error))
+
+
+def _as_warnings(problems: list[str]) -> str:
+    return "".join(f"; WARNING: {problem}" for problem in problems)

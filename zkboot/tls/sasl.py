@@ -6,40 +6,37 @@ that has a mistake: one wrong character could stop all members at their next reb
 
 import os
 import re
+from collections.abc import Mapping
 
 from zkboot import files
 from zkboot.errors import UnknownFact
+from zkboot.settings.sasl_properties import SECTION, users_parameter
 from zkboot.world import Store
 
 LINE = re.compile(r"([A-Za-z0-9._-]+) *= *([!-~]+)")
 SPECIAL = re.compile(r'["\\]|\$\{')  # in a JAAS file, also in the client's
+# Such a password is valid, but its line was probably meant otherwise: kafka='secret', or kafka=one,solr=two.
+SUSPICIOUS = re.compile(r"'.*'|.*,[A-Za-z0-9._-]+=.+")
 MODULE = "org.apache.zookeeper.server.auth.DigestLoginModule"
 
 
-def follow(store: Store, cluster: str, path: str) -> str:
-    """Write the JAAS file. Returns an addition to the turn's sentence. Raises OSError.
-
-    If the parameter cannot be used, the present file stays. Without a file this raises UnknownFact, so that no server starts and
-    then refuses the applications.
-    """
-    present = files.read_text(path)
-    try:
-        users = _users(store, f"/zkboot/{cluster}/sasl")
-    except UnknownFact as error:
-        if present is None:
-            raise
-        return f"; WARNING: the present SASL passwords stay in use, because of this error: {error}"
+def write_jaas_file(path: str, users: Mapping[str, str]) -> str:
+    """Write the file if the users have changed. Returns an addition to the turn's message. Raises OSError."""
     options = "".join(f'\n    user_{name}="{password}"' for name, password in sorted(users.items()))
-    if (text := f"Server {{\n  {MODULE} required{options};\n}};\n") == present:
+    if (text := f"{SECTION} {{\n  {MODULE} required{options};\n}};\n") == files.read_text(path):
         return ""
     files.make_folder(os.path.dirname(path))
     files.write(path, text)
-    return f"; SASL users from the server's next start on: {', '.join(sorted(users))}" if present else ""
+    message = f"; SASL users from the server's next start on: {', '.join(sorted(users))}"
+    if suspicious := sorted(name for name, password in users.items() if SUSPICIOUS.fullmatch(password)):
+        message += f"; WARNING: the password of {', '.join(suspicious)} is the whole rest of the line, with any quotes and commas"
+    return message
 
 
-def _users(store: Store, parameter: str) -> dict[str, str]:
-    """The passwords by name. Raises UnknownFact, whose message never quotes the parameter."""
-    advice = "put a line NAME=PASSWORD for each user into it"
+def read_users(store: Store, cluster: str) -> dict[str, str]:
+    """The passwords by user name. Raises UnknownFact, whose message never quotes the parameter."""
+    parameter = users_parameter(cluster)
+    advice = 'put a line NAME=PASSWORD for each user into it; to remove the last user, set zookeeper.sasl = "off"'
     users: dict[str, str] = {}
     for number, line in enumerate((store.secret(parameter) or "").removeprefix("\ufeff").splitlines(), 1):
         where = f"line {number} of the parameter {parameter}"

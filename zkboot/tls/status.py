@@ -32,6 +32,7 @@ class TlsStatus(NamedTuple):
     wish: str
     certificate_days: float | None
     why_off: str = ""  # see `wish.why_off`
+    auth_problem: str = ""  # see `problems.find_auth_problem`
 
     @property
     def refreshes(self) -> int:
@@ -39,7 +40,9 @@ class TlsStatus(NamedTuple):
         return max((abs(WANTED_LEVEL[self.wish] - level) for level in self.levels.values()), default=0)
 
     def lines(self) -> Iterator[str]:
-        """The lines. There are none if the settings switch TLS off and no server uses it."""
+        """The lines. There are none about TLS if the settings switch it off and no server uses it."""
+        if self.auth_problem:
+            yield f"WARNING: on this member, {self.auth_problem}"
         if self.why_off:
             yield self.why_off
         if not any(self.levels.values()) and not self.refreshes:

@@ -40,8 +40,9 @@ class Machine:
     def __init__(self, root: Path, ssm: Ssm, address: str, cluster: str = "orders", **zookeeper: Any) -> None:
         self.time = NOW
         self.conf = root / address
-        node = Node(conf_dir=str(self.conf))
-        settings = Settings(cluster, Aws("bucket"), node, zookeeper=Zookeeper(tls="on", **zookeeper))
+        node = Node(conf_dir=str(self.conf), run_dir=str(root / f"run-{address}"))
+        aws = Aws("bucket", secret=f"/zkboot/{cluster}/super")
+        self.settings = settings = Settings(cluster, aws, node, zookeeper=Zookeeper(**{"tls": "on"} | zookeeper))
         scope = Scope("123456789012", "eu-west-1", "vpc-1", "zk")
         metadata = SimpleNamespace(me=lambda: Me(f"i-{address}", address, "eu-west-1a", scope))
         clock: Any = SimpleNamespace(now=lambda: self.time)

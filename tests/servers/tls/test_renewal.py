@@ -47,7 +47,7 @@ def test_what_a_client_shows_is_trusted_at_each_moment() -> None:
 
 def test_lost_authorities_are_made_anew() -> None:
     step = next_step("orders", None, None, NOW)
-    assert step.authorities and step.client and step.said.startswith("all CAs are new. Members use them")
+    assert step.authorities and step.client and step.said.startswith("the cluster's CAs are new. Members use them")
 
 
 def test_a_mistyped_cluster_gets_no_authorities(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:

@@ -45,7 +45,7 @@ def test_with_a_wrong_parameter_a_member_keeps_its_passwords_and_a_new_one_waits
     ssm = Ssm()
     old, new = (Machine(tmp_path, ssm, address, sasl="on") for address in ("10.0.0.1", "10.0.0.2"))
     ssm.held[PARAMETER] = "\ufeffkafka = first\r\n\r\n"
-    assert old.tls.prepare(Level.ALONE) == ""
+    assert old.tls.prepare(Level.ALONE) == "; SASL users from the server's next start on: kafka"
     ssm.held[PARAMETER] = text
     warning = old.tls.prepare(None)
     assert "passwords stay in use" in warning and "hush" not in warning and 'user_kafka="first"' in old.file("jaas.conf")
@@ -104,7 +104,7 @@ def test_kafka_logs_in_through_a_replacement_a_reboot_without_ssm_and_a_new_pass
         operator = lambda: ensemble.client(zk.leader().address, **login("kafka", PASSWORD))  # noqa: E731
         program = Kafka(Place(",".join(zk.hosts), Path("/etc/hosts"), folder, operator, set))
         if password:
-            (program.folder / "jaas.conf").write_text(passage("clients.md", "Client {").replace("PASSWORD", password))
+            (program.folder / "jaas.conf").write_text(passage("clients.md", "DigestLoginModule").replace("PASSWORD", password))
             program.flags = ("-Djava.security.auth.login.config=jaas.conf", "-Dzookeeper.fips-mode=false")
         try:
             program.start()

@@ -1,0 +1,67 @@
+"""Finds out why a member's server does not accept exactly the logins that the operator has configured.
+
+The quick check of each minute reads this, so the module imports nothing slow.
+"""
+
+import os
+import re
+from contextlib import suppress
+
+from zkboot import files
+from zkboot.settings import sasl_properties
+from zkboot.settings.keys import Settings
+from zkboot.zookeeper import tls_folder
+
+FAILURE_FILE = "secret-failure"  # in node.run_dir
+
+
+def remember_secret_failure(settings: Settings, failure: str) -> None:
+    """Store why this member cannot use a secret, or "" if it can use all. The log has the failure in any case."""
+    path = f"{settings.node.run_dir}/{FAILURE_FILE}"
+    with suppress(OSError):
+        if not failure:
+            os.unlink(path)
+        elif files.read_text(path) != failure:
+            files.write(path, failure)
+
+
+def read_secret_failure(settings: Settings) -> str:
+    """Why this member could not use a secret when it last tried; "" if it could. Raises OSError."""
+    return files.read_text(f"{settings.node.run_dir}/{FAILURE_FILE}") or ""
+
+
+def find_auth_problem(settings: Settings) -> str:
+    """The problem and what to do about it, or "". Raises OSError."""
+    return read_secret_failure(settings) or _find_unloaded_users(settings) or _find_unusable_jaas_file(settings)
+
+
+def _find_unloaded_users(settings: Settings) -> str:
+    """A server reads its JAAS file only at its start, and zkboot writes the JVM's arguments right before each start."""
+    if not (jaas := sasl_properties.jaas_file(settings)):
+        return ""
+    with suppress(FileNotFoundError):
+        if os.stat(jaas).st_mtime_ns > os.stat(f"{settings.node.run_dir}/java.arguments").st_mtime_ns:
+            parameter = sasl_properties.users_parameter(settings.cluster)
+            return f"the parameter {parameter} has changed, and the server still accepts the former users; run `zkboot restart`"
+    return ""
+
+
+def _find_unusable_jaas_file(settings: Settings) -> str:
+    """ZooKeeper starts with such a file of the operator's, and then refuses every SASL login."""
+    zookeeper = settings.zookeeper
+    path = sasl_properties.own_jaas_file(zookeeper)
+    if zookeeper.sasl != "on" or not path or not os.path.isfile(path):
+        return ""
+    with open(path, encoding="utf-8", errors="replace") as file:
+        text = file.read()
+    section = sasl_properties.given_value(zookeeper, "sasl.serverconfig") or sasl_properties.SECTION
+    if not re.search(rf"(?<![\w.-]){re.escape(section)}[\s\"]*\{{", text):
+        return f"no SASL login can work, because {path} has no section {section}; add that section to the file"
+    held = tls_folder.read(settings.node.conf_dir)
+    fips_is_off = (held and held.level) or sasl_properties.given_value(zookeeper, "fips-mode").lower() == "false"
+    if "DigestLoginModule" in text and "Krb5" not in text and not fips_is_off:
+        return (
+            f"no SASL login can work, because ZooKeeper's FIPS mode refuses the passwords in {path};"
+            ' set "fips-mode" = false in zookeeper.extra'
+        )
+    return ""
