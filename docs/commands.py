@@ -9,6 +9,8 @@ HEAD = """\
 <!-- Written from the definitions in zkboot/cli/: change them there, then run `make docs`. -->
 
 Run them on an instance, with `sudo`. Those with `--cluster` also run [on your own machine](remote.md), and take `--region`.
+`authority renew`, `client issue`, `client revoke` and `restart --new-password` run only there, because they write parameters that
+an instance may not overwrite.
 All take `--help`, `--debug`, [`--json`](json.md), and [`--config FILE` and `--set KEY=VALUE`](settings.md)."""
 COMMON = ("--cluster NAME", "--instance ID", "--confirm CLUSTER", "--from s3://BUCKET/PREFIX", "--as-of TIME", "--of CLUSTER_ID")
 

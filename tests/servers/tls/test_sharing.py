@@ -1,20 +1,51 @@
 """Applications share an ensemble as the manual says: each has a root with a quota, and the audit log says who wrote."""
 
+import os
 import re
+import subprocess
 
 import pytest
-from kazoo.exceptions import NoAuthError, QuotaExceededError
+from kazoo.client import KazooClient
+from kazoo.exceptions import MarshallingError, NoAuthError, QuotaExceededError
+from kazoo.security import make_acl, make_digest_acl
 
 from tests.lab import ensemble
 from tests.lab.laptop import Agents, account
 from tests.lab.restores import back_up
 from tests.lab.settings import PATIENT, merged
 from tests.lab.story import LONG
-from tests.lab.tls import done
+from tests.lab.tls import done, password
 from tests.servers.tls.clients import fetched, gets_in, in_java, passage
 from zkboot.cli.log_search import ASIDE
+from zkboot.zookeeper.zoo_cfg import super_digest
 
 SETTINGS = {"zookeeper": {"tls": "required", "extra": {"audit.enable": True, "enforceQuota": True}}}
+LIMITS = "/zookeeper/quota/billing/zookeeper_limits"
+HASHED = make_digest_acl("ann", "secret", all=True)
+
+
+def expect_no_way_around_the_root(other: KazooClient) -> None:
+    for path in ("/billing/foreign", "/outside", "/zookeeper/outside", "/zookeeper/quota/outside"):
+        with pytest.raises(NoAuthError):
+            other.create(path)
+    for path in ("/billing", LIMITS):
+        with pytest.raises(NoAuthError):
+            other.delete(path)
+    with pytest.raises(NoAuthError):
+        other.set(LIMITS, b"count=-1,bytes=-1")
+
+
+def set_acls_with_secrets(owner: KazooClient, path: str) -> None:
+    """Beside a hash, send the two passwords that people put into an ACL by mistake."""
+    mistakes = make_acl("digest", "bob:tulips", read=True), make_acl("auth", "bob:roses", write=True)
+    owner.set_acls(path, [HASHED, make_acl("world", "anyone", read=True), *mistakes])
+    with pytest.raises(MarshallingError):  # ZooKeeper cannot process an entry without an id, and dumps the request
+        owner.set_acls(path, [HASHED, make_acl("digest", "", all=True)])
+
+
+def test_the_manuals_command_prints_the_hash_of_a_password() -> None:
+    command = ["sh", "-c", passage("clients.md", "sha1")]
+    assert f"ann:{subprocess.check_output(command, input='ann:secret' + os.linesep, text=True).strip()}" == HASHED.id.id
 
 
 @pytest.mark.slow
@@ -26,10 +57,12 @@ def test_an_application_keeps_to_its_root_and_history_leads_to_it(monkeypatch: p
         done("client", "issue", "billing")
         member, billing, shared = zk.living[0], fetched(zk, "clients/billing"), fetched(zk, "client")
         typed = passage("clients.md", "setquota").replace(" 100000 ", " 3 ").replace(" 100000000 ", " 50 ")
+        as_member: dict[str, object] = {"certfile": member.root / "etc/zookeeper/tls/node.pem"}
+        assert "Created /billing" in in_java(zk, as_member, *typed.replace("PASSWORD", password(zk)).splitlines())
         zk.wait_until(lambda: gets_in(zk, billing), "the server knows it", LONG)
-        assert "Created /billing" in in_java(zk, billing, *typed.splitlines())
-        with ensemble.client(member.address, 30, **shared) as other, pytest.raises(NoAuthError):
-            other.create("/billing/foreign")
+        in_java(zk, billing, passage("clients.md", "setAcl /billing"))
+        with ensemble.client(member.address, 30, **shared) as other:
+            expect_no_way_around_the_root(other)
         back_up(zk, member)
         paths = "/billing/a", "/billing/] got auth packet b"  # the second looks like a line that the log leaves out
         with ensemble.client(member.address, 30, **billing) as own:
@@ -42,7 +75,13 @@ def test_an_application_keeps_to_its_root_and_history_leads_to_it(monkeypatch: p
         zk.wait_until(lambda: "session" in member.zkboot("history", paths[0]).stdout, "the bucket has the write", LONG)
         session = re.search(r"session (0x\w+)", member.zkboot("history", paths[0]).stdout)
         zk.wait_until(lambda: member.zkboot("recover").returncode == 0, "a check has run, beside the timer's own", LONG)
+        with ensemble.client(member.address, 30, **billing) as own:
+            set_acls_with_secrets(own, paths[0])
         (log,) = (file.read_text() for file in member.root.rglob("zookeeper.log"))
+        secrets = HASHED.id.id.partition(":")[2], "tulips", "roses", super_digest(password(zk)).partition(":")[2], password(zk)
+    assert not [secret for secret in secrets if secret in log or secret.encode().hex() in log]
+    assert "\tacl=digest:ann:***:cdrwaworld:anyone:rdigest:bob:***:rauth:***:w\tresult=" in log
+    assert "\tacl=auth::cdrwa\tresult=" in log and "Dumping request buffer for request type setACL: ***" in log
     assert session and "/zkboot/none" not in log and "Authenticated Id" not in log
     lines = [line for line in log.splitlines() if f"session={session[1]}" in line]
     assert len(lines) == 4 and all(

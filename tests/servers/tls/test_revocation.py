@@ -1,0 +1,212 @@
+"""The manual's procedures for SASL and for stolen keys, typed against real servers. Access that was taken away is gone."""
+
+import re
+import shlex
+import socket
+import ssl
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import pytest
+from kazoo.client import KazooClient
+from kazoo.exceptions import KazooException
+from kazoo.handlers.threading import KazooTimeoutError
+from kazoo.security import make_acl
+
+from tests.lab import ensemble
+from tests.lab.group import Group
+from tests.lab.laptop import CLUSTER, LOG_GROUP, Agents, Typed, account, shipped_metrics, zkboot
+from tests.lab.machines import Machine
+from tests.lab.settings import PATIENT, merged
+from tests.lab.story import LONG, record
+from tests.lab.tls import CONFIRM, ELECTION_PORT, done, password
+from tests.servers.tls.clients import fetched, gets_in, passage
+from zkboot.remote import waiting
+
+WAIT = ("status", "--wait", "--timeout", "5m")
+SASL = f"/zkboot/{CLUSTER}/sasl"
+pytestmark = pytest.mark.filterwarnings("ignore:(?s).*(RequireSasl|AuthFailed)Error")  # kazoo's thread ends with a refusal
+
+
+class Operator(NamedTuple):
+    """An operator who follows docs/security.md."""
+
+    zk: Group
+    agents: Agents
+
+    def type(self, marker: str, users: str = "") -> str:
+        """Type the manual's block that has this text. `users` is the content of users.txt. Returns what zkboot has printed."""
+        printed = ""
+        for command in re.split(r" && |\n", passage("security.md", marker).strip()):
+            words = shlex.split(command.replace(f" --cluster {CLUSTER}", ""))
+            if words[:3] == ["aws", "ssm", "put-parameter"]:
+                self.store(words[words.index("--name") + 1], users)
+            elif words[:3] == ["aws", "ssm", "delete-parameter"]:
+                self.zk.region.client("ssm").delete_parameter(Name=words[words.index("--name") + 1])
+            else:
+                assert words[0] == "zkboot", command
+                asks = "restart" in words or "revoke" in words
+                printed += done(*words[1:], *(CONFIRM if asks else ()), *(WAIT[2:] if "--wait" in words else ()))
+        return printed
+
+    def store(self, name: str, value: str) -> None:
+        self.zk.region.client("ssm").put_parameter(Name=name, Value=value, Type="SecureString", Overwrite=True)
+
+    def apply(self, marker: str) -> None:
+        """Do what `terraform apply` does with the manual's settings that have this text."""
+        zookeeper = dict(re.findall(r'(\w+) = "(\w+)"', passage("security.md", marker)))
+        self.zk.new_version(merged(self.zk.plan.settings, {"zookeeper": zookeeper}))
+        self.zk.refresh()
+        self.zk.wait_until(lambda: self.zk.last_refresh()["Status"] == "Successful", "the refresh is over", LONG)
+        self.zk.wait_until(lambda: self.zk.in_service(1), "only the new member is left", LONG)
+
+
+@contextmanager
+def operated_cluster(monkeypatch: pytest.MonkeyPatch, size: int, users: str = "", **zookeeper: str) -> Iterator[Operator]:
+    settings = merged(PATIENT, {"aws": {"log_group": LOG_GROUP}, "timing": {"recover_interval": 3}, "zookeeper": zookeeper})
+    with account() as region, shipped_metrics(region) as journal:
+        if users:
+            region.client("ssm").put_parameter(Name=SASL, Value=users, Type="SecureString")
+        agents = Agents(region, monkeypatch)
+        zk = region.cluster(size, settings=settings, environment=lambda index: {"ZKBOOT_LAB_JOURNAL": journal})
+        zk.wait_until(lambda: zk.in_service(size), "all serve", LONG)
+        done(*WAIT)
+        yield Operator(zk, agents)
+
+
+def login(name: str, word: str) -> dict[str, Any]:
+    return {"sasl_options": {"mechanism": "DIGEST-MD5", "username": name, "password": word}}
+
+
+def count_accepting(zk: Group, options: dict[str, object]) -> int:
+    return sum(gets_in(zk, options, member.address) for member in zk.living)
+
+
+def gets_answer(client: KazooClient) -> bool:
+    try:
+        return bool(client.exists_async("/").get(timeout=3))
+    except (KazooException, KazooTimeoutError):
+        return False
+
+
+def accepts_as_member(member: Machine, key: Path) -> bool:
+    """Whether the election port accepts this key. With TLS 1.2, the handshake itself tells."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode, context.maximum_version = False, ssl.CERT_NONE, ssl.TLSVersion.TLSv1_2
+    context.load_cert_chain(key)
+    with socket.create_connection((member.address, ELECTION_PORT), 30, (member.address, 0)) as connection:
+        try:
+            context.wrap_socket(connection).close()
+        except (ssl.SSLError, ConnectionError):
+            return False
+    return True
+
+
+@pytest.mark.slow
+def test_a_password_is_changed_and_a_removed_user_is_out_or_the_restart_fails(monkeypatch: pytest.MonkeyPatch) -> None:
+    old, new = login("kafka", "old"), login("kafka2", "new")
+    with operated_cluster(monkeypatch, 1, "kafka=old", tls="required", sasl="on") as operator:
+        zk, member = operator.zk, operator.zk.living[0]
+        with ensemble.client(member.address, 30, **old) as kafka:
+            kafka.create("/kafka", b"topics", [make_acl("sasl", "kafka", all=True)])
+
+        operator.type("put-parameter --overwrite", "kafka=old\nkafka2=new")
+        _, _, path, entries = passage("security.md", "sasl:kafka2").split()
+        with ensemble.client(member.address, 30, **old) as kafka:
+            kafka.set_acls(path, [make_acl("sasl", entry.split(":")[1], all=True) for entry in entries.split(",")])
+            assert kafka.get(path)[0] == b"topics"
+
+        server = member.server_pid
+        operator.store(SASL, "kafka2=new\nsolr=Zq7\\hush")
+        refusal = zkboot("restart", *CONFIRM)
+        assert refusal.code and f"line 2 of the parameter {SASL}" in refusal.out + refusal.err
+        assert "restart" not in record(zk) and member.server_pid == server and gets_in(zk, old)
+        expect_warning(zk, "line 2 of the parameter")
+
+        operator.store(SASL, "kafka2=new")
+        expect_warning(zk, "still accepts the former users")
+        operator.type("put-parameter --overwrite", "kafka2=new")
+        with ensemble.client(member.address, 30, **new) as kafka:
+            assert kafka.get(path)[0] == b"topics"
+        assert not gets_in(zk, old) and "WARNING" not in done("status") and "hush" not in member.log()
+
+
+def wait_briefly() -> Typed:
+    """Type `status --wait` with a timeout of a few looks, which is shorter than the command line allows."""
+    with pytest.MonkeyPatch.context() as patch:
+        wait = waiting.wait
+        patch.setattr(waiting, "wait", lambda look, tell, timeout: wait(look, tell, 2))
+        return zkboot(*WAIT)
+
+
+def expect_warning(zk: Group, cause: str) -> None:
+    zk.wait_until(lambda: cause in zkboot("status").out, "`status --cluster` names the cause", LONG)
+    unfinished = wait_briefly()
+    assert unfinished.code == 3 and cause in unfinished.err.splitlines()[-1]
+    assert cause in zk.living[0].zkboot("status").stdout
+
+
+@pytest.mark.long
+def test_a_rolling_restart_stops_at_a_member_that_cannot_read_the_users(monkeypatch: pytest.MonkeyPatch) -> None:
+    with operated_cluster(monkeypatch, 3, "kafka=1\nformer=2", tls="on", sasl="on") as operator:
+        zk, leader = operator.zk, operator.zk.leader()
+        blind, server = zk.followers()[0], zk.followers()[0].server_pid
+        with zk.region.deny("ssm:GetParameter", blind):
+            operator.store(SASL, "kafka=1")
+            done("restart", "--instance", leader.instance_id, *CONFIRM)
+            zk.wait_until(lambda: blind.said("the rolling restart stops at this member"), "the member says why it waits", LONG)
+            assert blind.server_pid == server and wait_briefly().code == 3
+        done(*WAIT)
+        assert count_accepting(zk, login("former", "2")) == 0 and count_accepting(zk, login("kafka", "1")) == 3
+
+
+@pytest.mark.slow
+def test_the_manuals_order_switches_sasl_on_and_locks_no_client_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    users = passage("security.md", "solr=")
+    kafka = login(*users.splitlines()[0].split("="))
+    with operated_cluster(monkeypatch, 1, tls="on") as operator:
+        operator.type("put-parameter --name", users)
+        assert gets_in(operator.zk, {}) and not gets_in(operator.zk, kafka), "so the clients must not change first"
+        operator.apply('sasl = "on", tls = "on"')
+        assert gets_in(operator.zk, {}) and gets_in(operator.zk, kafka)
+        operator.apply('tls = "required"')
+        assert not gets_in(operator.zk, {}) and gets_in(operator.zk, kafka)
+
+
+@pytest.mark.parametrize("size", [pytest.param(1, marks=pytest.mark.slow), pytest.param(3, marks=pytest.mark.long)])
+def test_a_stolen_key_of_each_kind_is_locked_out(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, size: int) -> None:
+    with operated_cluster(monkeypatch, size, tls="required") as operator:
+        zk, former_password = operator.zk, password(operator.zk)
+        for name in ("billing", "solr"):
+            assert "stays valid" not in done("client", "issue", name)
+        billing, solr, shared = (fetched(zk, name) for name in ("clients/billing", "clients/solr", "client"))
+        members_key = tmp_path / "member.pem"
+        members_key.write_text((zk.living[0].root / "etc/zookeeper/tls/node.pem").read_text())
+        as_member = shared | {"certfile": str(members_key), "keyfile": str(members_key)}
+        zk.wait_until(lambda: count_accepting(zk, solr) == size, "all know the applications", LONG)
+        assert all(gets_in(zk, key) for key in (billing, shared, as_member)) and accepts_as_member(zk.living[0], members_key)
+
+        assert "the keys of billing, solr stay valid" in operator.type("delete-parameter")
+        assert "the former key of billing stays valid" in done("client", "issue", "billing")
+        new_shared = fetched(zk, "client")
+        thief = {"ca": new_shared["ca"]}  # a client that refused the servers' new certificates would prove nothing
+        assert count_accepting(zk, shared | thief) == count_accepting(zk, as_member | thief) == 0
+        assert not any(accepts_as_member(member, members_key) for member in zk.living) and password(zk) != former_password
+        assert count_accepting(zk, new_shared) == count_accepting(zk, billing | thief) == size
+
+        operator.agents.running = False
+        untold = zkboot("client", "revoke", "solr", *CONFIRM)
+        assert untold.code == 3 and "may still accept its certificate" in untold.err
+        operator.agents.running = True
+
+        with ensemble.client(zk.living[0].address, 30, **billing | thief) as open_connection:
+            assert gets_answer(open_connection)
+            operator.type("revoke billing")
+            assert not gets_answer(open_connection)
+        assert count_accepting(zk, billing | thief) == count_accepting(zk, solr | thief) == 0
+        assert count_accepting(zk, fetched(zk, "clients/billing")) == size
+
+        operator.type("revoke shared")
+        assert count_accepting(zk, new_shared) == 0 and count_accepting(zk, fetched(zk, "clients/client")) == size
