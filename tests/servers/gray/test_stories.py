@@ -13,17 +13,17 @@ from tests.lab.story import LONG, NOTES, created_once, every_write_kept, hear, l
 from tests.lab.tls import client_file
 from tests.lab.watched import SETTINGS, Watched
 from tests.tools.apps.lab import NAME, hosted, records
-from tests.tools.gray import stories
+from tests.tools.bench import half_dead
 from zkboot.settings import metrics_properties
 
 
 @pytest.mark.long  # CI plays a stuck leader in the demo
-@pytest.mark.parametrize("name", stories.FAULTS)
+@pytest.mark.parametrize("name", half_dead.FAULTS)
 def test_the_right_server_is_restarted(region: Region, name: str) -> None:
     zk = region.group(3, settings=SETTINGS)
     zk.wait_serving(3)
     with every_write_kept(zk):
-        stories.heals(zk, name)
+        half_dead.heals(zk, name)
 
 
 @pytest.mark.long
@@ -39,7 +39,7 @@ def test_with_required_tls_an_observer_local_sessions_and_prometheus(region: Reg
     zk.client_options = {"use_ssl": True, "ca": file, "certfile": file, "keyfile": file}
     wait_whole(zk, far, 3, 1)
     leader, (follower, other), (observer,) = zk.leader(), zk.followers(), far.living
-    before, route53 = stories.servers(zk), region.client("route53")
+    before, route53 = half_dead.servers(zk), region.client("route53")
 
     def wait_in_dns(*machines: Machine) -> None:
         wanted = {machine.address for machine in machines}
@@ -60,9 +60,9 @@ def test_with_required_tls_an_observer_local_sessions_and_prometheus(region: Reg
             assert other.zkboot("resume").returncode == 0
             wait_in_dns(*zk.living, observer)
     assert (leader.server_pid, other.server_pid) == (before[leader], before[other])
-    before = stories.servers(far)
-    stories.heals(zk, "stuck-leader")
-    assert stories.servers(far) == before
+    before = half_dead.servers(far)
+    half_dead.heals(zk, "stuck-leader")
+    assert half_dead.servers(far) == before
 
 
 @pytest.mark.long

@@ -1,1 +1,0 @@
-"""Half-dead servers with production's timing."""
