@@ -91,6 +91,7 @@ DAMAGED = ("the disk is damaged", lambda w: w.seen.disk.state is DiskState.DAMAG
 QUORUM = ("a quorum of this generation serves", lambda w: w.quorum is not None)
 MEMBER = ("its configuration contains this node", lambda w: w.own_server is not None)
 NO_RECORD = ("the cluster has no record", lambda w: w.seen.record is None)
+COPY_NOT_AHEAD = ("the copy is not known to have more", lambda w: not majority_lost.copy_is_ahead(w))
 
 ROWS = named(
     incurable=Row(
@@ -356,6 +357,7 @@ ROWS = named(
                 "the stream can be read, or that data lacks no write",
                 lambda w: not majority_lost.stream_may_be_ahead(w),
             ),
+            COPY_NOT_AHEAD,
         ),
         "The member with the newest data (the highest epoch, then the highest zxid) becomes the seed of a new generation.",
         "Everything that any survivor holds is kept.",
@@ -364,7 +366,7 @@ ROWS = named(
     ),
     restore=Row(
         20,
-        when(("a backup is newer, and `auto_restore` allows its age", lambda w: majority_lost.may_restore(w))),
+        when(("a backup is newer, and `auto_restore` allows its age", lambda w: majority_lost.may_restore(w)), COPY_NOT_AHEAD),
         "Restore that backup into a new generation.",
         "The operator sets how much age is acceptable. By default any age is, if last reports prove that nothing is lost.",
         majority_lost.restore,

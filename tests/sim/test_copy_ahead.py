@@ -1,0 +1,57 @@
+"""A majority is lost, and the copy has more than the first bucket, or may have."""
+
+from collections.abc import Callable
+
+import pytest
+
+from tests.lab.sim.backups import NodeBackups
+from tests.lab.sim.director import Director
+from zkboot.errors import UnknownFact
+from zkboot.model import Backup
+
+
+def copy_with_more(seconds: float) -> Callable[[NodeBackups, str, int], Backup | None]:
+    """A copy with one more transaction, whose stream has gone on for so much longer than that of the first bucket."""
+
+    def copy_ahead(backups: NodeBackups, cluster_id: str, zxid: int) -> Backup | None:
+        first = backups.newest(cluster_id)
+        assert first is not None and first.age is not None
+        return first._replace(zxid=zxid + 1, age=first.age - seconds)
+
+    return copy_ahead
+
+
+def unreadable_copy(backups: NodeBackups, cluster_id: str, zxid: int) -> Backup | None:
+    raise UnknownFact("timeout")
+
+
+def lose_members(directed: Director, lost: int) -> None:
+    members = directed.grow(3)
+    directed.back_up()
+    directed.terminate(*members[:lost])
+    directed.sim.fleet.frozen = False
+
+
+@pytest.mark.parametrize("lost", [2, 3])
+def test_a_cluster_halts_if_the_stream_to_the_copy_has_gone_on(
+    directed: Director, monkeypatch: pytest.MonkeyPatch, lost: int
+) -> None:
+    monkeypatch.setattr(NodeBackups, "copy_ahead", copy_with_more(27), raising=False)
+    monkeypatch.setattr(NodeBackups, "better_copy", lambda *_: "the copy has the newest data")
+    lose_members(directed, lost)
+    living = directed.sim.living
+    directed.wait(lambda: len(living()) == 3 and all("must choose: the copy has" in node.said for node in living()), "all halt")
+    assert directed.record().generation == 1
+
+
+@pytest.mark.parametrize(
+    ("copy", "note"),
+    [(copy_with_more(3), "the copy has the writes of at most 4 s more"), (unreadable_copy, "whether the copy has")],
+)
+def test_a_copy_that_is_unreadable_or_a_moment_ahead_stops_nothing(
+    directed: Director, monkeypatch: pytest.MonkeyPatch, copy: object, note: str
+) -> None:
+    monkeypatch.setattr(NodeBackups, "copy_ahead", copy, raising=False)
+    lose_members(directed, 3)
+    directed.ends_well()
+    assert directed.record().generation == 2 and any(note in line for line in directed.sim.story)
