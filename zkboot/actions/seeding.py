@@ -176,7 +176,8 @@ def seed(a: ActionContext) -> str | None:
         else:
             a.world.disk.build_from_own(identity, server_id, alone, record.zk_epoch)
     origin = rewind(a, record)
-    prepare_tls(a, record)
+    if news := prepare_tls(a, record):
+        a.tell(news.removeprefix("; "))
     amend_record(a, lambda record: record._replace(started=True, origin=origin), "fence")
     release(a)  # before the fence on the disk, which means that earlier promises have ended
     fence_on_disk(a)
