@@ -45,6 +45,7 @@ def status(facts: Facts, place: Hints = AS_SAID) -> str:
         lines += table([(*keys[:-1], "clients", "zkboot does", "reported"), *rows], "  ")
     lines += [f"image: {version}" for version in told["versions"]]
     lines.append(f"age of the newest backup: {_age(told['backup_age'])}")
+    lines += [f"WARNING: {problem}" for problem in verdict.auth_problems(facts)]
     if facts.pause:
         lines.append(f"{facts.pause}: no node changes the ensemble by itself; `zkboot resume` ends this")
     if told["changes"]:

@@ -25,6 +25,7 @@ from zkboot.settings.keys import Settings
 from zkboot.stream import sent
 from zkboot.text import span
 from zkboot.tls import wish
+from zkboot.tls.problems import find_auth_problem
 from zkboot.tls.status import TlsStatus
 from zkboot.upkeep import schedule
 from zkboot.world import World
@@ -111,7 +112,7 @@ def gather(world: World, settings: Settings, store: ObjectStore) -> Status:
     with files.unknown_on_error():
         days = tls_folder.days(settings.node.conf_dir, NodeClock().now())
         stream, backup = streamed(settings), age_file.read(settings.node.state_dir)
-        unwatched = silence.failure(settings)
+        unwatched, auth_problem = silence.failure(settings), find_auth_problem(settings)
     levels = {server.id: claims[server.id].tls for server in servers if server.id in claims}
     figures = ask(servers, settings.timing.ask_timeout)
     pulses = parallel.read(lambda server: pulse_of(world, server.address), servers, len(servers))
@@ -123,7 +124,11 @@ def gather(world: World, settings: Settings, store: ObjectStore) -> Status:
         turn,
         servers=figures,
         tls=TlsStatus(
-            levels, wish.named(settings.zookeeper, levels.values()), days, wish.why_off(settings.zookeeper, levels.values())
+            levels,
+            wish.named(settings.zookeeper, levels.values()),
+            days,
+            wish.why_off(settings.zookeeper, levels.values()),
+            auth_problem,
         ),
         pause=learn(lambda: pause.read(world.store, settings.cluster)),
         next=coming(world, settings, store, seen.server.mode if seen else Mode.NONE),

@@ -26,6 +26,7 @@ from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
 from zkboot.settings.loading import load
 from zkboot.stream.purge import purge
+from zkboot.tls.problems import read_secret_failure
 from zkboot.tls.status import is_late
 from zkboot.world import Peer
 from zkboot.zookeeper import configuration, fourletter, own_load, pulse, silence, state_file, tls_folder
@@ -51,6 +52,7 @@ class Facts(NamedTuple):
     stored: bool = True  # the disk has a snapshot and a transaction log
     certificate_days: float | None = None  # until this node's certificate or the CAs must be renewed; None without TLS
     mismatch: int = 0  # see `Disk`
+    secret_failure: str = ""  # why this member could not use a secret when it last tried
 
 
 def ends_here(argv: list[str]) -> bool:
@@ -101,6 +103,8 @@ def doubt(facts: Facts) -> str:
         return "the tree that the server has loaded does not match its digests"
     if is_late(facts.certificate_days):
         return "a certificate was not renewed in time"
+    if facts.secret_failure:
+        return "a secret could not be used"
     return _not_member(facts, answer.mode) or _not_in_step(answer, facts.configuration) or _unaudited(facts, answer.mode)
 
 
@@ -162,6 +166,7 @@ def _gather(settings: Settings) -> Facts:
         and any(name.startswith("log.") for name in files.listing(f"{node.log_dir}/version-2")),
         certificate_days=tls_folder.days(node.conf_dir, clock.now()),
         mismatch=own_load.mismatch(node.data_dir, node.log_dir),
+        secret_failure=read_secret_failure(settings),
     )
 
 

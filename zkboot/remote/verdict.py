@@ -119,9 +119,18 @@ def changes(facts: Facts) -> Iterator[str]:
             yield f"{facts.tls_steps} more steps of TLS"
 
 
+def auth_problems(facts: Facts) -> list[str]:
+    """Why access that was taken away may still work, or why logins fail. Members with the same problem share one sentence."""
+    instances: dict[str, list[str]] = {}
+    for member in facts.members:
+        if member.metrics.get("AuthProblem"):
+            instances.setdefault(str(member.metrics.get("AuthError") or "a secret cannot be used"), []).append(member.id)
+    return [f"on {', '.join(ids)}, {problem}" for problem, ids in instances.items()]
+
+
 def awaited(facts: Facts) -> list[str]:
     """What `status --wait` still waits for; nothing if all is done."""
-    if (under_way := [*changes(facts), *facts.unknown]) or not facts.desired:
+    if (under_way := [*changes(facts), *auth_problems(facts), *facts.unknown]) or not facts.desired:
         return under_way
     if (found := health(facts)) is Health.DEGRADED:  # after each change, until the next metrics have come
         silent = [f"{member.id} has not reported yet that it serves" for member in facts.members if not member.serves]
