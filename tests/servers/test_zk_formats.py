@@ -189,9 +189,7 @@ def test_a_server_passes_over_the_snapshots_that_zkboot_passes_over(made: Made, 
         assert loaded_by_server(machine) == made.zxid
 
 
-def test_a_snapshot_that_lacks_acls_which_a_transaction_needs_is_out_of_the_way_before_a_start(
-    made: Made, tmp_path: Path
-) -> None:
+def test_a_snapshot_that_lacks_acls_which_no_log_has_is_out_of_the_way_before_a_start(made: Made, tmp_path: Path) -> None:
     """A server would exit at this snapshot instead of skipping it."""
     with machines(tmp_path, 1, extra=EXTRA) as (machine,):
         folder = copy(made, machine)

@@ -4,9 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.zk_data import write_log, write_snapshot
+from tests.lab.zk_data import tree, write_log, write_snapshot, znode
 from zkboot.backup import survey
-from zkboot.zookeeper import contents
+from zkboot.settings.keys import Aws, Node, Settings
+from zkboot.zookeeper import contents, doubts, formats
+from zkboot.zookeeper.disk import NodeDisk
 
 LARGEST = 2_000_000
 E1, E2, E3 = 1 << 32, 2 << 32, 3 << 32
@@ -15,6 +17,7 @@ CASES = {  # the snapshots, the logs, and the snapshot to begin with
     "elected again": ([E1, E1 + 3], [TWICE], E1),
     "right after it": ([E1, E1 + 2], [TWICE], E1),
     "elected twice": ([E1, E1 + 3, E2 + 1], [TWICE, [E2 + 1], [E3 + 1]], E1),
+    "the log rolls between the two": ([E1, E1 + 3], [TWICE[:2], TWICE[2:]], E1),
     "nothing twice": ([E1, E1 + 2], [[E1 + 1, E1 + 2, E1 + 3]], E1 + 2),
     "before it": ([E1, E1 + 1], [TWICE], E1 + 1),
     "no older one": ([E1 + 2, E1 + 3], [TWICE], E1 + 3),
@@ -24,7 +27,10 @@ CASES = {  # the snapshots, the logs, and the snapshot to begin with
 
 
 @pytest.mark.parametrize(("snapshots", "logs", "first"), CASES.values(), ids=list(CASES))
-def test_the_snapshot_to_begin_with(tmp_path: Path, snapshots: list[int], logs: list[list[int]], first: int) -> None:
+def test_the_snapshot_to_begin_with(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, snapshots: list[int], logs: list[list[int]], first: int
+) -> None:
+    monkeypatch.setattr(survey.time, "sleep", lambda _: pytest.fail("a gap in the logs is no reason to wait"))
     folder = tmp_path / "version-2"
     paths = {zxid: str(write_snapshot(folder, zxid)) for zxid in snapshots}
     for zxids in logs:
@@ -35,3 +41,59 @@ def test_the_snapshot_to_begin_with(tmp_path: Path, snapshots: list[int], logs: 
     assert held.obstacles == tuple(path for zxid, path in paths.items() if zxid > first)
     with survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), last, doubting=True) as found:
         assert (found.sequence.first, found.last) == (first, last)
+
+
+def loaded_by_a_start(data: Path) -> int:
+    """Prepare a start as a member does, and return the zxid of the newest snapshot that its server then finds."""
+    node = Node(conf_dir=f"{data}/conf", data_dir=str(data), data_log_dir=str(data), run_dir=f"{data}/run", volume="")
+    NodeDisk(Settings("test", Aws("bucket"), node)).prepare_start("super:digest=", aside=False)
+    return formats.named(f"{data}/version-2", formats.SNAPSHOT)[-1].zxid
+
+
+@pytest.mark.parametrize(
+    ("later_snapshots", "look_back", "first"),
+    [(1, 0, E1), (2, 0, E1), (4, doubts.LOOK_BACK, E1), (4, 0, E1 + 6)],
+    ids=["one large log", "two large logs", "many small logs", "many large logs"],
+)
+def test_how_far_a_start_looks_back(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, later_snapshots: int, look_back: int, first: int
+) -> None:
+    monkeypatch.setattr(doubts, "LOOK_BACK", look_back)
+    folder = tmp_path / "version-2"
+    write_snapshot(folder, E1)
+    for number in range(later_snapshots):
+        write_log(folder, [E1 + 3 + number] if number else TWICE)
+        write_snapshot(folder, E1 + 3 + number)
+    assert loaded_by_a_start(tmp_path) == first
+
+
+def test_a_doubtful_snapshot_is_used_if_the_older_one_is_damaged(tmp_path: Path) -> None:
+    folder = tmp_path / "version-2"
+    older = write_snapshot(folder, E1)
+    older.write_bytes(older.read_bytes().replace(b"data", b"ants"))
+    write_log(folder, TWICE)
+    write_snapshot(folder, E1 + 3)
+    held = contents.Reader(str(tmp_path), str(tmp_path), LARGEST).to_load()
+    assert (held.damage, held.obstacles, held.snapshot and held.snapshot.zxid) == ("", (), E1 + 3)
+
+
+@pytest.mark.parametrize(
+    ("roles", "version", "first"),
+    [
+        (["participant"], E1, E1 + 3),
+        (["participant", "observer"], E1, E1 + 3),
+        (["participant"] * 3, E1, E1),
+        (["participant"], E1 + 3, E1),
+    ],
+    ids=["an only voter", "with an observer", "three voters", "the others left afterwards"],
+)
+def test_an_only_voter_keeps_its_snapshots(tmp_path: Path, roles: list[str], version: int, first: int) -> None:
+    lines = [f"server.{number}=10.0.0.{number}:2888:3888:{role};2181" for number, role in enumerate(roles, 1)]
+    config = znode("/zookeeper/config", "\n".join([*lines, f"version={version:x}"]).encode())
+    folder = tmp_path / "version-2"
+    write_snapshot(folder, E1)
+    write_log(folder, TWICE)
+    write_snapshot(folder, E1 + 3, content=tree(znode(""), znode("/zookeeper"), config))
+    with survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), E1 + 3, doubting=True) as found:
+        assert found.sequence.first == first
+    assert loaded_by_a_start(tmp_path) == first

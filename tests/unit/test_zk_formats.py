@@ -13,11 +13,9 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from tests.lab.zk_data import (
-    LOG_HEADER,
     UNLOADABLE,
     WHOLE,
     record,
-    text,
     tree,
     write_epochs,
     write_log,
@@ -289,30 +287,6 @@ def test_what_only_a_damaged_snapshot_held_is_missing(tmp_path: Path, later: Ite
     assert held.zxid == E1 + 4 and wrong in held.damage
     with pytest.raises(Damaged, match=wrong), survey.survey(source, 0):
         pass
-
-
-NONE, VERSION = bytes(4), bytes(4)  # no data or no ACLs, and a version
-CHANGES = {
-    "create": (1, text("/lacks") + NONE + NONE + b"\0" + VERSION),
-    "set acls": (7, text("/lacks") + NONE + VERSION),
-    "set data": (5, text("/lacks") + NONE + VERSION),
-    "create below": (1, text("/lacks/x") + NONE + NONE + b"\0" + VERSION),
-    "delete": (2, text("/lacks")),
-}
-
-
-@pytest.mark.parametrize("first", CHANGES)
-def test_acls_that_a_snapshot_lacks_must_be_told_before_they_are_needed(tmp_path: Path, first: str) -> None:
-    """Real servers of 3.9.7 behave in the same way: they exit at the other snapshots."""
-    folder = tmp_path / "version-2"
-    write_snapshot(folder, 0)
-    lacking = write_snapshot(folder, 1, content=tree(*WHOLE, znode("/lacks", acls=77)))
-    orders = enumerate([CHANGES["set acls"], CHANGES[first], CHANGES["set data"]], 1)
-    log = b"".join(record(zxid, body, kind) for zxid, (kind, body) in orders)
-    (folder / "log.1").write_bytes(LOG_HEADER + log)
-    held = read(tmp_path)
-    told = first in ("create", "set acls")
-    assert held.damage == "" and held.zxid == 3 and held.obstacles == (() if told else (str(lacking),))
 
 
 def test_an_empty_log_is_damage_unless_it_is_the_newest(tmp_path: Path) -> None:

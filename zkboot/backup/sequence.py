@@ -13,8 +13,12 @@ from zkboot.backup.manifest import Manifest
 from zkboot.errors import Damaged, Unfit
 from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
-from zkboot.zookeeper import formats, tree
+from zkboot.zookeeper import formats
 from zkboot.zookeeper.contents import ends_too_early, follows
+
+
+class Gap(Damaged):
+    """Transactions are missing between two whole records, or between a snapshot and the first record after it."""
 
 
 class Watched(io.RawIOBase):
@@ -114,7 +118,6 @@ class Sequence:
         self.first, self.fuzzy_end, self.last = snapshot.zxid, snapshot.fuzzy_end, snapshot.zxid
         self.longest = snapshot.longest
         self._seen_after = snapshot.zxid
-        self._without_acls = tree.WithoutAcls(snapshot)
         self._lost = lost
 
     def _log(self, file: BinaryIO, path: str, size: int) -> None:
@@ -138,8 +141,7 @@ class Sequence:
             return
         if not follows(record.zxid, self.last, self._lost):
             missing = f"transaction 0x{record.zxid:x} follows 0x{self.last:x}: those between are missing"
-            raise Damaged(f"{path}, offset {record.offset}: {missing}")
-        self._without_acls.follow(record, path)
+            raise Gap(f"{path}, offset {record.offset}: {missing}")
         self.last = record.zxid
 
     def _look_back(self, zxid: int) -> None:

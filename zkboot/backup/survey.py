@@ -14,9 +14,10 @@ from typing import BinaryIO, NamedTuple, cast
 
 from zkboot import files
 from zkboot.backup.manifest import is_path
-from zkboot.backup.sequence import Sequence
+from zkboot.backup.sequence import Gap, Sequence
 from zkboot.errors import Damaged, UnknownFact
-from zkboot.zookeeper import doubts, formats, tree
+from zkboot.zookeeper import acls, doubts, formats
+from zkboot.zookeeper.walks import Walks
 
 ATTEMPTS = 5  # to find a consistent set of files
 TAIL_ATTEMPTS = 40  # to read the end of a log while a server writes it
@@ -62,14 +63,39 @@ def survey(source: DataFolders, wanted: int, doubting: bool = False) -> Iterator
     offset if there is no whole set. Raises UnknownFact if the files change faster than they can be read, if they cannot be read,
     or if they do not reach `wanted` in time.
 
-    With `doubting`, the set begins before the snapshots that `doubts` names, if the logs allow that.
+    The set begins with an older snapshot if the newest lacks ACL lists, or, with `doubting`, if `doubts` names it. That needs
+    logs that reach as far from the older snapshot. Otherwise the newest is used, because any backup is better than none.
     """
     with ExitStack() as opened, files.unknown_on_error():
-        found = None
-        if doubting and (doubted := doubts.of_snapshots(*source)):
-            with suppress(Damaged):
-                found = _consistent(source, wanted, doubted, opened)
-        yield found or _consistent(source, wanted, {}, opened)
+        yield _preferred(source, _consistent(source, wanted, opened), doubting, opened)
+
+
+def _preferred(source: DataFolders, chosen: Survey, doubting: bool, opened: ExitStack) -> Survey:
+    """Return the best set that reaches as far as `chosen`, which begins with the newest snapshot."""
+    passed_over: dict[int, Damaged] = {}
+
+    def pass_over(more: Mapping[int, Damaged]) -> None:
+        nonlocal chosen
+        if chosen.sequence.first not in more:
+            return
+        with ExitStack() as tried, suppress(Damaged, FileNotFoundError):
+            older = _attempt(source, chosen.last, {**passed_over, **more}, {}, tried)
+            if older.last >= chosen.last:
+                opened.push(tried.pop_all())
+                passed_over.update(more)
+                chosen = older
+
+    def lacks_acls() -> bool:
+        return bool(chosen.sequence.snapshot and chosen.sequence.snapshot.without_acls)
+
+    walks = Walks(source.largest)
+    if doubting:
+        pass_over(doubts.of_snapshots(*source))
+    if lacks_acls():  # a restore would add the lists, but a server that starts from the unpacked archive alone would not
+        pass_over(acls.incomplete_snapshots(source.snapshots, walks, passed_over))
+    if lacks_acls():
+        pass_over(acls.ruined_snapshots(*source, walks, passed_over))
+    return chosen
 
 
 def following(snapshot: int, logs: list[formats.Named]) -> list[formats.Named]:
@@ -78,14 +104,14 @@ def following(snapshot: int, logs: list[formats.Named]) -> list[formats.Named]:
     return [log for log in logs if log.zxid >= max(older, default=0)]
 
 
-def _consistent(source: DataFolders, wanted: int, passed_over: dict[int, Damaged], opened: ExitStack) -> Survey:
+def _consistent(source: DataFolders, wanted: int, opened: ExitStack) -> Survey:
     deadline = time.monotonic() + AHEAD_SECONDS
     attempt = 0
     damaged = Known()
     while True:
         with ExitStack() as tried:
             try:
-                found = _attempt(source, wanted, passed_over, damaged, tried)
+                found = _attempt(source, wanted, {}, damaged, tried)
                 if found.last >= wanted:
                     opened.push(tried.pop_all())
                     return found
@@ -95,11 +121,6 @@ def _consistent(source: DataFolders, wanted: int, passed_over: dict[int, Damaged
                         f" 0x{wanted:x}: this server is behind",
                         "try again later, or on another member",
                     )
-            except tree.Obstacle as obstacle:
-                if obstacle.zxid in passed_over:  # there is no older snapshot
-                    raise
-                passed_over[obstacle.zxid] = obstacle
-                continue
             except (Damaged, FileNotFoundError) as error:
                 attempt += 1
                 if attempt == ATTEMPTS:
@@ -174,7 +195,7 @@ def _log(log: formats.Named, sequence: Sequence, wanted: int, newest: bool, open
                     end = record.end
                 formats.expect_zeros(file, log.path)
             break
-        except tree.Obstacle:
+        except Gap:  # no later write fills it
             raise
         except Damaged:
             # The newest log grows while it is read: a record that was incomplete a moment ago may be whole now.

@@ -1,8 +1,11 @@
-"""Drills: a drill starts a server from a backup, and compares the server's data with the ensemble's data.
+"""Drills: a drill restores a backup to a scratch server, and compares the server's data with the backup's.
 
-Two facts in the backup describe the ensemble's data: ZooKeeper's digest of the whole tree, which the ensemble's leader wrote into
-the log with the last transaction, and the number of znodes, counted from the snapshot and the logs. The drill's server has no
-part in these facts. They are compared with the snapshot that the drill's server writes after it has loaded its tree.
+It takes the steps of a restore, with the same code: it unpacks the backup and the stream, ends all sessions, skips sequence
+numbers, and prepares the snapshot for a start. The server then writes its whole tree into a new snapshot. The drill reads every
+znode in it, and compares their number and their ACLs with what it has calculated from the files without a server.
+
+The server itself compares its tree with the digests that the ensemble's leader wrote into the log. A leader computes some digests
+wrongly, so a mismatch is only a warning.
 """
 
 import time
@@ -18,21 +21,28 @@ from zkboot.backup.verify import Tell, figures
 from zkboot.errors import Damaged, UnknownFact, ZkbootError
 from zkboot.restore import moment
 from zkboot.restore.moment import Moment
-from zkboot.restore.scratch import TooSmall, scratch
+from zkboot.restore.scratch import Scratch, TooSmall, scratch
 from zkboot.restore.unpacked import Files, Folders
 from zkboot.restore.verify import NO_STREAM, verify_stream
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
-from zkboot.text import span
-from zkboot.zookeeper import formats, own_load, tree
+from zkboot.text import readable, span
+from zkboot.zookeeper import acls, formats, own_load, tree, txnlog
+from zkboot.zookeeper.rewind import EPOCH_MARGIN
+from zkboot.zookeeper.transactions import effect_of
 
 FAILED = "drill-failed"  # a file in node.state_dir: not every failure is the fault of the backup, and gives it a mark
+SHOWN = 10  # paths in an error message; the drill's log has all
+
+
+class LostAcls(ZkbootError):
+    """The backup can be restored, but some of its znodes had lost their ACLs before it was made."""
 
 
 class Took(NamedTuple):
     """How long the parts of a drill took, in seconds."""
 
-    unpacking: float  # includes download and verification
+    unpacking: float  # includes download, verification and the end of the sessions
     start: float
 
     @property
@@ -46,7 +56,8 @@ def drill(repository: Repository, settings: Settings, manifest: Manifest, by: st
     If the stream continues the backup, the server also gets all transactions of the stream, as in a restore.
 
     Raises Damaged if the archive is damaged, Unfit, UnknownFact if memory or disk space are short, and ZkbootError if the server
-    does not start or has other data. This may be the fault of this machine, so the backup stays valid.
+    does not start or has other data. This may be the fault of this machine, so the backup stays valid. It also stays valid after
+    LostAcls.
     """
     note = f"{settings.node.state_dir}/{FAILED}"
     try:
@@ -119,13 +130,7 @@ def _drill(
         if stream is not None:
             unpacking += add(stream, server.data)
         try:
-            wanted = expected(server.data)
-            with step("start scratch server"):
-                took = Took(unpacking, server.start())
-            if own_load.is_excused(server.data):
-                wanted = wanted._replace(digest=None)
-            found = loaded(manifest, server.data, last)
-            compare(manifest, wanted, found, last)
+            wanted, found, took, lost = _restore(server, manifest, last, unpacking, tell)
         except Damaged as difference:
             if stream is not None:
                 raise OtherData(difference) from difference
@@ -135,11 +140,75 @@ def _drill(
                 f"{difference}. The backup's files are intact. Check that this node has the ensemble's ZooKeeper version and"
                 f" settings, then repeat the drill on another node: zkboot verify {manifest.name} --drill"
             ) from difference
+    if lost:
+        for path in lost:
+            tell(f"lost ACL: {readable(path)}")
+        raise LostAcls(
+            f"the backup {manifest.name} can be restored, but {len(lost)} znodes have lost their ACLs, so that only the super"
+            f" user can use them: {_some_of(lost)}",
+            "set their ACLs again, as docs/damaged-acls.md describes",
+        )
     facts = {"nodes": found.nodes, "digest": found.digest.value if found.digest and wanted.digest else None, "age": round(age)}
     seconds = {"unpacking": round(took.unpacking, 3), "start": round(took.start, 3), "seconds": round(took.restore, 3)}
     with step("mark drilled"):
         repository.mark(manifest.name, DRILLED, by=by, **facts, **seconds)
     tell(sentence(manifest, stream, wanted, found, took, age))
+
+
+class Restored(NamedTuple):
+    """The result of a restore to a scratch server. `found` has the ensemble's digest if the server's tree matched it."""
+
+    wanted: tree.Tree
+    found: tree.Tree
+    took: Took
+    lost_acls: list[str]
+
+
+def _restore(server: Scratch, manifest: Manifest, last: int, unpacking: float, tell: Tell) -> Restored:
+    """Start the server from its unpacked files as a seed starts, and check its tree. Raises Damaged if the tree differs."""
+    folder = f"{server.data}/version-2"
+    wanted, began = expected(server.data), time.monotonic()
+    server.disk.rewind(max(manifest.epoch, last >> 32) + EPOCH_MARGIN)
+    unpacking += time.monotonic() - began
+    with files.unknown_on_error():
+        wanted, rewound = _after_rewind(wanted, folder, last)
+        (snapshot,) = formats.named(folder, formats.SNAPSHOT)
+    with step("start scratch server"):
+        took = Took(unpacking, server.start())
+    server.stop()  # the check of the ACLs may need its memory
+    # The rewind has changed the tree, so its digest can no longer be the ensemble's. The server has compared them before that.
+    found = loaded(manifest, server.data, rewound)._replace(digest=None)
+    compare(manifest, wanted, found, last)
+    with files.unknown_on_error():
+        wanted_acls = acls.expected_acls(snapshot, folder, rewound)
+        findings = acls.check_loaded(formats.named(folder, formats.SNAPSHOT)[-1].path, wanted_acls)
+        if findings.wrong:
+            raise Damaged(
+                f"{manifest.name}: a server that starts from it has other ACLs than its files, for {len(findings.wrong)} znodes:"
+                f" {_some_of(findings.wrong)}"
+            )
+        if mismatch := own_load.mismatch(server.data, server.data):
+            tell(
+                f"WARNING: from transaction 0x{mismatch:x} on, the tree restored from {manifest.name} does not match the digests"
+                ' of the ensemble. That can be harmless: see "A drill failed, or a tree differs" in docs/backup-and-recovery.md'
+            )
+        elif (files.read_text(f"{server.data}/{own_load.TRAIL}") or "").endswith(f"m{own_load.LOADED}"):  # the last one matched
+            found = found._replace(digest=wanted.digest)
+    return Restored(wanted, found, took, findings.lost)
+
+
+def _after_rewind(wanted: tree.Tree, folder: str, last: int) -> tuple[tree.Tree, int]:
+    """Return the expected tree without the ephemeral znodes that the rewind's log deletes, and the last zxid in that log."""
+    growth = 0
+    for log in [log for log in formats.named(folder, formats.LOG) if log.zxid > last]:
+        for record in txnlog.read_log(log.path, formats.LONGEST):
+            growth += sum(1 if created else -1 for _, created in effect_of(record, log.path).paths)
+            last = record.zxid
+    return wanted if wanted.nodes is None else wanted._replace(nodes=wanted.nodes + growth), last
+
+
+def _some_of(paths: list[str]) -> str:
+    return ", ".join(map(readable, sorted(paths)[:SHOWN])) + (" and others" if len(paths) > SHOWN else "")
 
 
 def unpack(repository: Repository, manifest: Manifest, data_dir: str) -> float:
@@ -198,7 +267,7 @@ def difference(wanted: tree.Tree, found: tree.Tree) -> str:
 
 def sentence(manifest: Manifest, stream: Moment | None, wanted: tree.Tree, found: tree.Tree, took: Took, age: float) -> str:
     more = f" and from {stream.transactions} transactions of the stream" if stream else ""
-    digest = f"digest {found.digest.value:x} as the ensemble's was" if found.digest and wanted.digest else "no digest to compare"
+    digest = f"digest {found.digest.value:x} as the ensemble's was" if found.digest and wanted.digest else "no digest confirmed"
     return (
         f"drilled {manifest.name}: a server started from it{more} holds {found.nodes} znodes, {digest}; restoring took"
         f" {span(took.restore)} ({span(took.start)} to start; {figures(manifest, took.unpacking)}), the data is {span(age)} old"

@@ -16,7 +16,7 @@ from zkboot.restore import moment
 from zkboot.restore.moment import Point
 from zkboot.restore.unpacked import Files, Folders
 from zkboot.settings.sizing import MIB
-from zkboot.zookeeper import formats
+from zkboot.zookeeper import acls, formats
 from zkboot.zookeeper.blocks import Block
 
 EXPORTED = "zkboot-export"  # a file with the names and sizes of the others, by which `import` knows that none is missing
@@ -42,8 +42,10 @@ def write(repository: Repository, cluster_id: str, name: str | None, point: Poin
             raise UsageError(f"{folder} is not empty: nothing was done", "name a new folder")
         try:
             with Files(Folders(new, new)) as written:
-                written.unpack(manifest, repository.archive(manifest.name), "unpacking")
+                snapshot = written.unpack(manifest, repository.archive(manifest.name), "unpacking")
                 written.add(measured(state.stream.blocks(state.parts, "adding") if state else ()))
+            if snapshot:
+                acls.complete_snapshot(snapshot, f"{new}/version-2", f"{new}/version-2", largest)
             files.write(f"{new}/version-2/{EXPORTED}", _inventory(f"{new}/version-2"))
             files.rename(f"{new}/version-2", f"{folder}/version-2")
         finally:

@@ -21,6 +21,7 @@ from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
 from zkboot.text import mib
 from zkboot.zookeeper import configuration, fourletter, service, zoo_cfg
+from zkboot.zookeeper.disk import NodeDisk
 
 LOOPBACK = "127.0.0.1"
 OF_A_TREE = 8  # bytes of heap for each byte of a snapshot or a log: small znodes need that much
@@ -67,6 +68,7 @@ class Scratch:
         self.port = 0  # on the loopback address, since the start
         self._settings = settings._replace(node=node, zookeeper=zookeeper)
         self._service = service.Supervised(self._settings)
+        self.disk = NodeDisk(self._settings)  # the code that prepares a member's data also prepares this server's
 
     def start(self) -> float:
         """Start the server, and wait until it serves. Returns how many seconds that took.
@@ -74,6 +76,7 @@ class Scratch:
         Raises ZkbootError with the last lines of the server's log if the server ends, or if the start takes too long.
         """
         began = time.monotonic()
+        self.disk.prepare_load()
         self.port = _free_port()
         with files.unknown_on_error():
             files.make_folder(self._settings.node.conf_dir)

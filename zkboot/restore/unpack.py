@@ -82,7 +82,11 @@ def to_archive(download: Download, settings: Settings, name: str, identity: Iden
             Generation(identity, server_id, seeded=True).write(data)
             archives.enter(Archive(name, backup.identity, backup.epoch, backup.zxid))
     except NoRoom as short:
-        raise DoesNotFit(f"halted: {short}", "the restore then goes on by itself") from short
+        next_step = (
+            "the restore then continues, unless it has been given up: if the members still have their former data, that may"
+            " serve again after timing.start_limit. In that case run zkboot restore again"
+        )
+        raise DoesNotFit(f"halted: {short}", next_step) from short
 
 
 def _write_backup(download: Download, unpacked: Files, tell: Tell) -> Snapshot | None:

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from zkboot import files
 from zkboot.errors import Damaged, UnknownFact
-from zkboot.zookeeper import blocks, doubts, formats, tree, txnlog
+from zkboot.zookeeper import acls, blocks, doubts, formats, txnlog
 from zkboot.zookeeper.walks import Walks
 
 ATTEMPTS = 3
@@ -35,7 +35,7 @@ class Contents(NamedTuple):
     snapshot: formats.Snapshot | None = None
     damage: str = ""
     torn: bool = False  # a full disk tore a log: zkboot can mend this damage
-    obstacles: tuple[str, ...] = ()  # paths of snapshots that must be renamed before a start: see `tree.Obstacle`
+    obstacles: tuple[str, ...] = ()  # paths of snapshots that must be renamed before a start: see `Reader.to_load`
     logged: bool = True  # there is a log
 
     @property
@@ -91,12 +91,41 @@ class Reader:
         raise UnknownFact(f"{self.snapshots}: the files change faster than zkboot can read them", "zkboot tries again")
 
     def to_load(self) -> Contents:
-        """The contents for a start: without the snapshots that `doubts` names, if an older one and the logs reach as far."""
+        """The contents for a start. Raises UnknownFact, OSError.
+
+        A snapshot that may lack a write (`doubts`) or has lost ACLs (`acls`) is passed over, if an older snapshot and the logs
+        reach as far. Otherwise it is used all the same, because refusing it would cost more data.
+        """
         held = self.read()
-        if held.damage or not (doubted := doubts.of_snapshots(self.snapshots, self.logs, self.largest)):
+        if held.damage:
             return held
-        older = self._examine(doubted)
-        return held if older.damage or older.zxid != held.zxid else older
+        passed_over = doubts.of_snapshots(self.snapshots, self.logs, self.largest)
+        if older := self._reach_without(passed_over, held.zxid):
+            held = older
+        else:
+            passed_over = {}
+        if held.snapshot and held.snapshot.without_acls:
+            ruined = acls.ruined_snapshots(self.snapshots, self.logs, self.largest, self._walks, passed_over)
+            if ruined and (older := self._reach_without(passed_over | ruined, held.zxid)):
+                held = older
+        return held
+
+    def prepare_load(self) -> Contents:
+        """Change the snapshots so that a server loads the contents of `to_load`, with the right ACLs. Returns these contents.
+
+        Every server that zkboot starts needs this first. Raises Damaged, UnknownFact, OSError.
+        """
+        held = self.to_load()
+        if held.snapshot and not held.damage:
+            acls.complete_snapshot(held.snapshot, self.snapshots, self.logs, self.largest)
+            for path in held.obstacles:
+                files.rename(path, f"{self.snapshots}/not-loaded.{os.path.basename(path)}")
+        return held
+
+    def _reach_without(self, obstacles: Mapping[int, Damaged], zxid: int) -> Contents | None:
+        """The contents without these snapshots; None if there are no such snapshots, or if the rest does not lead to `zxid`."""
+        older = self._examine(obstacles) if obstacles else None
+        return older if older and not older.damage and older.zxid == zxid else None
 
     def _signature(self) -> object:
         found = []
@@ -125,27 +154,10 @@ class Reader:
         older = [log.zxid for log in logs if log.zxid <= snapshot.zxid]
         following = [log for log in logs if log.zxid >= max(older, default=0)]
         zxid, damage = self._replay(snapshot.zxid, following)
-        try:
-            if damage is None:
-                self._expect_acls(snapshot, following)
-        except tree.Obstacle as obstacle:
-            return self._examine({**obstacles, snapshot.zxid: obstacle})
         current, accepted, wrong = self._epochs(zxid)
         torn = isinstance(damage, txnlog.Torn) and any(txnlog.is_mendable(log.path, self.largest) for log in following)
         paths = tuple(path for zxid, path in formats.named(self.snapshots, formats.SNAPSHOT) if zxid in obstacles)
         return Contents(zxid, current, accepted, snapshot, str(damage) if damage else wrong, torn, paths, bool(logs))
-
-    def _expect_acls(self, snapshot: formats.Snapshot, logs: list[formats.Named]) -> None:
-        """Check that the logs do not need ACLs that the snapshot lacks. Raises Obstacle.
-
-        This reads the logs a second time, but hardly any snapshot lacks ACLs.
-        """
-        if snapshot.without_acls:
-            without = tree.WithoutAcls(snapshot)
-            for log in logs:
-                for record in txnlog.read_log(log.path, self.largest):
-                    if record.zxid > snapshot.zxid:
-                        without.follow(record, log.path)
 
     def _newest_snapshot(self, obstacles: Mapping[int, Damaged]) -> formats.Snapshot | None:
         """The newest whole snapshot. Raises Damaged if there are snapshots but none of them is whole."""

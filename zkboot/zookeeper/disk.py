@@ -183,7 +183,7 @@ class NodeDisk:
     def rewind(self, epoch: int) -> str:
         skip = self._settings.ensemble.skip_sequence_numbers
         with files.unknown_on_error():
-            return rewind.write(self._settings.node, self._contents.largest, epoch, time.time(), skip, self._contents.read())
+            return rewind.write(self._settings.node, self._contents.largest, epoch, time.time(), skip, self._contents.to_load())
 
     def fence(self) -> None:
         with files.unknown_on_error():
@@ -260,9 +260,7 @@ class NodeDisk:
             digest = digest or zoo_cfg.digest_in_place(self._conf_dir)
             if digest is None:
                 raise UnknownFact(f"{self._conf_dir}/zoo.cfg has no super digest yet, and zkboot did not get the super password")
-            held = self._contents.to_load()
-            for path in held.obstacles if not held.damage else ():
-                files.rename(path, f"{os.path.dirname(path)}/not-loaded.{os.path.basename(path)}")
+            held = self.prepare_load()
             zookeeper = self._settings.zookeeper
             tree = held.snapshot.size if held.snapshot else sizing.largest_tree(zookeeper.heap)
             init_limit = sizing.init_limit(tree, zookeeper.tick_time)
@@ -270,6 +268,11 @@ class NodeDisk:
             text = zoo_cfg.render(self._settings, init_limit, digest, configuration.pointer(self._conf_dir), znodes)
             files.make_folder(self._conf_dir)
             zoo_cfg.put(self._conf_dir, text)
+
+    def prepare_load(self) -> contents.Contents:
+        """Prepare the snapshots for a start: see `contents.Reader.prepare_load`."""
+        with files.unknown_on_error():
+            return self._contents.prepare_load()
 
     def _undo_build(self) -> None:
         """Undo the changes of an unfinished build from the node's own data."""

@@ -1,48 +1,78 @@
-"""Snapshots that may lack a write which the logs have.
+"""Finds the snapshots that may lack a write which the logs have.
 
 After a malformed request, a leader logs an error under the zxid of the write before it, and may apply the error in place of that
-write. Each log is whole then. But that server's snapshots lack the write, and no digest in its own files shows it. So a start
-and a backup prefer a snapshot from before the repeated zxid: with the logs it gives the tree that clients were told of.
+write. Its followers apply the write and acknowledge it. Every log is whole, but the leader's snapshots lack the write, and no
+digest in its own files shows that. So a start and a backup prefer a snapshot from before the repeated zxid.
+
+An only voter is the exception. No follower has applied the write, so no client has seen it, and later writes may conflict with
+it. Its snapshots are what the clients were told, and replaying the log would undo acknowledged writes.
 """
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
-from zkboot.errors import Damaged
-from zkboot.zookeeper import blocks, formats
+from zkboot.errors import Damaged, Unsupported
+from zkboot.zookeeper import blocks, configuration, formats, znodes
 
-LOOK_BACK = 64 << 20  # bytes of logs, if there is more than one: each start reads them
+CONFIG = b"/zookeeper/config"
+# A busy server keeps gigabytes of logs between two purges, and each start would have to read them. So the search has a limit.
+SNAPSHOTS_BACK = 3  # the logs since this many snapshots are always searched: ZooKeeper's purge keeps at least as many
+LOOK_BACK = 64 << 20  # older logs are searched while all searched logs together have at most this many bytes
 
 
 def of_snapshots(snapshots: str, logs: str, largest: int) -> dict[int, Damaged]:
-    """The doubtful snapshots in these version-2 folders: the zxid of each, and the reason. Raises OSError."""
-    taken = [snapshot.zxid for snapshot in formats.named(snapshots, formats.SNAPSHOT)]
+    """Return the zxids of the doubtful snapshots in these version-2 folders, each with the reason. Raises OSError."""
+    taken = formats.named(snapshots, formats.SNAPSHOT)
     if len(taken) < 2:
         return {}
-    recent = _recent([log for log in formats.named(logs, formats.LOG) if log.zxid <= taken[-1]], taken[0])
-    repeated = min((zxid for path in recent for zxid in _repeated(path, largest) if zxid > taken[0]), default=taken[-1] + 1)
-    return {zxid: Damaged(f"snapshot.{zxid:x} may lack transaction {repeated:#x}") for zxid in taken if zxid >= repeated}
+    before_newest = [log for log in formats.named(logs, formats.LOG) if log.zxid <= taken[-1].zxid]
+    for repeated in _repeated_zxids(_logs_to_search(before_newest, taken), largest):
+        later = [snapshot for snapshot in taken if snapshot.zxid >= repeated]
+        if repeated > taken[0].zxid and not _had_one_voter(later, repeated):
+            return {zxid: Damaged(f"snapshot.{zxid:x} may lack transaction {repeated:#x}") for zxid, _ in later}
+    return {}
 
 
-def _recent(logs: list[formats.Named], since: int) -> Iterator[str]:
-    """The paths of the last logs with transactions after `since`, newest first."""
-    size = 0
+def _logs_to_search(logs: list[formats.Named], snapshots: list[formats.Named]) -> list[str]:
+    """Return the paths of the last logs, oldest first."""
+    always_since = snapshots[-SNAPSHOTS_BACK:][0].zxid
+    paths: list[str] = []
+    size, optional = 0, False
     for log in reversed(logs):
         with suppress(FileNotFoundError):  # the server has just purged it
             size += os.stat(log.path).st_blocks * 512  # the room that a server reserves at the end of a log is a hole
-        if size > LOOK_BACK and log is not logs[-1]:
-            return
-        yield log.path
-        if log.zxid <= since:
-            return
+        if optional and size > LOOK_BACK:
+            break
+        paths.append(log.path)
+        if log.zxid <= snapshots[0].zxid:
+            break
+        optional = log.zxid <= always_since
+    return paths[::-1]
 
 
-def _repeated(path: str, largest: int) -> Iterator[int]:
-    """The zxids that the log has twice in a row."""
+def _repeated_zxids(logs: Iterable[str], largest: int) -> Iterator[int]:
+    """Yield the zxids that these logs have twice in a row, also at the end of one log and the beginning of the next."""
     last = -1
-    with suppress(Damaged, FileNotFoundError), open(path, "rb") as file:  # whoever uses the log finds its damage
-        for block in blocks.of_log(file, path, largest):
-            if block.after + 1 == last:
-                yield last
-            last = block.last
+    for path in logs:
+        with suppress(Damaged, FileNotFoundError), open(path, "rb") as file:  # whoever uses the log finds its damage
+            for block in blocks.of_log(file, path, largest):
+                if block.after + 1 == last:
+                    yield last
+                last = block.last
+
+
+def _had_one_voter(later: Iterable[formats.Named], zxid: int) -> bool:
+    """Whether the first readable snapshot after a transaction proves that the ensemble had one voter at that transaction.
+
+    The present configuration cannot tell: the last survivor of three voters has only itself in it when it starts as a seed.
+    """
+    for _, path in later:
+        with suppress(Damaged, FileNotFoundError), open(path, "rb") as plain, formats.unpacked(plain, path) as file:
+            _, config = next(znodes.in_snapshot(file, path, lambda name: name == CONFIG), ("", None))
+            try:
+                members = configuration.parse(config.data.decode() if config else "")
+            except (ValueError, Unsupported):
+                return False
+            return members.version <= zxid and len(members.voters) == 1
+    return False

@@ -73,7 +73,7 @@ class Snapshot(NamedTuple):
     nodes: int = 0
     longest: int = 0  # bytes of the longest data of a znode
     checksum: int = 0  # Adler32 of the content
-    without_acls: tuple[str, ...] = ()  # see `tree.WithoutAcls`
+    without_acls: tuple[str, ...] = ()  # the znodes whose ACL list is missing: see `acls`
 
 
 class Record(NamedTuple):
@@ -300,3 +300,15 @@ def unpacked(plain: BinaryIO, path: str) -> Iterator[BinaryIO]:
         yield cast(BinaryIO, gzip.GzipFile(fileobj=plain))
     except (EOFError, gzip.BadGzipFile, zlib.error) as error:
         raise Damaged(f"{path}, offset {plain.tell()}: the gzip data is incomplete or damaged: {error}") from error
+
+
+@contextmanager
+def packed(plain: BinaryIO, path: str) -> Iterator[BinaryIO]:
+    """A stream for a snapshot's content, which writes it to `plain` in the format that the snapshot's name calls for."""
+    if not path.endswith(".gz"):
+        yield cast(BinaryIO, snappy.Writer(plain)) if path.endswith(".snappy") else plain
+        return
+    import gzip
+
+    with gzip.GzipFile("", "wb", 1, plain) as file:
+        yield cast(BinaryIO, file)

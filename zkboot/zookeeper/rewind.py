@@ -14,7 +14,7 @@ from zkboot import files
 from zkboot.errors import Damaged, ZkbootError
 from zkboot.settings.keys import Node
 from zkboot.text import readable
-from zkboot.zookeeper import blocks, contents, formats, znodes
+from zkboot.zookeeper import acls, blocks, contents, formats, znodes
 from zkboot.zookeeper.archives import Archives
 from zkboot.zookeeper.transactions import CREATE, DELETE, HEAD, INT, MULTI
 from zkboot.zookeeper.walks import Walks
@@ -164,9 +164,8 @@ def _transactions(held: Held, counters: dict[bytes, int], epoch: int, limit: int
 
 def _counting(child: bytes, count: int) -> list[Operation]:
     """A child comes and goes. Its `CreateTxn` has path, data, ACLs, "not ephemeral", and the parent's new counter."""
-    (acl,) = znodes.ANYBODY
-    acls = INT.pack(1) + INT.pack(acl.perms) + _string(acl.scheme.encode()) + _string(acl.id.encode())
-    return [(CREATE, _string(child) + _string(b"") + acls + b"\0" + INT.pack(count)), (DELETE, _string(child))]
+    created = _string(child) + _string(b"") + acls.pack_list(znodes.ANYBODY) + b"\0" + INT.pack(count)
+    return [(CREATE, created), (DELETE, _string(child))]
 
 
 def _multis(groups: Iterable[list[Operation]], limit: int) -> Iterator[bytes]:

@@ -1,4 +1,4 @@
-"""Reads snapshots that ZooKeeper has compressed with Snappy.
+"""Reads snapshots that ZooKeeper has compressed with Snappy, and writes that format without compressing.
 
 Only data that is imported or adopted has them, so a slow reader is enough, and nodes need no native library for it.
 
@@ -13,7 +13,10 @@ from zkboot.errors import Damaged
 
 BEGIN = b"\x82SNAPPY\0"
 HEADER = 16  # bytes
-LONGEST_BLOCK = 1 << 20  # bytes; ZooKeeper writes blocks of 32 KiB
+VERSIONS = b"\0\0\0\1" * 2  # the rest of the header: the format's version, and the oldest one that can read it
+BLOCK = 1 << 15  # bytes of content in a block, as ZooKeeper writes it
+LONGEST_BLOCK = 1 << 20  # bytes
+LITERAL = 61 << 2  # the tag of bytes that stand as they are, after their number less one in two bytes
 
 
 class Reader(io.RawIOBase):
@@ -36,6 +39,24 @@ class Reader(io.RawIOBase):
             except ValueError:
                 raise Damaged(f"{self._path}, offset {self._file.tell()}: the Snappy data is incomplete or damaged") from None
         return count
+
+
+class Writer:
+    """Writes content to a file as blocks that each hold one literal."""
+
+    def __init__(self, file: BinaryIO) -> None:
+        self._file = file
+        file.write(BEGIN + VERSIONS)
+
+    def write(self, content: bytes) -> None:
+        for at in range(0, len(content), BLOCK):
+            literal = content[at : at + BLOCK]
+            block = _varint(len(literal)) + bytes([LITERAL]) + (len(literal) - 1).to_bytes(2, "little") + literal
+            self._file.write(len(block).to_bytes(4) + block)
+
+
+def _varint(number: int) -> bytes:
+    return bytes([number]) if number < 0x80 else bytes([number & 0x7F | 0x80]) + _varint(number >> 7)
 
 
 def _expanded(block: bytes) -> bytes:

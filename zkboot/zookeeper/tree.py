@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from zkboot.errors import Damaged
 from zkboot.zookeeper import formats, txnlog
-from zkboot.zookeeper.transactions import CREATES, DELETES, SET_ACL, Digest, effect_of, is_old_close
+from zkboot.zookeeper.transactions import CREATES, DELETES, SET_ACL, Change, Digest, effect_of, is_old_close
 
 
 class Tree(NamedTuple):
@@ -21,7 +21,7 @@ class Tree(NamedTuple):
 
 
 class Obstacle(Damaged):
-    """The snapshot with this zxid stops every start: a server does not skip it and load an older snapshot."""
+    """The reason to pass over the snapshot with this zxid. A server would load it, so it must be renamed before a start."""
 
     def __init__(self, text: str, zxid: int) -> None:
         super().__init__(text)
@@ -29,40 +29,23 @@ class Obstacle(Damaged):
 
 
 class WithoutAcls:
-    """The znodes whose ACLs are missing in a snapshot: they changed while the server wrote it, after the lists of ACLs.
+    """Tracks the znodes whose ACL lists are missing in a snapshot, through the transactions after it. See `acls`.
 
-    A server learns these ACLs from the transaction that set them. Since ZooKeeper 3.9.3, the server ends if another transaction
-    needs the ACLs before that (ZOOKEEPER-4689, not mended in 3.9.7).
+    `paths` are the znodes whose ACLs no transaction has shown yet. The root's path is empty.
     """
 
     def __init__(self, snapshot: formats.Snapshot) -> None:
-        self._paths = set(snapshot.without_acls)
-        self._zxid = snapshot.zxid
+        self.paths = set(snapshot.without_acls)
 
-    def follow(self, record: formats.Record, log: str) -> None:
-        """Take the next transaction after the snapshot into account. Raises Obstacle if it needs ACLs that are missing."""
-        if not self._paths:
-            return
-        for change in effect_of(record, log).changes:
-            path = change.path.rstrip("/")  # the root's path is ""
-            for name in _needed_acls(change.kind, path):
-                if name in self._paths:
-                    raise Obstacle(
-                        f"{log}, offset {record.offset}: a transaction needs the ACLs of {name or '/'}, which are not in"
-                        f" snapshot.{self._zxid:x}: a server stops here at each start",
-                        self._zxid,
-                    )
-            self._paths.discard(path)
-
-
-def _needed_acls(kind: int, path: str) -> tuple[str, ...]:
-    """The znodes whose ACLs a server reads when it makes a change of this kind."""
-    parent = path.rpartition("/")[0]
-    if kind in CREATES:
-        return (parent,)
-    if kind in DELETES:
-        return path, parent
-    return () if kind == SET_ACL else (path,)
+    def follow(self, record: formats.Record, log: str) -> list[Change]:
+        """Take the next transaction into account. Returns its changes that settle the ACL of one of the `paths`."""
+        settling = []
+        for change in effect_of(record, log).changes if self.paths else ():
+            path = change.path.rstrip("/")
+            if path in self.paths and change.kind in (*CREATES, *DELETES, SET_ACL):
+                self.paths.remove(path)
+                settling.append(change)
+        return settling
 
 
 def of_snapshot(path: str) -> Tree:

@@ -1,6 +1,7 @@
-"""A drill starts a server from a backup. It fails if the server's tree differs from the ensemble's tree."""
+"""A drill starts a server from a backup. It fails if the server's tree differs from the tree in the backup's files."""
 
 import json
+import re
 import struct
 import subprocess
 import zlib
@@ -167,20 +168,18 @@ def change(log: Path, found: bytes, other: bytes) -> None:
     log.write_bytes(body)
 
 
-def test_a_backup_that_is_whole_and_not_what_the_ensemble_had(place: Place, server: Machine, tmp_path: Path) -> None:
+def test_a_digest_mismatch_in_a_whole_backup_is_a_warning(place: Place, server: Machine, tmp_path: Path) -> None:
     with client(server) as zk:
         zk.create("/told")
         log = wait_for("a log that holds what was told", lambda: told_in_a_log(zk, place, tmp_path))
     change(log, b"the truth", b"a falsity")
     made = rebuilt(place, log.parent, 2 << 20)
     place.verify(made)
-    with pytest.raises(
-        ZkbootError, match=r"the tree of a server that starts from it has the digest [0-9a-f]+, the ensemble's had"
-    ):
-        drilled(place, made)
+    drilled(place, made)
+    assert re.match(r"WARNING: from transaction 0x\w+ on, the tree restored from \w+ does not match the digests", place.said[-2])
+    assert "no digest confirmed" in place.said[-1]
     found = place.listed().named(made.name)
-    assert found.verified and found.differs and not found.damaged and not found.drilled
-    assert schedule.drill_due(place.listed(), 3600) < 0, "no older one is drilled in its place"
+    assert found.verified and found.drilled and not found.differs and not found.damaged
 
 
 def test_a_znode_fewer_is_found(place: Place, server: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -192,6 +191,9 @@ def test_a_znode_fewer_is_found(place: Place, server: Machine, monkeypatch: pyte
     monkeypatch.setattr(tree, "of_snapshot", lambda path: (t := of_snapshot(path))._replace(nodes=(t.nodes or 0) - 1))
     with pytest.raises(ZkbootError, match=r"has \d+ znodes, its files have \d+ \(at 0x\w+\)\. The backup's files are intact"):
         drilled(place)
+    found = place.listed().latest
+    assert found and found.verified and found.differs and not found.damaged and not found.drilled
+    assert schedule.drill_due(place.listed(), 3600) < 0, "no older one is drilled in its place"
 
 
 def test_memory_and_disk_that_are_short_refuse_it(place: Place, server: Machine, monkeypatch: pytest.MonkeyPatch) -> None:

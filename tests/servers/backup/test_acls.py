@@ -1,0 +1,209 @@
+"""Tenants get new ACLs while a server writes a snapshot. No way from that snapshot to a serving tree may lose one."""
+
+import shutil
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+from kazoo.client import KazooClient
+from kazoo.security import ACL, make_acl, make_digest_acl
+
+from tests.lab.aws import Node
+from tests.lab.servers import IDENTITY, PASSWORD, Machine, machines
+from tests.lab.zk_data import write_snapshot
+from tests.servers.backup.ensemble import Place, client, prove
+from tests.servers.backup.other import FLOOR, NAME, NEXT, Other
+from zkboot.backup.manifest import Manifest
+from zkboot.errors import ZkbootError
+from zkboot.migrate.importing import bring
+from zkboot.migrate.loading import Asked
+from zkboot.model import Configuration, Mode
+from zkboot.restore import drill, export
+from zkboot.zookeeper import acls, formats, snapshot
+
+pytestmark = pytest.mark.slow
+
+TENANTS = range(4)
+ACLS = {
+    f"/tenant-{tenant}{below}": [make_digest_acl(f"tenant-{tenant}", "word", all=True), make_acl("world", "anyone", read=True)]
+    for tenant in TENANTS
+    for below in ("", "/config", "/state")
+}
+
+
+class Files(NamedTuple):
+    """Two version-2 folders, each with one snapshot and the logs."""
+
+    fuzzy: Path  # the snapshot has the ACL table from before the changes, and the znodes from after them
+    ruined: Path  # the snapshot was written by a server that had loaded `fuzzy` as it is
+    ruined_paths: tuple[str, ...]
+
+
+@pytest.fixture(scope="module")
+def files(tmp_path_factory: pytest.TempPathFactory) -> Files:
+    root = tmp_path_factory.mktemp("acls")
+    with machines(root, 1, extra={"preAllocSize": 64}) as (machine,):
+        folder = machine.data / "version-2"
+        machine.create()
+        prove(machine)
+        with client(machine) as zk:
+            began = max(zk.create(path, include_data=True)[1].czxid for path in ACLS)
+            for path, acl in ACLS.items():
+                zk.set_acls(path, acl)
+            zk.create("/lock", ephemeral=True)
+            machine.kill()
+        last = start_unprepared(machine)
+        content = without_newest_lists(Path(last.path), len(TENANTS))
+        for older in folder.glob("snapshot.*"):
+            older.unlink()
+        fuzzy = write_snapshot(folder, began, version="3.4", content=content)
+        shutil.copytree(folder, root / "fuzzy")
+        ruined_paths = formats.read_snapshot(start_unprepared(machine).path).without_acls
+        assert ruined_paths, "ZooKeeper still has the fault"
+        fuzzy.unlink()
+        shutil.copytree(folder, root / "ruined")
+    return Files(root / "fuzzy", root / "ruined", ruined_paths)
+
+
+def start_unprepared(machine: Machine) -> formats.Named:
+    """Let the server load its files as they are, and return the snapshot that it then writes."""
+    machine.server.start()
+    machine.wait_for(Mode.LEADER)
+    machine.kill()
+    return formats.named(f"{machine.data}/version-2", formats.SNAPSHOT)[-1]
+
+
+def without_newest_lists(path: Path, count: int) -> bytes:
+    """Return a snapshot's sessions, ACL table and znodes, without the last `count` lists of the table."""
+    whole = path.read_bytes()
+    with path.open("rb") as file:
+        pieces = snapshot.Pieces(file, path.name)
+        pieces.skip(snapshot.HEADER.size)
+        pieces.skip(pieces.number() * snapshot.SESSION)
+        table, lists = pieces.at, []
+        for _ in range(pieces.number()):
+            begin = pieces.at
+            pieces.skip(snapshot.LONG.size)
+            for _ in range(pieces.number()):
+                pieces.number()
+                pieces.skip(pieces.number())
+                pieces.skip(pieces.number())
+            lists.append(whole[begin : pieces.at])
+    kept = sorted(lists)[:-count]
+    return whole[snapshot.HEADER.size : table] + snapshot.INT.pack(len(kept)) + b"".join(kept) + whole[pieces.at : -acls.TRAILER]
+
+
+@pytest.fixture
+def place(aws: Node, tmp_path: Path) -> Iterator[Place]:
+    with machines(tmp_path / "node", 1) as (machine,):
+        machine.disk.build_joiner(IDENTITY, 1, Configuration(0, (machine.line(),)))
+        found = Place(aws, machine)
+        found.remove_all()
+        yield found
+        found.remove_all()
+
+
+def copy_to(machine: Machine, *folders: Path) -> None:
+    for folder in folders:
+        shutil.copytree(folder, machine.data / "version-2", dirs_exist_ok=True)
+
+
+@contextmanager
+def as_super(machine: Machine) -> Iterator[KazooClient]:
+    machine.wait_for(Mode.LEADER)
+    with client(machine) as zk:
+        zk.add_auth("digest", f"super:{PASSWORD}")
+        yield zk
+
+
+def read_acls(zk: KazooClient, paths: list[str]) -> dict[str, list[ACL] | None]:
+    answers = {path: zk.get_acls_async(path) for path in paths}
+    return {path: answer.get()[0] if answer.wait(60) and answer.successful() else None for path, answer in answers.items()}
+
+
+def expect_right_acls(machine: Machine) -> None:
+    """Every znode has its ACL, and keeps it when another znode with the same ACL is deleted."""
+    with as_super(machine) as zk:
+        assert read_acls(zk, list(ACLS)) == ACLS
+        for tenant in TENANTS:
+            zk.delete(f"/tenant-{tenant}/state")
+        left = {path: acl for path, acl in ACLS.items() if not path.endswith("/state")}
+        assert read_acls(zk, list(left)) == left
+
+
+def run_drill(place: Place, manifest: Manifest) -> None:
+    drill.drill(place.buckets.first, place.settings, manifest, "a test", place.said.append)
+
+
+@pytest.mark.parametrize("ruined_since", [False, True], ids=["an only snapshot", "a later one is ruined"])
+def test_a_start_keeps_every_acl(place: Place, files: Files, ruined_since: bool) -> None:
+    copy_to(place.machine, files.fuzzy, *[files.ruined] * ruined_since)
+    place.machine.start()
+    expect_right_acls(place.machine)
+
+
+def test_a_backup_of_an_only_snapshot_is_drilled_exported_and_restored(place: Place, files: Files, tmp_path: Path) -> None:
+    copy_to(place.machine, files.fuzzy)
+    place.typed()
+    manifest = place.newest()
+    run_drill(place, manifest)
+    assert f"holds {len(ACLS) + 5} znodes" in place.said[-1], "the ephemeral znode has gone with its session"
+
+    export.write(place.buckets.first, manifest.cluster_id, manifest.name, None, f"{tmp_path}/export", place.said.append)
+    (exported,) = formats.named(f"{tmp_path}/export/version-2", formats.SNAPSHOT)
+    assert not formats.read_snapshot(exported.path).without_acls and export.is_untouched(f"{tmp_path}/export/version-2")
+
+    seed = Other(place, tmp_path / "seed")
+    seed.unpack(manifest)
+    seed.disk.bring_back(NAME)
+    seed.disk.build_from_own(NEXT, 1, Configuration((FLOOR + 1) << 32, (seed.machine.line(),)), FLOOR)
+    assert "ended 1 session" in seed.disk.rewind(FLOOR)
+    seed.disk.fence()
+    seed.machine.start()
+    try:
+        expect_right_acls(seed.machine)
+    finally:
+        seed.machine.kill()
+
+
+def test_a_drill_fails_if_a_restore_would(place: Place, files: Files, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Without the added lists, the server exits at the log that skips sequence numbers. Without that log, it has wrong ACLs."""
+    copy_to(place.machine, files.fuzzy)
+    place.typed()
+    monkeypatch.setattr(acls, "complete_snapshot", lambda *_: None)
+    with pytest.raises(ZkbootError, match=r"the scratch server ended .* Failed to fetch acls"):
+        run_drill(place, place.newest())
+    place.settings = place.settings._replace(ensemble=place.settings.ensemble._replace(skip_sequence_numbers=False))
+    with pytest.raises(ZkbootError, match=f"has other ACLs than its files, for {len(files.ruined_paths)} znodes"):
+        run_drill(place, place.newest())
+
+
+def test_ruined_znodes_are_found_and_repaired_as_the_manual_says(place: Place, files: Files) -> None:
+    copy_to(place.machine, files.ruined)
+    place.typed()
+    with pytest.raises(ZkbootError, match=f"can be restored, but {len(files.ruined_paths)} znodes have lost their ACLs"):
+        run_drill(place, place.newest())
+    listed = [line.removeprefix("lost ACL: ") for line in place.said if line.startswith("lost ACL: ")]
+    entry = place.listed().latest
+    assert sorted(listed) == sorted(files.ruined_paths) and entry and not entry.differs and not entry.damaged
+
+    place.machine.start()
+    with as_super(place.machine) as zk, client(place.machine) as stranger:
+        stranger.add_auth("digest", "stranger:word")
+        stranger.create("/new", acl=[make_digest_acl("stranger", "word", all=True)])
+        assert not any(read_acls(stranger, listed).values()), "no new ACL takes the place of a lost one"
+        for path in listed:
+            zk.set_acls(path, ACLS[path])
+    expect_right_acls(place.machine)
+    place.typed()
+    run_drill(place, place.newest())
+
+
+@pytest.mark.parametrize("ruined", [False, True], ids=["the logs have the ACLs", "ruined before"])
+def test_an_import_loses_no_acl_and_names_those_that_were_lost(place: Place, files: Files, ruined: bool) -> None:
+    asked = Asked(str(files.ruined if ruined else files.fuzzy))
+    manifest = bring(place.world, place.buckets.first, place.settings, asked, place.said.append)
+    assert place.listed().named(manifest.name).verified
+    assert any(line.startswith("WARNING") and "have lost their ACLs" in line for line in place.said) == ruined

@@ -1,0 +1,111 @@
+"""Snapshots that lack ACL lists: which one a start and a backup take, and how the lists are added."""
+
+import gzip
+import struct
+from pathlib import Path
+
+import pytest
+
+from tests.lab.zk_data import LOG_HEADER, WHOLE, record, text, tree, write_snapshot, znode
+from zkboot.backup import survey
+from zkboot.errors import Damaged
+from zkboot.zookeeper import acls, contents, formats, snappy, znodes
+from zkboot.zookeeper.transactions import CREATE, SET_ACL, SET_DATA, Acl
+
+LARGEST = 2_000_000
+OWNER = (Acl(31, "digest", "ann:hash"),)
+LIST = struct.pack(">ii", 1, 31) + text("digest") + text("ann:hash")
+ZERO = bytes(4)
+TRANSACTIONS = {
+    "create": (CREATE, text("/lacks") + ZERO + LIST + b"\0" + ZERO),
+    "set acl": (SET_ACL, text("/lacks") + LIST + ZERO),
+    "set data": (SET_DATA, text("/lacks") + ZERO + ZERO),
+}
+LACKING = tree(*WHOLE, znode("/lacks", acls=77))
+
+
+def write_transactions(folder: Path, names: list[str], first: int = 1) -> None:
+    records = (record(zxid, TRANSACTIONS[name][1], TRANSACTIONS[name][0]) for zxid, name in enumerate(names, first))
+    (folder / f"log.{first:x}").write_bytes(LOG_HEADER + b"".join(records))
+
+
+def prepare_load(data: Path) -> contents.Contents:
+    return contents.Reader(str(data), str(data), LARGEST).prepare_load()
+
+
+def read_znodes(path: Path) -> dict[str, znodes.Znode]:
+    with path.open("rb") as plain, formats.unpacked(plain, str(path)) as file:
+        return dict(znodes.in_snapshot(file, str(path), lambda _: True))
+
+
+CHOICES = {  # the complete snapshots, those that lack a list, the log from zxid 1 on, and the snapshots of a start and a backup
+    "the log has the ACL": ([0], [1], ["set data", "set acl"], 1, 0),
+    "a write needs it before that": ([0], [1], ["set data", "set data", "set acl"], 1, 0),
+    "an only snapshot": ([], [1], ["set data", "set data", "set acl"], 1, 1),
+    "the older ones are purged": ([], [1, 2, 3], ["set acl"] * 4, 3, 3),
+    "ruined since an older snapshot": ([0], [2, 3], ["set acl", "set data", "set data"], 0, 0),
+    "ruined since the copy from the leader": ([], [1, 2, 3], ["set data", "set acl", "set data"], 1, 1),
+    "ruined in all snapshots": ([], [1, 2], ["set data"] * 3, 2, 2),
+    "no log leads on from the older one": ([0], [5], ["set acl"], 5, 5),
+}
+
+
+@pytest.mark.parametrize(("complete", "lacking", "log", "start", "backup"), CHOICES.values(), ids=list(CHOICES))
+def test_the_snapshot_of_a_start_and_of_a_backup(
+    tmp_path: Path, complete: list[int], lacking: list[int], log: list[str], start: int, backup: int
+) -> None:
+    folder, last = tmp_path / "version-2", max(len(log), *lacking)
+    for zxid in (*complete, *lacking):
+        write_snapshot(folder, zxid, content=LACKING if zxid in lacking else b"")
+    write_transactions(folder, log)
+    with survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), 0) as found:
+        assert (found.sequence.first, found.last) == (backup, last)
+    held = prepare_load(tmp_path)
+    assert (held.zxid, held.damage) == (last, "")
+    newest = formats.named(str(folder), formats.SNAPSHOT)[-1]
+    assert newest.zxid == start and not formats.read_snapshot(newest.path).without_acls
+
+
+@pytest.mark.parametrize("suffix", ["", ".gz", ".snappy"])
+@pytest.mark.parametrize("version", ["3.4", "3.6", "3.9"])
+def test_completing_changes_nothing_but_the_lists(tmp_path: Path, version: str, suffix: str) -> None:
+    content = tree(*WHOLE, znode("/large", bytes(range(256)) * 5000), znode("/lacks", acls=77))
+    plain = write_snapshot(tmp_path / "version-2", 1, version=version, content=content)
+    path, written = plain.with_name(plain.name + suffix), plain.read_bytes()
+    plain.unlink()
+    with path.open("wb") as file:
+        (snappy.Writer(file) if suffix == ".snappy" else file).write(gzip.compress(written) if suffix == ".gz" else written)
+    before, facts = read_znodes(path), formats.read_snapshot(str(path))
+    prepare_load(tmp_path)
+    after = formats.read_snapshot(str(path))
+    assert (after.without_acls, after.digest, after.nodes) == ((), facts.digest, facts.nodes)
+    assert read_znodes(path) == {**before, "/lacks": before["/lacks"]._replace(acl=acls.LOST)}
+    assert [file for file in tmp_path.rglob("*") if file.is_file()] == [path]
+
+
+@pytest.mark.parametrize(("shared", "expected"), [(False, OWNER), (True, acls.LOST)], ids=["alone", "shared with a ruined znode"])
+def test_a_created_znode_gets_its_true_list(tmp_path: Path, shared: bool, expected: acls.AclList) -> None:
+    """An exported folder may go to a ZooKeeper before 3.9.4, which ignores a replayed `create` of a znode that it has."""
+    ruined = [znode("/ruined", acls=77)] if shared else []
+    path = write_snapshot(tmp_path / "version-2", 0, content=tree(*WHOLE, znode("/lacks", acls=77), *ruined))
+    write_transactions(path.parent, ["create"])
+    prepare_load(tmp_path)
+    assert read_znodes(path)["/lacks"].acl == expected
+
+
+def test_a_snapshot_that_went_bad_gets_no_new_seal(tmp_path: Path) -> None:
+    path = write_snapshot(tmp_path / "version-2", 1, content=LACKING)
+    facts, damaged = formats.read_snapshot(str(path)), path.read_bytes().replace(b"data", b"ants")
+    path.write_bytes(damaged)
+    with pytest.raises(Damaged, match="no longer matches its seal"):
+        acls.complete_snapshot(facts, str(path.parent), str(path.parent), LARGEST)
+    assert path.read_bytes() == damaged
+
+
+@pytest.mark.parametrize("number", [1, -1, 77], ids=["another list", "open to all", "no list"])
+def test_a_loaded_znode_with_another_acl_than_the_files_is_found(tmp_path: Path, number: int) -> None:
+    first = write_snapshot(tmp_path, 0, content=tree(*WHOLE, znode("/lacks")))
+    write_transactions(tmp_path, ["set acl"])
+    loaded = write_snapshot(tmp_path, 1, content=tree(*WHOLE, znode("/lacks", acls=number)))
+    expected = acls.expected_acls(formats.Named(0, str(first)), str(tmp_path), 1)
+    assert acls.check_loaded(str(loaded), expected) == acls.Findings(lost=[], wrong=["/lacks"])
