@@ -161,7 +161,8 @@ resource "aws_autoscaling_group" "this" {
       error_message = join("", [
         "bucket: the record and the backups of ${local.cluster} are in ${local.bucket_name}, and a running ensemble ",
         "cannot change its bucket: set bucket.name and bucket.create back. To move, restore a backup into an ensemble with another name. If you ",
-        "have already moved all objects yourself, replace terraform_data.bucket in the same apply (-replace).",
+        "have already moved all objects yourself, replace terraform_data.bucket in the same apply (-replace). That deletes a bucket that this ",
+        "module has created, and stops if that bucket still has objects or old versions of them.",
       ])
     }
 

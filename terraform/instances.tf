@@ -112,7 +112,8 @@ locals {
     for key in keys(local.all_tags) : length(regexall("[^A-Za-z0-9+=.,_:@-]", key)) == 0 && !contains([".", "..", "_index"], key)
   ])
 
-  user_data = templatefile("${path.module}/../cloudinit/user-data.yaml.tftpl", { settings = local.settings })
+  # A checkout with CRLF must give the same text: any change of the user data replaces all members.
+  user_data = replace(templatefile("${path.module}/../cloudinit/user-data.yaml.tftpl", { settings = local.settings }), "\r\n", "\n")
 }
 
 resource "aws_launch_template" "this" {

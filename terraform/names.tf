@@ -64,12 +64,12 @@ locals {
   route53_endpoint = module.objects.vpc_endpoints == null ? false : coalesce(module.objects.vpc_endpoints.route53, local.own_zone)
 
   names_policy = module.objects.dns == null ? {} : {
-    names = templatefile("${path.module}/policies/names.json.tftpl", {
+    names = replace(templatefile("${path.module}/policies/names.json.tftpl", {
       partition = local.partition
       zone      = local.zone_id
       name      = module.objects.dns.name
       each      = replace(module.objects.dns.name, "/^([^.]*)/", "$1-*")
-    })
+    }), "\r\n", "\n") # see local.user_data
   }
 }
 

@@ -40,12 +40,12 @@ output "policies" {
 
 output "client_policy" {
   description = "What a client's role must be allowed, to fetch its certificate (`commands.client_certificate`). null where settings.zookeeper.tls is off."
-  value = local.chosen["zookeeper.tls"] == "off" ? null : templatefile("${path.module}/policies/client.json.tftpl", {
+  value = local.chosen["zookeeper.tls"] == "off" ? null : replace(templatefile("${path.module}/policies/client.json.tftpl", {
     partition = local.partition
     region    = local.region
     account   = local.account
     cluster   = local.cluster
-  })
+  }), "\r\n", "\n") # see local.user_data
 }
 
 output "client_port" {

@@ -24,7 +24,7 @@ resource "aws_ssm_document" "commands" {
   name          = "${local.name}-${each.key}"
   document_type = "Command"
   target_type   = "/AWS::EC2::Instance"
-  content       = templatefile("${path.module}/document.json.tftpl", { level = each.key })
+  content       = replace(templatefile("${path.module}/document.json.tftpl", { level = each.key }), "\r\n", "\n") # see local.user_data
   tags          = local.tags
 }
 

@@ -9,6 +9,9 @@ locals {
   )
   bucket_arn = "arn:${local.partition}:s3:::${local.bucket_name}"
   own_bucket = module.objects.bucket.create ? 1 : 0
+
+  # By this id, keep-backups.sh tells the bucket from one of the same name in another S3 service, such as an emulator.
+  bucket_policy_id = "zkboot-${local.account}"
 }
 
 resource "aws_s3_bucket" "this" {
@@ -73,6 +76,7 @@ resource "aws_s3_bucket_policy" "this" {
   bucket = aws_s3_bucket.this[0].id
   policy = jsonencode({
     Version = "2012-10-17"
+    Id      = local.bucket_policy_id
     Statement = [{
       Sid       = "TlsOnly"
       Effect    = "Deny"
@@ -142,22 +146,32 @@ resource "aws_s3_bucket_lifecycle_configuration" "this" {
 }
 
 # S3 refuses to delete a bucket that is not empty. But Terraform learns this last, after it has removed all that protects the bucket.
-# This resource is destroyed before these, and its failure keeps them. No resource of AWS can do that, hence the provisioner.
+# This resource is destroyed before these, and its failure keeps them.
+#
+# It needs a provisioner. What is created after the bucket is destroyed before it, and of the protecting resources only the public access
+# block has `skip_destroy`. The bucket's own arguments for policy, versioning and rules are deprecated, and would warn in every plan.
 resource "terraform_data" "keep_backups" {
   count = local.own_bucket
 
   input = {
     # The bucket of a mocked provider, in `terraform test`, has no ARN.
     keep        = !module.objects.bucket.force_destroy && startswith(aws_s3_bucket.this[0].arn, "arn:")
-    environment = { BUCKET = local.bucket_name, REGION = local.region }
+    environment = { BUCKET = local.bucket_name, REGION = local.region, POLICY_ID = local.bucket_policy_id }
   }
 
+  # Terraform's error quotes the command. Without `sh`, the comment in it is the only advice. The script is passed as text, because
+  # `sh` cannot run a file with CRLF.
   provisioner "local-exec" {
     when        = destroy
     quiet       = true
-    working_dir = path.module
-    command     = self.input.keep ? "sh keep-backups.sh" : "exit 0"
-    environment = self.input.environment
+    interpreter = self.input.keep ? ["sh", "-c"] : null
+    command     = self.input.keep ? "eval \"$SCRIPT\" # the bucket's guard needs sh and the AWS CLI: see the module's README.md" : "exit 0"
+    environment = merge(self.input.environment, { SCRIPT = replace(file("${path.module}/keep-backups.sh"), "\r\n", "\n") })
+  }
+
+  # Replacing the bucket removes its protection too. A new `input` alone would only update this resource, without the provisioner.
+  lifecycle {
+    replace_triggered_by = [aws_s3_bucket.this[count.index].id]
   }
 
   depends_on = [
