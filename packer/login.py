@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 CONFIG = "AWS_CONFIG_FILE"
+CACHE_CREDENTIALS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "cache_credentials.py")
 
 
 @contextmanager
@@ -29,12 +30,13 @@ def from_login() -> Iterator[None]:
     if not logins:
         yield
         return
-    for section in logins:
-        export = ["aws", "configure", "export-credentials", "--profile", shlex.split(section)[-1], "--format", "process"]
-        config[section]["credential_process"] = shlex.join(["env", f"{CONFIG}={original}", *export])
-    with tempfile.NamedTemporaryFile("w", prefix="zkboot-aws-config-") as copy:
-        config.write(copy)
-        copy.flush()
+    with tempfile.TemporaryDirectory(prefix="zkboot-aws-") as folder:  # only its owner can read the credentials in it
+        for number, section in enumerate(logins):
+            cached = [sys.executable, "-I", "-S", CACHE_CREDENTIALS, os.path.join(folder, f"credentials-{number}.json")]
+            export = ["aws", "configure", "export-credentials", "--profile", shlex.split(section)[-1], "--format", "process"]
+            config[section]["credential_process"] = shlex.join([*cached, "env", f"{CONFIG}={original}", *export])
+        with open(os.path.join(folder, "config"), "w") as copy:
+            config.write(copy)
         os.environ[CONFIG] = copy.name
         try:
             yield

@@ -1,6 +1,6 @@
 """The proof in your own AWS account: `python -m tests.tools.aws_check`. `make aws-check` and `make aws-clean` use this program.
 
-Exit codes: 0 every story ended well (or nothing is left), 1 otherwise, 130 interrupted.
+Exit codes: 0 every story that the account allows ended well (or nothing is left), 1 otherwise, 130 interrupted.
 """
 
 import argparse

@@ -91,6 +91,11 @@ def refusal(error: ClientError, region: str) -> str:
         return f"AWS does not accept your credentials ({code}): correct them, or AWS_PROFILE. Nothing was made."
     if code in ("AuthFailure", "OptInRequired"):
         return f"Your account cannot use the region {region} ({code}): enable it, or choose another AWS_REGION. Nothing was made."
+    if "service control policy" in str(error):
+        return (
+            f"A service control policy forbids EC2 in {region}. Many accounts may use only some regions, and those of AWS's new "
+            "sign-up only one: set AWS_REGION to the region that the console shows. Nothing was made."
+        )
     return f"AWS refuses the first question ({code}: {error.response['Error'].get('Message', '')}). Nothing was made."
 
 

@@ -18,7 +18,8 @@ from tests.tools.aws_check.errors import CheckError
 from tests.tools.aws_check.estimate import DESTROY_MINUTES, estimate, instances
 from tests.tools.aws_check.evidence import Evidence
 from tests.tools.aws_check.leftovers import TAG, Item, Region
-from tests.tools.aws_check.report import LOST, Failure, Played, Report
+from tests.tools.aws_check.report import LOST, Failure, NotPlayed, Played, Report
+from tests.tools.aws_check.restrictions import find_restriction
 from tests.tools.aws_check.scene import Scene
 from tests.tools.aws_check.stack import Stack, kept
 from tests.tools.aws_check.stories import Story, choose
@@ -41,7 +42,7 @@ class Asked(NamedTuple):
 
 
 def check(asked: Asked) -> bool:
-    """Run the whole check, and return whether every story ended well. Raises CheckError."""
+    """Run the whole check, and return whether every story that the account allows ended well. Raises CheckError."""
     stories = choose(asked.only)
     who = before.account()
     offer_removal(who, asked.yes)
@@ -164,13 +165,13 @@ class Check:
         try:
             self.play(stories)
         except EXPECTED as error:
-            self.failed(str(error))
+            self.record_error(error)
         except BaseException as error:
             self.failed("It was interrupted." if isinstance(error, KeyboardInterrupt) else f"The check itself failed: {error!r}")
             raise
         finally:
             self.end()
-        return self.report.whole
+        return self.report.whole and bool(self.report.played)
 
     def play(self, stories: list[Story]) -> None:
         self.begin("The image")
@@ -197,20 +198,23 @@ class Check:
         self.found(assumptions.look(assumptions.AT_THE_END, scene))
 
     def tell(self, stories: list[Story], scene: Scene) -> None:
-        """Go on after a failed story if the ensemble serves again. Raises CheckError otherwise."""
-        failed: list[str] = []
+        """Go on after a failed or forbidden story if the ensemble serves again. Raises CheckError otherwise."""
+        failed = 0
+        unfinished: set[str] = set()
         for number, story in enumerate(stories, 1):
-            if story.name == "shrink" and "grow" in failed:
+            if story.name == "shrink" and "grow" in unfinished:
                 continue
             self.begin(story.title[0].upper() + story.title[1:])
             try:
                 self.told(self.one(story, scene))
             except EXPECTED as error:
-                self.failed(str(error))
-                failed.append(story.name)
-                if not stories[number:]:
-                    return
-                self.go_on(scene, len(failed), stories[number:])
+                self.record_error(error)
+                unfinished.add(story.name)
+                failed += find_restriction(error) is None
+                if stories[number:]:
+                    self.go_on(scene, failed, stories[number:])
+                elif self.report.whole:  # a forbidden story must not hide a loss
+                    self.check_writes(scene)
             else:
                 self.found(assumptions.look(assumptions.AFTER.get(story.name, ()), scene))
 
@@ -226,6 +230,10 @@ class Check:
             operating.undo_failed_story(scene)
         except EXPECTED as error:
             raise CheckError(f"The other stories were not played, because the ensemble does not serve. {error}") from None
+        self.check_writes(scene)
+
+    def check_writes(self, scene: Scene) -> None:
+        """Record a failure if a story that did not reach its end has lost acknowledged writes."""
         lost = scene.lost()
         if newly := lost - self.missing:
             self.failed(f"{len(newly)} acknowledged writes are missing after this story.")
@@ -264,7 +272,7 @@ class Check:
             if not isinstance(error, EXPECTED):
                 raise
         finally:
-            why = "the check ended before" if self.report.failures else "its story was not played"
+            why = "the check ended before" if self.report.failures or not self.report.played else "its story was not played"
             self.report.times["The whole check"] = self.narrator.seconds
             self.report.findings.extend(assumptions.not_seen(self.report.findings, why))
             rows = [played.cells() for played in self.report.played]
@@ -273,7 +281,7 @@ class Check:
             )
             if any(played.lost and played.may_lose for played in self.report.played):
                 self.narrator.plain(LOST)
-            self.narrator.plain(f"{'Every story ended well' if self.report.whole else 'The check did not end well'}.")
+            self.narrator.plain(self.report.outcome())
             self.narrator.plain(self.report.assumptions())
             self.report.write(self.page)
             self.narrator.plain(f"The log has all details, also your account's id and addresses: {self.stack.log}")
@@ -301,6 +309,17 @@ class Check:
                 self.narrator.happens("", f"Not looked at: {finding.expected} Why: {finding.found}", quoted=False)
             else:
                 self.narrator.does(f"DID NOT HOLD: {finding.expected} Found: {finding.found}")
+
+    def record_error(self, error: Exception) -> None:
+        """Record that the present step was not played if the account forbids it, and that it has failed otherwise."""
+        restriction = find_restriction(error)
+        if restriction is None:
+            self.failed(str(error))
+            return
+        self.report = self.report._replace(not_played=(*self.report.not_played, NotPlayed(self.step, restriction)))
+        self.stack.note(str(error))
+        self.report.write(self.page)
+        self.narrator.happens("", f"Not played: {restriction}", quoted=False)
 
     def failed(self, why: str) -> None:
         self.report.failures.append(Failure(self.step, why))

@@ -24,6 +24,22 @@ ORDER = (
     *("bucket", "log-group", "role", "alarm", "parameter", "document"),
 )
 ALIVE = ["pending", "running", "stopping", "stopped"]
+# EC2 can list the tags of a deleted resource for a while. For each kind: the call that describes it, and that call's list of ids.
+DESCRIBED_BY = {
+    "launch-template": ("describe_launch_templates", "LaunchTemplateIds"),
+    "image": ("describe_images", "ImageIds"),
+    "snapshot": ("describe_snapshots", "SnapshotIds"),
+    "volume": ("describe_volumes", "VolumeIds"),
+    "key-pair": ("describe_key_pairs", "KeyPairIds"),
+    "network-interface": ("describe_network_interfaces", "NetworkInterfaceIds"),
+    "security-group-rule": ("describe_security_group_rules", "SecurityGroupRuleIds"),
+    "security-group": ("describe_security_groups", "GroupIds"),
+    "subnet": ("describe_subnets", "SubnetIds"),
+    "internet-gateway": ("describe_internet_gateways", "InternetGatewayIds"),
+    "route-table": ("describe_route_tables", "RouteTableIds"),
+    "vpc": ("describe_vpcs", "VpcIds"),
+}
+ENDED = ("deleting", "deleted", "deregistered")  # states of volumes and images
 FORBIDDEN = ("AccessDenied", "AccessDeniedException", "UnauthorizedOperation", "OperationNotPermitted")  # waiting does not help
 
 
@@ -61,11 +77,23 @@ class Region:
         return sorted(found, key=lambda item: (item.name, ORDER.index(item.kind) if item.kind in ORDER else 0, item.id))
 
     def _in_ec2(self) -> Iterator[Item]:
-        """EC2 still lists the tags of instances that are terminated, and even of those that it has forgotten."""
+        """EC2 still lists the tags of deleted resources, and of instances that are terminated or that it has forgotten."""
         pages = self._pages("ec2", "describe_tags", Filters=[{"Name": "key", "Values": [TAG]}])
         items = [Item(tag["Value"], tag["ResourceType"], tag["ResourceId"]) for page in pages for tag in page["Tags"]]
         alive = self._instances(ALIVE)
-        yield from (item for item in items if item.kind != "instance" or item.id in alive)
+        yield from (item for item in items if (item.id in alive if item.kind == "instance" else self._may_exist(item)))
+
+    def _may_exist(self, item: Item) -> bool:
+        """Return False only if EC2 says that the resource is gone, or that it is deleting it."""
+        if item.kind not in DESCRIBED_BY:
+            return True
+        call, ids = DESCRIBED_BY[item.kind]
+        try:
+            answer = getattr(self.ec2, call)(**{ids: [item.id]})
+        except ClientError as error:
+            return not gone(error)
+        described = [resource for listed in answer.values() if isinstance(listed, list) for resource in listed]
+        return any(resource.get("State") not in ENDED for resource in described)
 
     def _instances(self, states: list[str]) -> set[str]:
         chosen = [{"Name": "instance-state-name", "Values": states}, {"Name": "tag-key", "Values": [TAG]}]

@@ -58,6 +58,13 @@ class Failure(NamedTuple):
     why: str
 
 
+class NotPlayed(NamedTuple):
+    """A step that the account forbids. `why` is the check's own sentence, so it has nothing private."""
+
+    step: str
+    why: str
+
+
 class Report(NamedTuple):
     day: str
     region: str
@@ -69,11 +76,22 @@ class Report(NamedTuple):
     times: dict[str, float]  # seconds of the steps that are no story
     image: str = ""  # its description in EC2
     evidence: str = ""  # refused calls and failed units
+    not_played: tuple[NotPlayed, ...] = ()
 
     @property
     def whole(self) -> bool:
-        """Whether every story ended well. A wrong assumption is a finding, and no failure."""
+        """Whether every story that was played ended well. A wrong assumption is a finding, and no failure."""
         return not self.failures and all(played.well for played in self.played)
+
+    def outcome(self) -> str:
+        """Return in one sentence how the check ended."""
+        if not self.whole:
+            return "The check did not end well."
+        if not self.played:
+            return "No story was played."
+        if self.not_played:
+            return f"Every story that was played ended well, and this account forbids {len(self.not_played)} more."
+        return "Every story ended well."
 
     def assumptions(self) -> str:
         """Return in one sentence how many assumptions held."""
@@ -94,6 +112,9 @@ class Report(NamedTuple):
             yield "\n**The check did not end well.**\n"
             yield from (f"- {step}: {public(why.strip().partition(chr(10))[0])}" for step, why in self.failures)
             yield from (f"- Acknowledged writes were lost: {one.title}." for one in self.played if not one.well)
+        if self.not_played:
+            yield "\n**Not played, because the account forbids it:**\n"
+            yield from (f"- {step}: {why}" for step, why in self.not_played)
         if self.evidence:
             yield f"\n{public(self.evidence)}"
         yield "\n## Times\n"
