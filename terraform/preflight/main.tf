@@ -31,6 +31,9 @@ locals {
   running  = sum(concat([0], [for group in local.standard : group.vcpus * group.running]))
   patching = sum(concat([0], [for group in local.standard : group.vcpus * group.patching]))
 
+  # Many new accounts have 1, and Service Quotas refuses a request for less than AWS's default of 5. Three small members need 8.
+  desired_quota = max(local.patching, 8)
+
   # The provider cannot look up an account's plan. A small quota is the sign of a new account.
   not_free = distinct([for group in var.groups : group.type if !group.free_plan])
 }
@@ -47,7 +50,7 @@ check "vcpus" {
       data.aws_servicequotas_service_quota.vcpus.value < local.running ? "Not all members will start." : "The members can start, but a patch will fail.",
       "They need ${local.running} vCPUs, and ${local.patching} during a patch. The account's quota in ${var.region} is",
       "${data.aws_servicequotas_service_quota.vcpus.value}, for all of its instances. Ask for more:",
-      "aws service-quotas request-service-quota-increase --region ${var.region} --service-code ec2 --quota-code L-1216C47A --desired-value ${local.patching}",
+      "aws service-quotas request-service-quota-increase --region ${var.region} --service-code ec2 --quota-code L-1216C47A --desired-value ${local.desired_quota}",
       length(local.not_free) == 0 ? "" :
       "\n\nAn account on AWS's Free plan cannot launch ${join(" or ", local.not_free)} at all: there, set instance_type = \"m7i-flex.large\".",
     ]))
@@ -59,8 +62,9 @@ check "names_resolve" {
     id = var.vpc_id
   }
 
+  # With `||`, the condition would be unknown for a VPC that the same plan creates, and Terraform would warn of that.
   assert {
-    condition = !var.needs_dns || (data.aws_vpc.members.enable_dns_support && data.aws_vpc.members.enable_dns_hostnames)
+    condition = var.needs_dns ? data.aws_vpc.members.enable_dns_support && data.aws_vpc.members.enable_dns_hostnames : true
     error_message = join(" ", [
       "The private names of dns and vpc_endpoints will not resolve in ${var.vpc_id}. Turn on both of the VPC's DNS attributes:",
       "enable_dns_support and enable_dns_hostnames.",

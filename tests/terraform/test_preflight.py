@@ -65,6 +65,22 @@ def test_the_plan_warns_of_the_account_and_a_refusal_is_only_a_warning(account: 
     assert ["not authorized" in one for one in warnings(account, "plan", PREFLIGHT)] == [True] * 3
 
 
+@pytest.mark.slow
+def test_the_tutorials_plan_has_no_warning_in_a_good_account(stack: Stack, tmp_path: Path) -> None:
+    with opened(tmp_path, "terraform", stack, deploying.NEW_VPC) as account:
+        use_the_tutorials_stack(account)
+        assert warnings(account, "plan") == []
+        too_many = " ".join(warnings(account, "plan", "-var=desired_capacity=2"))
+        assert "and 6 during a patch" in too_many and "--desired-value 8" in too_many
+
+
+def use_the_tutorials_stack(account: Account) -> None:
+    account.use_module()
+    example = (account.folder / "terraform/examples/small/main.tf").read_text()
+    (account.folder / "main.tf").write_text(example.replace('"../.."', '"./terraform"').replace("../../../build/", ""))
+    (account.folder / "lab_override.tf.json").write_text(json.dumps({"provider": {"aws": PROVIDER}}))
+
+
 @pytest.mark.long
 def test_a_refusal_stops_no_apply_and_other_plans_look_nothing_up(account: Account) -> None:
     without_the_look_ups(account)

@@ -48,6 +48,7 @@ TYPED: dict[str, tuple[str, ...]] = {
     "autoscaling detach-instances": ("administrator", GROUP),
     "cloudtrail lookup-events": ("administrator", "*"),
     "ec2 associate-iam-instance-profile": ("administrator", INSTANCE),
+    "ec2 create-default-vpc": ("administrator", "*"),
     "ec2 deregister-image": ("administrator", "*"),
     "iam create-policy": ("administrator", "*"),
     "iam create-service-linked-role": ("administrator", "*"),
@@ -97,3 +98,13 @@ def test_a_role_may_type_its_commands_for_its_own_cluster_and_no_others(role: st
     everywhere = {command for command in own if TYPED[command][1] == "*"}
     assert {command for command in TYPED if allowed(call(command, "orders"), policies(role))} == own
     assert {command for command in TYPED if allowed(call(command, "orders-2"), policies(role))} == everywhere
+
+
+@pytest.mark.parametrize(
+    ("role", "service", "expected"), [("rescuer", "ec2", True), ("rescuer", "ssm", False), ("operator", "ec2", False)]
+)
+def test_a_rescuer_can_start_an_instance_with_a_customer_managed_key(role: str, service: str, expected: bool) -> None:
+    """EC2 creates a grant in the caller's name. The key can belong to another account, such as that of a shared image."""
+    key = f"arn:{PARTITION}:kms:eu-west-1:210987654321:key/1"
+    grant = Call("", "", "", "kms:CreateGrant", (key,), {"kms:ViaService": f"{service}.eu-west-1.amazonaws.com"}, "")
+    assert allowed(grant, policies(role)) == expected

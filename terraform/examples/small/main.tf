@@ -33,6 +33,11 @@ variable "cidr" {
   description = "The VPC's range. Each zone gets a sixteenth of it."
   type        = string
   default     = "10.0.0.0/16"
+
+  validation {
+    condition     = can(cidrnetmask(var.cidr)) && can(regex("/(1[6-9]|2[0-4])$", var.cidr))
+    error_message = "cidr must be an IPv4 range from /16 to /24, such as 10.0.0.0/16: AWS allows no larger VPC, and no subnet smaller than /28."
+  }
 }
 
 variable "instance_type" {

@@ -56,7 +56,7 @@ class Terminal:
         (stack.folder / ".terraform").rename(home / "mirror")
         (home / "terraform.rc").write_text(NO_REGISTRY.format(home / "mirror/providers"))
         keys = f"aws_access_key_id = {ADMIN_KEY}\naws_secret_access_key = {ADMIN_SECRET}"
-        (home / "aws").write_text(f"[profile sandbox]\n{keys}\n")
+        (home / "aws").write_text(f"[profile sandbox]\nregion = {REGION}\n{keys}\n")
         self.environment = {
             **stack.environment,
             "TF_CLI_CONFIG_FILE": str(home / "terraform.rc"),

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from moto.servicequotas.responses import ServiceQuotasResponse
 
 from tests.image.manual.terminal import Terminal, commands
 from tests.lab import ensemble
@@ -23,8 +24,10 @@ README = (CHECKOUT / "README.md").read_text(encoding="utf-8")
 
 
 @pytest.fixture
-def terminal(golden: Image, tmp_path: Path) -> Iterator[Terminal]:
+def terminal(golden: Image, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Terminal]:
     with FullRegion(golden) as region:
+        # moto has no applied quota of EC2, which the tutorial asks for. The region's correction answers with AWS's default.
+        monkeypatch.setattr(ServiceQuotasResponse, "get_service_quota", ServiceQuotasResponse.get_aws_default_service_quota)
         try:
             yield Terminal(region, tmp_path, ANSWERS)
         except NotPossibleHere as error:

@@ -49,3 +49,13 @@ run "says_that_too_few_zones_have_the_type" {
 
   expect_failures = [data.aws_ec2_instance_type_offerings.zones]
 }
+
+run "refuses_a_range_whose_subnets_would_be_too_small" {
+  command = plan
+
+  variables {
+    cidr = "10.0.0.0/25"
+  }
+
+  expect_failures = [var.cidr]
+}

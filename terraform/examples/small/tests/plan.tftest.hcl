@@ -4,7 +4,7 @@ mock_provider "aws" {
 
 variables {
   manifest  = "../../tests/mocks/ami.json"
-  preflight = false # its VPC is unknown in a plan
+  preflight = false # test_preflight.py plans with it, and with the real provider
 }
 
 run "plans_in_three_zones" {
@@ -19,4 +19,14 @@ run "plans_in_three_zones" {
     condition     = strcontains(output.what_next, "zkboot status --cluster tutorial --region eu-west-1 --wait")
     error_message = "the apply ends with the next command"
   }
+}
+
+run "refuses_a_range_whose_subnets_would_be_too_small" {
+  command = plan
+
+  variables {
+    cidr = "10.0.0.0/25"
+  }
+
+  expect_failures = [var.cidr]
 }
