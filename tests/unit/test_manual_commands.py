@@ -77,7 +77,9 @@ def test_each_call_of_aws_has_an_operation_with_these_options_and_a_query_that_f
             output = model.operation_model(operations[operation]).output_shape
             answer = json.loads(json.dumps(ArgumentGenerator(use_member_names=True).generate_skeleton(output), default=str))
             query = arguments[arguments.index("--query") + 1]
-            assert jmespath.search(query, answer) or "[?" in query, arguments  # a filter finds nothing in this answer
+            result = jmespath.search(query, answer)
+            # This answer's decimal numbers are 0.0, and a filter finds nothing in it.
+            assert result or isinstance(result, float) or "[?" in query, arguments
 
 
 @pages
