@@ -1,0 +1,81 @@
+"""Break the code that protects data on purpose, and list each change that no test notices: `make mutants`.
+
+mutmut makes the changes. Its own runner is not used: it skips properties, runs every test that calls a mutant's function, which
+is most of the simulation, and takes a timeout on the clock for a kill. cosmic-ray's runs all tests anew for each mutant.
+
+A stopped run continues as long as zkboot's code has not changed. After a new test, only the mutants that live are played again.
+"""
+
+import argparse
+import sys
+from collections import Counter
+from collections.abc import Iterable
+from contextlib import suppress
+from multiprocessing import get_context
+from tempfile import TemporaryDirectory
+
+import pytest
+
+from tests.lab.cache import CACHE
+from tests.tools.mutants.drawing import draw, files_in_scope
+from tests.tools.mutants.judging import KILLED, Judge, Verdict
+from tests.tools.mutants.tracing import ROOT, Trace, Tracer
+from tests.tools.report.code import digest
+from tests.tools.report.played import Results
+
+# The quick tests of these suites judge. They start no server, so a mutant that only a test on real servers notices lives here.
+JUDGES = ("unit", "sim")
+
+
+def run_pytest(plugin: object, judges: Iterable[str] = JUDGES) -> None:
+    """Run pytest in a fork, so that the next run inherits no threads and no cached results."""
+    paths = [str(ROOT / "tests" / judge) for judge in judges]
+    options = ["-qq", "--tb=no", "--disable-warnings", "-p", "no:cacheprovider", "--timeout=300", "-m", "not slow and not long"]
+    with TemporaryDirectory(prefix="mutants-") as folder:
+        arguments = [*options, f"--basetemp={folder}/tests", *paths]
+        process = get_context("fork").Process(target=lambda: sys.exit(pytest.main(arguments, plugins=[plugin])))
+        process.start()
+        with suppress(KeyboardInterrupt):  # the fork gets it too, and ends first
+            process.join()
+        process.join()
+    if process.exitcode not in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED):
+        sys.exit("The run was stopped, or a test fails without a mutant. The next run continues here, and leaves that test out.")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="make mutants", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("--seed", type=int, default=1, help="the same seed draws the same mutants (default: 1)")
+    parser.add_argument("--count", type=int, default=300, help="how many mutants are drawn (default: 300)")
+    parser.add_argument("--only", default="", metavar="PATHS", help="beginnings of paths, with commas: restore,zookeeper/disk")
+    parser.add_argument("--seconds", type=float, default=10, help="the CPU time of the tests for one mutant (default: 10)")
+    options = parser.parse_args()
+    beginnings = [f"zkboot/{path.strip()}" for path in options.only.split(",")]
+    in_scope = files_in_scope()
+    for beginning in beginnings:
+        if not any(file.startswith(beginning) for file in in_scope):
+            parser.error(f"no mutated file begins with {beginning}; tests/tools/mutants/drawing.py lists those that are left out")
+    if options.count < 1:
+        parser.error("--count must be 1 or more")
+    mutants = draw([file for file in in_scope if file.startswith(tuple(beginnings))], options.seed, options.count)
+
+    folder = CACHE / "mutants" / digest()[:16]
+    traces = Results(folder / "traces.jsonl", lambda fields: Trace(**fields))
+    verdicts = Results(folder / "verdicts.jsonl", lambda fields: Verdict(**fields))
+    print("Tracing the lines that each new test executes.", flush=True)
+    run_pytest(Tracer(traces))
+    run_pytest(Judge(mutants, list(traces.kept().values()), verdicts, options.seconds))
+
+    outcomes = {name: verdict.outcome for name, verdict in verdicts.kept().items()}
+    living = sorted(
+        (mutant for mutant in mutants if outcomes[mutant.name] != KILLED), key=lambda mutant: (mutant.file, mutant.lines[0])
+    )
+    print("\nThese mutants live. Write a test for each that changes behaviour, or delete its line:" if living else "")
+    for mutant in living:
+        print(f"{outcomes[mutant.name]:9}  {mutant.file}:{mutant.lines[0]}{mutant.name.removeprefix(mutant.file)}")
+    counts = Counter(outcomes[mutant.name] for mutant in mutants)
+    print(f"{len(living)} of {len(mutants)} mutants live:", ", ".join(f"{count} {outcome}" for outcome, count in counts.items()))
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,111 @@
+"""List the mutants of the code that protects data with mutmut's operators, and draw some of them by a seed."""
+
+import hashlib
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+import libcst
+from libcst import matchers
+from libcst.metadata import MetadataWrapper, PositionProvider
+from mutmut.mutation.mutators import mutation_operators
+
+from tests.tools.mutants.tracing import PACKAGES, ROOT
+
+# These modules do not decide whether data is loaded, set aside, restored, pruned or called complete.
+OUT_OF_SCOPE = {
+    "actions": "context members rolling",
+    "backup": "age_file progress",
+    "restore": "clone history scratch top when",
+    "upkeep": "due inventory schedule table",
+    "zookeeper": "configuration fourletter jvm membership pulse server service silence state_file tls_folder zoo_cfg",
+}
+# mutmut's other operators change the wording of a text, or put None where mypy refuses it.
+KINDS = ("operator", "operator.unary", "keyword", "name", "number", "if_expression", "assignment.augmented")
+MESSAGE = (
+    matchers.FormattedString()
+    | matchers.Call(func=matchers.Name("say") | matchers.Name("tell"))
+    | matchers.Call(func=matchers.Attribute(value=matchers.Name("progress")))
+)
+
+
+class Mutant(NamedTuple):
+    name: str  # has no line number, so that a seed draws the same mutants after an edit elsewhere
+    file: str
+    function: str  # the qualified name of the function or method
+    lines: range  # from the beginning of the statement to the end of the change
+    source: str  # of the whole mutated module
+
+
+class Change(NamedTuple):
+    name: str
+    function: str
+    lines: range
+    original: libcst.CSTNode
+    replacement: libcst.CSTNode
+
+
+def replacements(node: libcst.CSTNode) -> Iterator[libcst.CSTNode]:
+    """Yield mutmut's replacements for a node. mutmut never drops a step or a refusal, so that mutation is added."""
+    for node_type, kind, operator in mutation_operators:
+        if kind in KINDS and isinstance(node, node_type):
+            yield from operator(node)
+    is_step = isinstance(node, libcst.Expr) and isinstance(node.value, libcst.Call) and not matchers.matches(node.value, MESSAGE)
+    if is_step or isinstance(node, libcst.Raise):
+        yield libcst.Pass()
+
+
+class Module:
+    """One source file, with all changes in the bodies of its functions and methods."""
+
+    def __init__(self, file: str) -> None:
+        wrapper = MetadataWrapper(libcst.parse_module((ROOT / file).read_text()), unsafe_skip_copy=True)
+        self.file, self.tree, self.positions = file, wrapper.module, wrapper.resolve(PositionProvider)
+        self.occurrences = Counter[str]()
+        self.changes = [
+            change for name, function in functions_of(self.tree.body) for change in self.changes_below(function.body, name, 0)
+        ]
+
+    def changes_below(self, node: libcst.CSTNode, function: str, statement_line: int) -> Iterator[Change]:
+        if isinstance(node, libcst.Annotation | libcst.BaseParenthesizableWhitespace) or matchers.matches(node, MESSAGE):
+            return
+        position = self.positions[node]
+        if isinstance(node, libcst.BaseStatement):
+            statement_line = position.start.line
+        for replacement in replacements(node):
+            old, new = (" ".join(self.tree.code_for_node(version).split()) for version in (node, replacement))
+            name = f"{self.file} {function}: {old} -> {new}"
+            self.occurrences[name] += 1
+            lines = range(statement_line, position.end.line + 1)
+            yield Change(f"{name} #{self.occurrences[name]}", function, lines, node, replacement)
+        if not isinstance(node, libcst.Raise):  # its arguments are a message
+            for child in node.children:
+                yield from self.changes_below(child, function, statement_line)
+
+    def mutant(self, change: Change) -> Mutant:
+        source = self.tree.deep_replace(change.original, change.replacement).code
+        return Mutant(change.name, self.file, change.function, change.lines, source)
+
+
+def functions_of(body: Iterable[libcst.CSTNode], prefix: str = "") -> Iterator[tuple[str, libcst.FunctionDef]]:
+    for node in body:
+        if isinstance(node, libcst.FunctionDef):
+            yield prefix + node.name.value, node
+        elif isinstance(node, libcst.ClassDef):
+            yield from functions_of(node.body.body, f"{prefix}{node.name.value}.")
+
+
+def files_in_scope() -> list[str]:
+    return [
+        f"zkboot/{package}/{path.name}"
+        for package in PACKAGES
+        for path in sorted((ROOT / "zkboot" / package).glob("*.py"))
+        if path.stem not in OUT_OF_SCOPE[package].split()
+    ]
+
+
+def draw(files: Iterable[str], seed: int, count: int) -> list[Mutant]:
+    """Return `count` mutants of these files. A larger count with the same seed begins with the same mutants."""
+    changes = [(module, change) for module in map(Module, files) for change in module.changes]
+    changes.sort(key=lambda pair: hashlib.sha256(f"{seed} {pair[1].name}".encode()).digest())
+    return [module.mutant(change) for module, change in changes[:count]]
