@@ -2,10 +2,12 @@
 
 import pytest
 
-from zkboot.host.firewall import for_firewalld, for_ufw
+from zkboot.host.firewall import _address, for_firewalld, for_ufw
 from zkboot.settings.keys import Zookeeper
 
 ACTIVE = "Status: active\nDefault: deny (incoming), {} (outgoing), disabled (routed)\n\n"
+ADDRESS = "10.0.1.5"
+PUBLIC = "public (default, active)\n  target: default\n  interfaces: ens5\n  sources: \n  ports: \n"
 ZONES = """\
 dmz
   interfaces: \n  sources: \n  ports: 2888/tcp
@@ -57,10 +59,44 @@ def test_one_line_names_each_port_of_both_directions() -> None:
 
 def test_firewalld_gets_the_ports_in_the_zone_in_force_now_and_for_its_next_reload() -> None:
     ports = ("--zone=work", "--add-port=2888/tcp", "--add-port=3888/tcp")
-    assert for_firewalld(Zookeeper(), ZONES, "public", "ens5").commands == [
+    assert for_firewalld(Zookeeper(), ZONES, "public", "ens5", ADDRESS).commands == [
         ("firewall-cmd", "--permanent", *ports),
         ("firewall-cmd", *ports),
     ]
-    assert for_firewalld(Zookeeper(), ZONES, "public", "eth0").opened == ["2181", "2888"]
+    assert for_firewalld(Zookeeper(), ZONES, "public", "eth0", ADDRESS).opened == ["2181", "2888"]
     limited = "trusted (active)\n  sources: 10.0.0.0/8\n  ports: 2181/tcp 2888-3888/tcp\n"
-    assert for_firewalld(Zookeeper(), ZONES + limited, "public", "ens5").commands == []
+    assert for_firewalld(Zookeeper(), ZONES + limited, "public", "ens5", ADDRESS).commands == []
+
+
+def plan_with(zone: str) -> tuple[dict[str, list[str]], tuple[str, ...]]:
+    """The ports that are opened in each zone, and the warnings, if there is this zone beside the default one."""
+    plan = for_firewalld(Zookeeper(), zone + PUBLIC, "public", "ens5", ADDRESS)
+    at_once = [command[1:] for command in plan.commands if "--permanent" not in command]
+    return {name.removeprefix("--zone="): [port[-8:-4] for port in ports] for name, *ports in at_once}, plan.warnings
+
+
+def test_a_zone_for_the_members_address_range_gets_the_ports() -> None:
+    opened, warnings = plan_with("internal (active)\n  sources: 192.168.0.0/24 10.0.0.0/16\n  ports: 22/tcp 2181/tcp\n")
+    assert (opened, warnings) == ({"public": ["2888", "3888"], "internal": ["2888", "3888"]}, ())
+
+
+def test_of_two_zones_for_that_range_the_one_in_force_gets_the_ports() -> None:
+    zones = "drop (active)\n  ingress-priority: 0\n  sources: 10.0.0.0/8\n"
+    zones += "internal (active)\n  ingress-priority: -1\n  sources: 10.0.0.0/16\n"
+    assert plan_with(zones)[0].keys() == {"public", "internal"}
+
+
+@pytest.mark.parametrize("source", ["192.168.9.9/32", "10.0.2.0/24", "ipset:monitoring", "2001:db8::/32"])
+def test_a_zone_for_other_hosts_closes_no_port_for_the_members_and_is_named(source: str) -> None:
+    opened, (warning,) = plan_with(f"monitor (active)\n  sources: {source}\n  ports: 2181/tcp\n")
+    assert opened == {"public": ["2181", "2888", "3888"]}
+    assert "the zone monitor has no rule for the TCP ports 2888, 3888" in warning and source in warning
+
+
+def test_a_zone_that_accepts_everything_needs_no_rule() -> None:
+    opened, warnings = plan_with("trusted (active)\n  target: ACCEPT\n  sources: 10.0.0.0/16\n")
+    assert (list(opened), warnings) == (["public"], ())
+
+
+def test_the_address_of_an_interface_is_asked_from_the_kernel() -> None:
+    assert (_address("lo"), _address("missing")) == ("127.0.0.1", "")

@@ -6,11 +6,16 @@ The security group stays in front.
     python -m zkboot.host.firewall     zkboot-firewall.service runs it
 """
 
+import fcntl
 import re
 import shutil
+import socket
+import struct
 import subprocess
 import sys
 from collections.abc import Sequence
+from contextlib import suppress
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import NamedTuple
 
@@ -20,6 +25,8 @@ from zkboot.settings.loading import load
 
 SECONDS = 60.0  # for each command
 FIREWALLD_IS_OFF = 252  # the exit code NOT_RUNNING of firewall-cmd(1)
+SIOCGIFADDR = 0x8915  # netdevice(7)
+IFREQ = struct.Struct("16s24x")  # the interface's name; the answer has a sockaddr_in behind it
 # A row of `ufw status verbose` for TCP and IPv4. The first column is [ADDRESS] PORTS [(APPLICATION)] [on INTERFACE].
 UFW_RULE = re.compile(
     r"^(?:[\d./]+ )?(?P<ports>[\d,:]+)(?:/tcp)?(?: \((?![^)]*v6)[^)]*\))?(?: on (?P<to_on>\S+))?"
@@ -36,6 +43,7 @@ class Plan(NamedTuple):
     opened: list[str]
     left_alone: list[str]
     commands: list[Command]
+    warnings: tuple[str, ...] = ()
 
     def line(self) -> str:
         parts = {"opened the TCP ports": self.opened, "kept the existing rules for the TCP ports": self.left_alone}
@@ -65,22 +73,62 @@ def for_ufw(zookeeper: Zookeeper, status: str, interface: str) -> Plan:
     return plan
 
 
-def for_firewalld(zookeeper: Zookeeper, zones: str, default: str, interface: str) -> Plan:
+def for_firewalld(zookeeper: Zookeeper, zones: str, default: str, interface: str, address: str) -> Plan:
     """What firewalld needs. `zones` is the output of `firewall-cmd --list-all-zones`, and `default` names the default zone.
 
-    A connection meets the zone of its source, or else that of `interface`, or else the default zone.
+    A connection meets the zone of its source, or else that of `interface`, or else the default zone. The other members'
+    addresses are not known yet. So a zone whose sources include this instance's `address` is taken for theirs. Any other zone
+    with sources may be a blocklist, or meant for one host: it is not changed, but named in a warning.
     """
     listed = {text.split()[0]: text for text in re.split(r"\n(?=\S)", zones.strip())}
-    own = next((name for name, text in listed.items() if interface in _field(text, "interfaces")), default)
-    named = []
-    for text in (text for name, text in listed.items() if name == own or _field(text, "sources")):
-        named += [entry for entry in _field(text, "ports") if entry.endswith("/tcp")]
-        named += re.findall(r'(?m)^\s*rule (?!.*"ipv6").*(?<!-)port port="([\d-]+)" protocol="tcp".* accept', text)
+    of_interface = next((name for name, text in listed.items() if interface in _field(text, "interfaces")), default)
+    with_sources = [name for name, text in listed.items() if _field(text, "sources")]
+    of_members = [name for name in with_sources if _includes(_field(listed[name], "sources"), address)]
+    # Of several matching zones, firewalld takes the one with the lowest priority, and then the first by name.
+    priorities = {name: int("".join(_field(listed[name], "ingress-priority")) or 0) for name in sorted(of_members)}
+    first = min(priorities, key=priorities.__getitem__, default=None)
     ports = _incoming(zookeeper)
-    opened = [str(port) for port in ports if not _names(named, port)]
-    added = (f"--zone={own}", *(f"--add-port={port}/tcp" for port in opened))
-    commands: list[Command] = [("firewall-cmd", "--permanent", *added), ("firewall-cmd", *added)] if opened else []
-    return Plan(opened, [str(port) for port in ports if _names(named, port)], commands)
+
+    def without_rule(zone: str) -> list[int]:
+        return [port for port in ports if not _names(_tcp_ports(listed.get(zone, "")), port)]
+
+    def accepts_all(zone: str) -> bool:
+        return _field(listed.get(zone, ""), "target") == ["ACCEPT"]
+
+    # A rule in the members' zone limits the port's sources, so it is not opened to everybody else either.
+    missing = without_rule(first or of_interface)
+    to_open = {of_interface: [port for port in missing if port in without_rule(of_interface)]}
+    if first and not accepts_all(first):
+        to_open[first] = missing
+    commands: list[Command] = []
+    for zone, closed in to_open.items():
+        added = (f"--zone={zone}", *(f"--add-port={port}/tcp" for port in closed))
+        commands += [("firewall-cmd", "--permanent", *added), ("firewall-cmd", *added)] if closed else []
+    opened = [port for port in ports if any(port in closed for closed in to_open.values())]
+    warnings = [
+        f"the zone {zone} has no rule for the TCP ports {', '.join(map(str, without_rule(zone)))}. If members or clients are among"
+        f" its sources ({' '.join(_field(listed[zone], 'sources'))}), open them: firewall-cmd --permanent --zone={zone}"
+        " --add-port=PORT/tcp"
+        for zone in with_sources
+        if zone not in to_open and not accepts_all(zone) and without_rule(zone)
+    ]
+    return Plan(list(map(str, opened)), [str(port) for port in ports if port not in opened], commands, tuple(warnings))
+
+
+def _tcp_ports(zone: str) -> list[str]:
+    """The ports and ranges that a zone of firewalld accepts over TCP and IPv4."""
+    plain = [entry for entry in _field(zone, "ports") if entry.endswith("/tcp")]
+    return plain + re.findall(r'(?m)^\s*rule (?!.*"ipv6").*(?<!-)port port="([\d-]+)" protocol="tcp".* accept', zone)
+
+
+def _includes(sources: Sequence[str], address: str) -> bool:
+    """Whether one of a zone's sources is a range with this address. The contents of an ipset are not known here."""
+    for source in sources:
+        with suppress(ValueError):
+            network = ip_network(source, strict=False)
+            if network.num_addresses > 1 and ip_address(address) in network:
+                return True
+    return False
 
 
 def _between_members(zookeeper: Zookeeper) -> list[int]:
@@ -106,6 +154,13 @@ def _interface() -> str:
     return next((name for name, destination, *_ in routes if destination == "00000000"), "")
 
 
+def _address(interface: str) -> str:
+    """The IPv4 address of an interface, or "" without one."""
+    with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as handle:
+        return socket.inet_ntoa(fcntl.ioctl(handle, SIOCGIFADDR, IFREQ.pack(interface.encode()))[20:24])
+    return ""
+
+
 def _run(*command: str, off: int = 0) -> str:
     """The command's output, or "" if it ends with the code `off`. Raises ZkbootError for any other failure."""
     try:
@@ -124,12 +179,14 @@ def open_ports(zookeeper: Zookeeper) -> None:
         plans["ufw"] = for_ufw(zookeeper, _run("ufw", "status", "verbose"), _interface())
     if shutil.which("firewall-cmd") and _run("firewall-cmd", "--state", off=FIREWALLD_IS_OFF):
         zones, default = _run("firewall-cmd", "--list-all-zones"), _run("firewall-cmd", "--get-default-zone")
-        plans["firewalld"] = for_firewalld(zookeeper, zones, default.strip(), _interface())
+        plans["firewalld"] = for_firewalld(zookeeper, zones, default.strip(), _interface(), _address(_interface()))
     for name, plan in plans.items():
         for command in plan.commands:
             _run(*command)
         if plan.line():
             print(f"{name}: {plan.line()}", flush=True)
+        for warning in plan.warnings:
+            print(f"{name}: WARNING: {warning}", flush=True)
 
 
 if __name__ == "__main__":
