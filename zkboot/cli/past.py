@@ -8,8 +8,9 @@ import json
 from typing import NamedTuple
 
 from zkboot.cli.hints import AS_SAID, Hints
+from zkboot.restore.coverage import Gap
 from zkboot.restore.history import Event, History
-from zkboot.restore.moment import Moment
+from zkboot.restore.moment import Moment, missing
 from zkboot.restore.top import Top
 from zkboot.text import for_shell, instant_in_ms, mib, readable, span, table
 from zkboot.zookeeper.znodes import Znode
@@ -36,17 +37,20 @@ def seen(path: str, found: Moment, tree: dict[str, Znode]) -> Seen:
 
 def format_history(told: History, below: bool, place: Hints = AS_SAID) -> str:
     path, backup = readable(told.path), told.whole.manifest.name
-    gap = f", because {told.whole.gap}" if told.whole.gap else ""
-    until = f"The bucket has all changes up to {span(told.whole.age)} ago{gap}."
-    if not told.events and told.since.text:
-        return f"No change of {path} is known since {told.since.text} (read from backup {backup} on). {until}"
     if not told.events:
-        return f"{path} did not exist since backup {backup}. {until}"
+        if told.since.text:
+            answer = f"No change of {path} is known since {told.since.text} (read from backup {backup} on)."
+        elif told.is_complete:
+            answer = f"{path} did not exist from backup {backup} on."
+        else:
+            answer = f"{path} is not in what could be read, from backup {backup} on. It may have existed in a gap."
+        return "\n".join([answer, *history_limits(told)])
     lines = table(_cells(event, below) for event in told.events)
     last = told.events[-1]
     if any(event.session is None for event in told.events):
-        lines.append(f"From before backup {backup}, only the first and the last change of each znode are known.")
-    lines.append(until)
+        where = f"From before backup {backup}{' and from the gaps' if told.gaps else ''}"
+        lines.append(f"{where}, only the first and the last change of each znode are known.")
+    lines += history_limits(told)
     if last.session is not None:
         audit = "With the audit log on (docs/security.md#who-changed-a-znode)"
         lines.append(f"{audit}, `session={_session(last.session)}` in `zkboot logs --all` has the user and address.")
@@ -58,6 +62,23 @@ def format_history(told: History, below: bool, place: Hints = AS_SAID) -> str:
         again = f"zkboot show {for_shell(last.path)} --before 0x{zxid:x}"
         lines.append(f"As it was before {change}: {place.text(again)}")
     return "\n".join(lines)
+
+
+def history_limits(told: History) -> list[str]:
+    """The sentences that say what was read, and what was not."""
+    lines = [f"GAP: {_describe_gap(gap)}. Changes in it may be missing here." for gap in told.gaps]
+    if deleted := told.deleted_in_gaps:
+        more = f" and {len(deleted) - 1:,} more" if len(deleted) > 1 else ""
+        lines.append(f"Deleted in a gap, because the next backup lacks it: {readable(deleted[0])}{more}.")
+    if told.unread_backups:
+        lines.append(f"Older backups ({told.unread_backups}) were not read, because the stream does not reach back to them.")
+    until = f"The bucket has all {'other ' if told.gaps else ''}changes up to {span(told.whole.age)} ago."
+    return [*lines, f"{until} Nothing later is known, because {told.whole.gap}." if told.whole.gap else until]
+
+
+def _describe_gap(gap: Gap) -> str:
+    times = [f"{word} {instant_in_ms(time)}" for word, time in (("after", gap.began), ("before", gap.ended)) if time is not None]
+    return missing(gap.after, gap.last) + (f" (made {' and '.join(times)})" if times else "")
 
 
 def _cells(event: Event, below: bool) -> tuple[str, ...]:

@@ -3,8 +3,10 @@
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
+from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import Repository
-from zkboot.restore import moment
+from zkboot.restore import coverage, moment
+from zkboot.restore.coverage import Gap
 from zkboot.restore.moment import END, Moment, Point
 from zkboot.zookeeper.transactions import SETS, Change, effect_of, header_of
 from zkboot.zookeeper.znodes import Depth, Znode
@@ -25,9 +27,10 @@ class Event(NamedTuple):
 
 
 class History(NamedTuple):
-    """All events since a backup. `whole.manifest` is this backup, and `whole` the moment up to which they are known.
+    """The known events since a backup. `whole.manifest` is this backup, and `whole` the moment up to which they were read.
 
-    From before the backup there is only what the znodes in it tell: when they were created, and when they were changed last.
+    From before the backup, and from the `gaps`, there is only what the znodes in a backup tell: when they were created, and when
+    they were changed last.
     """
 
     path: str
@@ -35,24 +38,46 @@ class History(NamedTuple):
     whole: Moment
     since: Point = END
     cleared: tuple[int, int] | None = None  # if the last event ended a recursive delete: its first zxid, and its other znodes
+    gaps: tuple[Gap, ...] = ()
+    deleted_in_gaps: tuple[str, ...] = ()  # the paths of znodes that existed before a gap, and are not in the backup after it
+    unread_backups: int = 0  # the number of backups that are older than `whole.manifest`
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether every transaction from the backup to the end of the bucket was read."""
+        return not self.gaps and not self.whole.gap
 
 
 def read(repository: Repository, cluster_id: str, path: str, below: bool, since: Point = END) -> History:
     """The life of the znode `path`; with `below`, also of all znodes below it. Raises ZkbootError, Damaged, UnknownFact."""
-    whole = moment.earliest(repository, cluster_id, since)
-    tree = moment.subtree_of(repository, whole.manifest, path, Depth.ALL if below else Depth.ALONE)
+    covered, depth = coverage.find(repository, cluster_id, since), Depth.ALL if below else Depth.ALONE
+    whole = covered.end
+    tree = moment.subtree_of(repository, whole.manifest, path, depth)
     events = sorted(event for name, znode in tree.znodes.items() for event in _of_znode(name, znode))
-    events = [event for event in events if since.has_come(event.zxid, event.instant)]
     for record in (record for block in whole.stream.blocks(whole.parts) for record in block.having(tree.signs)):
         header = header_of(record)
         for change in tree.follow(record, "the stream"):
             size = len(change.data) if change.creates or change.kind in SETS else None
-            if since.has_come(header.zxid, header.time / 1000):
+            if covered.gaps or since.has_come(header.zxid, header.time / 1000):  # earlier events tell what existed before a gap
                 events.append(Event(header.zxid, header.time / 1000, _what(change), change.path, header.session, size))
+    deleted: set[str] = set()
+    for backup in covered.backups_after_gaps:
+        znodes = moment.subtree_of(repository, backup, path, depth).znodes
+        deleted |= _existing(events, backup) - znodes.keys()
+        traces = {event for name, znode in znodes.items() for event in _of_znode(name, znode)} - set(events)
+        events += sorted(event for event in traces if any(gap.after < event.zxid <= gap.last for gap in covered.gaps))
+        events.sort(key=lambda event: event.zxid)  # stable, so the changes of one transaction keep their order
+    events = [event for event in events if since.has_come(event.zxid, event.instant)]
     cleared = None
     if events and (last := events[-1]).what == "deleted":
         cleared = _cleared(last, events if below and since == END else _before(whole, last))
-    return History(path, tuple(events), whole, since, cleared)
+    return History(path, tuple(events), whole, since, cleared, covered.gaps, tuple(sorted(deleted)), covered.unread_backups)
+
+
+def _existing(events: Iterable[Event], backup: Manifest) -> set[str]:
+    """The paths that a backup should have, if these events were all that happened before it."""
+    latest = {event.path: event.what for event in events if event.zxid <= backup.last}
+    return {path for path, what in latest.items() if what != "deleted"}
 
 
 def _before(whole: Moment, last: Event) -> Iterator[Event]:

@@ -1,0 +1,140 @@
+"""Which transactions of a cluster's past the bucket has, and which it lacks.
+
+A restore needs a stream without a gap (`moment`). `zkboot history` reads whatever is there, and names the gaps.
+"""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from itertools import pairwise
+from math import inf
+from typing import NamedTuple
+
+from zkboot.backup.manifest import Manifest
+from zkboot.backup.repository import Repository, Usable
+from zkboot.restore import moment
+from zkboot.restore.moment import END, Moment, Point
+from zkboot.stream import replay
+from zkboot.stream.replay import Span, Stream
+
+
+class Gap(NamedTuple):
+    """The stream lacks the transactions after `after`, up to `last`. Times are in seconds since 1970, and None if unknown."""
+
+    after: int
+    last: int
+    began: float | None = None  # when the transaction before the gap was made
+    ended: float | None = None  # when the transaction after the gap was made
+
+
+class Coverage(NamedTuple):
+    """`end.manifest` is the backup to begin with, and `end.parts` are the spans of the stream after it, around the `gaps`."""
+
+    end: Moment
+    gaps: tuple[Gap, ...] = ()
+    backups_after_gaps: tuple[Manifest, ...] = ()  # the first backup after each gap, oldest first
+    unread_backups: int = 0  # the number of backups before `end.manifest`; 0 if that one is from before the moment asked for
+
+
+def find(repository: Repository, cluster_id: str, since: Point = END) -> Coverage:
+    """The past from `since` on; without it, as far back as the stream reaches. Raises TooEarly, UsageError, UnknownFact."""
+    end, listed = moment.find(repository, END, cluster_id), repository.catalogue()
+    stream = replay.stream_of(repository, cluster_id)
+    history = stream.history_of(end.generation)
+    restorable, end = end, _beyond_gap(end, stream, listed.date)
+    usable = repository.usable(listed, cluster_id, lambda e: e.name <= end.entry.name and not e.differs, stream.adopted)
+    backups = [backup for backup in reversed(list(usable)) if _is_in_history(stream, backup[1], history)]
+    if backups:
+        stream = stream.histories(backups[0][1])[history]
+    if not (backups := [backup for backup in backups if _leads_to(stream, backup[1], end)]):
+        return Coverage(restorable)
+    asked = _backup_before(repository, cluster_id, since, backups)
+    entry, manifest = first = asked or _oldest_with_stream(stream, backups)
+    parts, gaps = _split(stream, manifest.last, _way(stream, manifest.last, end))
+    gaps = [gap._replace(began=stream.instant(gap.after), ended=stream.instant(gap.last + 1)) for gap in gaps]
+    gaps = [gap for gap in gaps if since.has_come(gap.last, gap.ended or inf)]
+    following = (next((later for _, later in backups if later.last >= gap.last), None) for gap in gaps)
+    return Coverage(
+        end._replace(entry=entry, manifest=manifest, stream=stream, parts=tuple(parts)),
+        tuple(gaps),
+        tuple(dict.fromkeys(filter(None, following))),
+        0 if asked else backups.index(first),
+    )
+
+
+def _beyond_gap(end: Moment, stream: Stream, now: float) -> Moment:
+    """The last transaction of the stream, even if a gap keeps a restore from reaching it."""
+    newest = moment.target(stream, END) if end.gap else None
+    if newest is None or newest.last <= end.last or stream.history_of(newest.generation) != stream.history_of(end.generation):
+        return end
+    instant = stream.instant(newest.last)
+    age = now - (stream.still_at(newest.last) or instant or now - end.age)
+    return end._replace(generation=newest.generation, last=newest.last, instant=instant, age=age, gap="")
+
+
+def _is_in_history(stream: Stream, backup: Manifest, history: int) -> bool:
+    """Whether a backup was made in this history, or is the adopted one with which it began."""
+    if backup.cluster_id == stream.whose.cluster_id:
+        return stream.history_of(backup.generation) == history
+    return history in stream.whose.began and stream.whose.began[history].backup == backup.name
+
+
+def _kept_until(stream: Stream, generation: int, end: Moment) -> float:
+    """The last transaction of a generation that the later ones, up to `end`, have kept. A restore may have given up the rest."""
+    kept, later = inf, end.generation
+    while later > generation and (began := stream.whose.began.get(later)) and began.parent:
+        kept, later = min(kept, began.zxid), began.parent
+    return kept
+
+
+def _leads_to(stream: Stream, backup: Manifest, end: Moment) -> bool:
+    """Whether the end continues this backup, be it over a gap."""
+    is_adopted = backup.cluster_id != stream.whose.cluster_id
+    is_kept = is_adopted or backup.last <= _kept_until(stream, backup.generation, end)
+    return is_kept and stream.way(backup.last, end.last) is not None
+
+
+def _way(stream: Stream, begin: int, end: Moment) -> Iterator[Span]:
+    """The spans from a transaction to the end. Across a gap, `Stream.way` may include what a restore has given up."""
+    for span in stream.way(begin, end.last) or ():
+        kept = inf if span.is_gap else _kept_until(stream, stream.generation_of(span.last) or end.generation, end)
+        if span.after < (last := int(min(span.last, kept))):
+            yield Span(span.after, last)
+
+
+def _backup_before(repository: Repository, cluster_id: str, since: Point, backups: Sequence[Usable]) -> Usable | None:
+    """The newest of these backups that is from before the moment; None without a moment, or if all are later."""
+    if since != END:
+        with suppress(moment.TooEarly):
+            name = moment.find(repository, since, cluster_id).entry.name
+            return next((backup for backup in reversed(backups) if backup[0].name <= name), None)
+    return None
+
+
+def _oldest_with_stream(stream: Stream, backups: Sequence[Usable]) -> Usable:
+    """The oldest backup with a part of the stream between it and the next one. Older backups outlive their stream."""
+    for backup, (_, following) in pairwise(backups):
+        last = backup[1].last
+        later = (segment for segment in stream.segments if max(last, segment.after) < segment.last)
+        if last < following.last and any(segment.after <= last or segment.last <= following.last for segment in later):
+            return backup
+    return backups[-1]
+
+
+def _split(stream: Stream, begin: int, way: Iterator[Span]) -> tuple[list[Span], list[Gap]]:
+    """The spans of a way that the stream has, and the gaps between them."""
+    parts: list[Span] = []
+    gaps: list[Gap] = []
+    for span in way:
+        reached = span.after
+        while reached < span.last:
+            if present := stream.reachable([Span(reached, span.last)]):
+                parts += present
+                reached = present[-1].last
+                continue
+            resumes = (segment.after for segment in stream.segments if reached < segment.after < segment.last)
+            reached = min((span.last, *resumes))
+            known = parts[-1].last if parts else begin
+            if gaps and gaps[-1].after == known:  # the same gap goes on in another epoch
+                gaps.pop()
+            gaps.append(Gap(known, reached))
+    return parts, gaps
