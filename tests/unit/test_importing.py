@@ -62,7 +62,23 @@ def test_a_data_directory_is_read_where_it_is(data: Path, tmp_path: Path) -> Non
     assert find(data, tmp_path / "logs") == (inputs.Given(inside, str(logs)), [])
     with pytest.raises(ZkbootError, match=r"no transaction log, so the newest data would be missing.*add --data-log-dir"):
         find(data)
-    assert find(data / "version-2/snapshot.5")[1] == ["snapshot.5"], "one snapshot alone, if its file is named"
+    assert find(data / "version-2/snapshot.5")[0].alone, "one snapshot alone, if its file is named"
+
+
+def test_the_swapped_folders_of_3_4_11_are_understood(data: Path, tmp_path: Path) -> None:
+    log_dir = tmp_path / "logs/version-2"
+    log_dir.mkdir(parents=True)
+    (data / "version-2/snapshot.5").rename(log_dir / "snapshot.5")
+    assert find(data, log_dir.parent)[0] == inputs.Given(snapshots=str(log_dir), logs=str(data / "version-2"))
+
+
+@pytest.mark.parametrize("name", ["nightly-backup", "snapshot.0", "snapshot.500000031", "backup.gz"])
+def test_a_single_snapshot_gets_its_zxid_from_its_content(tmp_path: Path, name: str) -> None:
+    written = write_snapshot(tmp_path / "written", 0x10000006B).read_bytes()
+    (tmp_path / name).write_bytes(gzip.compress(written) if name.endswith(".gz") else written)
+    given, unpacked = find(tmp_path / name)
+    assert (given.alone, unpacked) == (True, ["snapshot.10000006b"])
+    assert (tmp_path / "unpacked/snapshot.10000006b").read_bytes() == written
 
 
 def test_a_path_that_does_not_exist_is_named(tmp_path: Path) -> None:

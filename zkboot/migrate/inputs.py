@@ -7,6 +7,7 @@ with names of ZooKeeper's are taken, without their folders. Exhibitor stores eac
 
 import glob
 import gzip
+import io
 import os
 import struct
 import tarfile
@@ -25,7 +26,7 @@ from zkboot.restore.unpack import SPARE
 from zkboot.settings.forms import BUCKET
 from zkboot.settings.keys import Settings
 from zkboot.text import mib
-from zkboot.zookeeper import formats, snappy, snapshot
+from zkboot.zookeeper import formats, snappy, snapshot, znodes
 from zkboot.zookeeper.contents import CURRENT_EPOCH
 
 EXHIBITOR = "exhibitor-"
@@ -62,12 +63,11 @@ def find(path: str, log_dir: str | None, folder: str) -> Given:
         raise UsageError(f"{path} is a pipe or a device:", "write its content into a file, and name that one. Nothing was done")
     files.make_folder(folder)
     if os.path.isdir(path):
-        found = Given(_version_2(path), _logs(_version_2(log_dir or path), folder))
+        found = _unswapped(Given(_version_2(path), _logs(_version_2(log_dir or path), folder)))
     elif log_dir is not None:
         raise ZkbootError(f"{path} is not a folder, so --data-log-dir has no use: nothing was done")
     else:
-        _unpack(path, folder)
-        found = Given(folder, folder, alone=formats.zxid_of_name(os.path.basename(path), formats.SNAPSHOT) >= 0)
+        found = Given(folder, folder, alone=_unpack(path, folder))
     logs = names(found.logs, formats.LOG)
     if not logs and not names(found.snapshots, formats.SNAPSHOT):
         example = next((f"such as {os.path.dirname(name)}" for name in _data_below(path)), "or an archive of it")
@@ -108,6 +108,12 @@ def _version_2(path: str) -> str:
     return below if os.path.isdir(below) else path
 
 
+def _unswapped(given: Given) -> Given:
+    """ZooKeeper 3.4.11 wrote its snapshots into the dataLogDir, and its logs into the dataDir."""
+    is_swapped = names(given.snapshots, formats.LOG) and not names(given.snapshots, formats.SNAPSHOT)
+    return Given(given.logs, given.snapshots) if is_swapped and not names(given.logs, formats.LOG) else given
+
+
 def _data_below(path: str) -> list[str]:
     """The folders named version-2 that are a little further down."""
     return sorted(name for depth in ("*", "*/*") for name in glob.glob(f"{glob.escape(path.rstrip('/'))}/{depth}/version-2"))
@@ -129,8 +135,11 @@ def _logs(source: str, folder: str) -> str:
 # --- single files and archives
 
 
-def _unpack(path: str, folder: str) -> None:
-    """Write the snapshots and logs of a file into `folder`. The file is a snapshot, a log, or a tar of them; or compressed."""
+def _unpack(path: str, folder: str) -> bool:
+    """Write the snapshots and logs of a file into `folder`. The file is a snapshot, a log, or a tar of them; or compressed.
+
+    Returns whether it is a single snapshot.
+    """
     with open(path, "rb") as file, progress.shown(f"reading {os.path.basename(path)}", os.fstat(file.fileno()).st_size) as moved:
         first = file.read(8)
         packed = first.startswith(GZIP)
@@ -148,16 +157,22 @@ def _unpack(path: str, folder: str) -> None:
                     target.write(f"{formats.LOG}.{zxid:x}", stream)
             elif begin.startswith((snapshot.BEGIN, snappy.BEGIN)):
                 target.expect_all(stream, times=3)  # a scratch server gets a copy, and writes a new snapshot
-                target.write(_name_of_snapshot(path), stream)
+                target.write(_name_of_snapshot(path, stream, begin.startswith(snappy.BEGIN)), stream)
+                return True
             else:
                 _unpack_tar(path, stream, target)
+    return False
 
 
-def _name_of_snapshot(path: str) -> str:
-    name = os.path.basename(path).removesuffix(".gz")
-    if not is_path(f"version-2/{name}"):
-        raise ZkbootError(f"{path} is a snapshot, but its name is not:", "give it its former name, such as snapshot.500000031")
-    return name
+def _name_of_snapshot(path: str, stream: BinaryIO, is_snappy: bool) -> str:
+    """The name under which a server loads a single snapshot. Raises Damaged.
+
+    The file may have any name, as one from the AdminServer has, or an invented zxid. So the zxid is taken from its content.
+    """
+    content = cast(BinaryIO, io.BufferedReader(snappy.Reader(stream, path))) if is_snappy else stream
+    zxid = znodes.last_zxid(content, path)
+    stream.seek(0)
+    return f"{formats.SNAPSHOT}.{zxid:x}{'.snappy' if is_snappy else ''}"
 
 
 def _unpack_tar(path: str, stream: BinaryIO, target: "_Target") -> None:

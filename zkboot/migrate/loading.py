@@ -6,7 +6,7 @@ compares the server's tree with the tree in the files.
 
 import os
 import shutil
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple
 
@@ -27,6 +27,8 @@ from zkboot.steps import step
 from zkboot.text import mib
 from zkboot.zookeeper import formats, membership, own_load, tree, txnlog, znodes
 from zkboot.zookeeper.contents import CURRENT_EPOCH
+from zkboot.zookeeper.snapshot import LONG
+from zkboot.zookeeper.transactions import effect_of, header_of
 
 
 class Asked(NamedTuple):
@@ -105,8 +107,7 @@ def _place(settings: Settings, path: str, found: Given) -> tuple[scratch.Scratch
         size = sum(part.size for part in whole.parts)
         warnings = list(gaps.at_the_end(found, whole.last))
         heap = scratch.heap_of(settings, size, [part.path for part in whole.parts], sizing.memory_of_machine())
-        extra = {**settings.zookeeper.extra, "extendedTypesEnabled": True}  # else it deletes znodes with a time to live
-        server = scratch.Scratch(settings._replace(zookeeper=settings.zookeeper._replace(extra=extra)), heap)
+        server = scratch.Scratch(settings, heap)
         _expect_room(server.folder, size, heap)
         files.make_folder(f"{server.data}/version-2")
         copies = []
@@ -117,7 +118,34 @@ def _place(settings: Settings, path: str, found: Given) -> tuple[scratch.Scratch
                     while piece := os.pread(part.descriptor, min(PIECE, part.size - file.tell()), file.tell()):
                         file.write(piece)
                         moved(len(piece))
-    return server, copies, warnings
+    extra = {**settings.zookeeper.extra, "extendedTypesEnabled": _needs_extended_types(path, copies, largest(settings))}
+    return scratch.Scratch(settings._replace(zookeeper=settings.zookeeper._replace(extra=extra)), heap), copies, warnings
+
+
+def _needs_extended_types(path: str, copies: Sequence[str], longest: int) -> bool:
+    """Whether a snapshot and its logs have znodes with a time to live, which a server deletes without extendedTypesEnabled.
+
+    With that setting, it cannot load the ephemeral znodes of sessions that begin with 0xff. Raises ZkbootError if there are both.
+    """
+    snapshot, *logs = copies
+    with open(snapshot, "rb") as plain, formats.unpacked(plain, snapshot) as file:
+        walk = znodes.Walk(file, snapshot)
+        stats = (znodes.Stat(*znodes.STAT.unpack_from(data, end + LONG.size)) for _, _, data, end in walk)
+        owners, sessions = {stat.owner for stat in stats if znodes.is_extended(stat.owner)}, walk.sessions
+    begin = formats.zxid_of_name(os.path.basename(snapshot), formats.SNAPSHOT)
+    for log in logs:
+        for record in (record for record in txnlog.read_log(log, longest) if record.zxid > begin):
+            if znodes.is_extended(session := header_of(record).session):
+                sessions.add(session)
+            owners.update(change.owner for change in effect_of(record, log).changes if znodes.is_extended(change.owner))
+    has_ttl = any(znodes.kind_of(owner) == "ttl" for owner in owners - sessions)
+    if has_ttl and any(znodes.kind_of(owner) == "ephemeral" for owner in owners):
+        raise ZkbootError(
+            f"{path} has znodes with a time to live, and ephemeral znodes of sessions that begin with 0xff. No server loads both:"
+            " nothing was done",
+            "end those sessions on the old ensemble, restart a server so that it writes a snapshot, and copy its files again",
+        )
+    return has_ttl
 
 
 def _mended(found: Given, folder: str, longest: int) -> Given | None:

@@ -8,7 +8,7 @@ from zkboot.settings.keys import Settings, Zookeeper
 from zkboot.settings.sasl_properties import JAAS, SASL
 from zkboot.settings.sizing import MIB
 from zkboot.zookeeper import zoo_cfg
-from zkboot.zookeeper.znodes import Znode
+from zkboot.zookeeper.znodes import Znode, is_extended, kind_of
 
 BUILT_IN = ("world", "digest", "ip")  # schemes of ACLs that every server knows
 REQUEST = 20  # bytes of a setData request beside its path and data
@@ -23,8 +23,11 @@ class Needs(NamedTuple):
 
 def of(tree: Iterable[tuple[str, Znode]], settings: Settings) -> Needs:
     ttl, largest, schemes = "", (0, ""), dict[str, str]()
+    unloadable = ""  # an ephemeral znode that ends a server with extendedTypesEnabled
     for path, znode in tree:
         ttl = ttl or (path if znode.kind == "ttl" else "")
+        if is_extended(znode.stat.owner) and kind_of(znode.stat.owner) == "ephemeral":
+            unloadable = path
         largest = max(largest, (REQUEST + len(path.encode()) + len(znode.data or b""), path))
         for acl in znode.acl:
             if acl.scheme not in BUILT_IN:
@@ -33,6 +36,11 @@ def of(tree: Iterable[tuple[str, Znode]], settings: Settings) -> Needs:
     if ttl and not extended_types(settings):
         found.settings.append(
             f"servers would delete znodes with a time to live, such as {ttl!r}: set zookeeper.extra.extendedTypesEnabled = true"
+        )
+    if unloadable and extended_types(settings):
+        found.settings.append(
+            f"servers could not load ephemeral znodes whose session begins with 0xff, such as {unloadable!r}: remove"
+            " zookeeper.extra.extendedTypesEnabled until the data is restored"
         )
     if largest[0] > settings.zookeeper.jute_maxbuffer:
         found.settings.append(

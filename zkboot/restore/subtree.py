@@ -68,7 +68,8 @@ def read(session: Session, top: str, without: Sequence[str] = ()) -> dict[str, Z
             except exceptions.NoNodeError:  # deleted this moment
                 continue
             own = tuple(Acl(acl.perms, acl.id.scheme, acl.id.id) for acl in acls)
-            znodes[path] = Znode(data or b"", own, _stat(stat, acl_stat.aversion), data is None)
+            has_session = stat.ephemeralOwner != 0  # a server shows clients no other owners
+            znodes[path] = Znode(data or b"", own, _stat(stat, acl_stat.aversion), data is None, has_session)
             below = (f"{path.rstrip('/')}/{child}" for child in children)
             level += [child for child in below if child not in without]
     return znodes

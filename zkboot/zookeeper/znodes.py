@@ -14,10 +14,39 @@ from typing import BinaryIO, NamedTuple
 
 from zkboot.errors import Damaged, UsageError
 from zkboot.zookeeper import formats
-from zkboot.zookeeper.snapshot import BEGIN, BEHIND, END, HEADER, INT, LEAST_ACL, LONG, NODE, OPEN, SESSION, Pieces
-from zkboot.zookeeper.transactions import CONTAINER, DELETE, SET_ACL, SETS, Acl, Change, effect_of, header_of, is_old_close
+from zkboot.zookeeper.snapshot import (
+    BEGIN,
+    BEHIND,
+    DIGEST,
+    END,
+    HEADER,
+    INT,
+    LAST_ZXID,
+    LEAST_ACL,
+    LONG,
+    NODE,
+    OPEN,
+    SEAL,
+    SESSION,
+    Pieces,
+)
+from zkboot.zookeeper.transactions import (
+    CONTAINER,
+    CREATE,
+    CREATE2,
+    DELETE,
+    SET_ACL,
+    SETS,
+    TTL,
+    Acl,
+    Change,
+    effect_of,
+    header_of,
+    is_old_close,
+)
 
 STAT = struct.Struct(">qqqqiiiqq")
+TTL_BITS = 40  # of an owner hold the time to live
 ANYBODY = (Acl(31, "world", "anyone"),)
 FORBIDDEN = re.compile("[\0-\x1f\x7f-\x9f\ud800-\uf8ff\ufff0-\uffff]")  # what ZooKeeper allows in no path
 
@@ -53,6 +82,7 @@ class Znode(NamedTuple):
     acl: tuple[Acl, ...]
     stat: Stat
     null: bool = False
+    has_session: bool = False  # its owner is known to be a session, even if that looks like a time to live
 
     @property
     def value(self) -> bytes | None:
@@ -61,16 +91,26 @@ class Znode(NamedTuple):
 
     @property
     def kind(self) -> str:
-        return kind_of(self.stat.owner)
+        return "ephemeral" if self.has_session else kind_of(self.stat.owner)
 
 
 def kind_of(owner: int) -> str:
-    """`persistent`, `ephemeral`, `container` or `ttl`."""
+    """`persistent`, `ephemeral`, `container` or `ttl`, as far as the owner alone tells.
+
+    A session may begin with 0xff, as a time to live does: those of server 255, and those of ZooKeeper up to 3.4.5 since 2022.
+    In a time to live, the next two bytes are zero (`EphemeralType`). In a session of server 255 they are zero too, if the server
+    began to serve within 4.7 hours of its host's boot. Only `Znode.has_session` tells those apart.
+    """
     if owner == 0:
         return "persistent"
     if owner == CONTAINER:
         return "container"
-    return "ttl" if (owner >> 56) & 0xFF == 0xFF else "ephemeral"
+    return "ttl" if owner >> TTL_BITS == TTL >> TTL_BITS else "ephemeral"
+
+
+def is_extended(owner: int) -> bool:
+    """Whether a server with extendedTypesEnabled takes this owner for a time to live, or else refuses to load it."""
+    return TTL <= owner < 0
 
 
 class Depth(Enum):
@@ -137,9 +177,7 @@ class Subtree:
     def _change(self, change: Change, zxid: int, time: int) -> None:
         path = change.path or "/"
         if change.creates:
-            stat = Stat(zxid, zxid, time, time, 0, 0, 0, change.owner, zxid)
-            self._add(path, Znode(change.data, change.acls, stat, change.null))
-            self._created_below(path, zxid, change.version)
+            self._create(path, change, zxid, time)
         elif change.deletes:
             self._delete(path, zxid)
         elif (znode := self.znodes.get(path)) is None or not self._is_whole(path):
@@ -149,6 +187,21 @@ class Subtree:
             self.znodes[path] = znode._replace(data=change.data, stat=stat, null=change.null)
         elif change.kind == SET_ACL:
             self.znodes[path] = znode._replace(acl=change.acls, stat=znode.stat._replace(aversion=change.version))
+
+    def _create(self, path: str, change: Change, zxid: int, time: int) -> None:
+        """A znode that exists keeps all but its ACLs, as in a server.
+
+        Mostly a fuzzy snapshot holds it already. But a leader whose tree lacks a znode also lets a client create it again.
+        """
+        has_session = change.kind in (CREATE, CREATE2) and change.owner != 0
+        if (existing := self.znodes.get(path)) is None:
+            stat = Stat(zxid, zxid, time, time, 0, 0, 0, change.owner, zxid)
+            self._add(path, Znode(change.data, change.acls, stat, change.null, has_session))
+        elif self._is_whole(path):
+            has_session = existing.has_session or (has_session and change.owner == existing.stat.owner)
+            self.znodes[path] = existing._replace(acl=change.acls, has_session=has_session)
+        if existing is None or change.kind == CREATE:
+            self._created_below(path, zxid, change.version)
 
     def _add(self, path: str, znode: Znode) -> None:
         self._disown(path)
@@ -218,6 +271,23 @@ class Walk:
             if 0 <= length < no_path:
                 raise pieces.damage("neither a znode nor the end of the tree")
 
+    def read_last_zxid(self) -> int | None:
+        """The zxid with which a snapshot of 3.9 ends; None in an older one. Call it after the last znode."""
+        pieces, with_zxid = self._pieces, LAST_ZXID.size + SEAL.size
+        pieces.take(len(END) + SEAL.size)
+        trailer = pieces.take(pieces.left(DIGEST.size + SEAL.size + with_zxid))
+        has_zxid = len(trailer) in (with_zxid, DIGEST.size + SEAL.size + with_zxid)  # the digest may be switched off
+        return int(LAST_ZXID.unpack_from(trailer, len(trailer) - with_zxid)[0]) if has_zxid else None
+
+
+def last_zxid(file: BinaryIO, name: str) -> int:
+    """The last transaction of which a snapshot's uncompressed content knows. Raises Damaged."""
+    walk, highest = Walk(file, name), 0
+    for _, _, data, end in walk:
+        stat = Stat(*STAT.unpack_from(data, end + LONG.size))
+        highest = max(highest, stat.mzxid, stat.pzxid)
+    return max(highest, walk.read_last_zxid() or 0)
+
 
 def in_snapshot(file: BinaryIO, name: str, wanted: Callable[[bytes], bool]) -> Iterator[tuple[str, Znode]]:
     """The znodes with a `wanted` path in a snapshot's uncompressed content, each after its parent. See `Subtree.load`."""
@@ -226,7 +296,7 @@ def in_snapshot(file: BinaryIO, name: str, wanted: Callable[[bytes], bool]) -> I
         if wanted(path):
             # The list is missing if the ACLs were set while the snapshot was written: the transaction that set them follows.
             acls, stat = walk.acls.get(LONG.unpack_from(data, end)[0], ()), Stat(*STAT.unpack_from(data, end + LONG.size))
-            yield path.decode() or "/", Znode(data[end - max(size, 0) : end], acls, stat, size < 0)
+            yield path.decode() or "/", Znode(data[end - max(size, 0) : end], acls, stat, size < 0, stat.owner in walk.sessions)
 
 
 def _acl(pieces: Pieces) -> Acl:

@@ -46,11 +46,17 @@ def jars(version: str) -> Path:
     return folder / "lib"
 
 
-def data_of(lib: Path, folder: Path, fill: Callable[[KazooClient], None], snap_count: int = 100_000) -> Path:
-    """Return the dataDir of a standalone server that was killed after `fill`. `lib` is the folder with its jars."""
+def data_of(
+    lib: Path, folder: Path, fill: Callable[[KazooClient], None], snap_count: int = 100_000, more: str = "", myid: int = 1
+) -> Path:
+    """Return the dataDir of a single server that was killed after `fill`. `lib` is the folder with its jars.
+
+    `more` are further lines of zoo.cfg, which may name `{address}`.
+    """
     address, data = new_address(), folder / "data"
     data.mkdir(parents=True)
-    (folder / "zoo.cfg").write_text(ZOO_CFG.format(data=data, address=address))
+    (data / "myid").write_text(str(myid))
+    (folder / "zoo.cfg").write_text((ZOO_CFG + more).format(data=data, address=address))
     flags = (*SMALL_JVM, f"-Dzookeeper.snapCount={snap_count}", "-Dzookeeper.preAllocSize=64")
     provided = [str(jar) for name in PROVIDED for jar in (zookeeper_home() / "lib").glob(f"{name}-*.jar")]
     command = ["java", *flags, "-cp", ":".join([f"{lib}/*", *provided]), "org.apache.zookeeper.server.quorum.QuorumPeerMain"]

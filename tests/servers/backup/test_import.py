@@ -2,8 +2,11 @@
 
 import random
 import re
+import struct
 import subprocess
+import urllib.request
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -15,7 +18,7 @@ from tests.lab import ensemble
 from tests.lab.aws import Node
 from tests.lab.servers import machines, new_address, wait_for
 from tests.lab.settings import SMALL_JVM, zookeeper_home
-from tests.lab.zk_data import own, tree, write_snapshot
+from tests.lab.zk_data import own, tree, write_snapshot, znode
 from tests.servers.backup import older
 from tests.servers.backup.ensemble import Place, client
 from tests.servers.backup.other import FLOOR, NAME, NEXT, Other
@@ -28,6 +31,7 @@ from zkboot.migrate.needs import JAAS, SASL
 from zkboot.model import Configuration, Mode
 from zkboot.zookeeper import own_load, txnlog
 from zkboot.zookeeper.jvm import MAIN
+from zkboot.zookeeper.transactions import TTL
 
 ZNODES = 60
 
@@ -230,3 +234,52 @@ def test_a_snapshot_that_breaks_off_is_passed_over(place: Place, present: Path, 
     *_, last = txnlog.read_log(str(log), 2 << 20)
     write_snapshot(copy / "version-2", last.zxid, content=tree(*own(b"x"))[:-30])
     expect_restored(place, imported(place, copy), tmp_path / "other")
+
+
+@pytest.mark.slow
+def test_a_snapshot_that_the_admin_server_made_under_writes_is_imported(place: Place, tmp_path: Path) -> None:
+    download = tmp_path / "nightly-backup"
+
+    def fill_and_download(zk: KazooClient) -> None:
+        fill(zk)
+        url = f"http://{zk.hosts[0][0]}:8080/commands/snapshot?streaming=true"
+        request = urllib.request.Request(url, headers={"Authorization": "digest operator:secret"})
+        with ThreadPoolExecutor(1) as pool:
+            answer = pool.submit(urllib.request.build_opener(urllib.request.ProxyHandler({})).open, request, timeout=60)
+            while not answer.done():
+                writes = [zk.create_async("/busy-", sequence=True) for _ in range(20)]
+                assert all(write.get(60) for write in writes)
+            with answer.result() as response:
+                download.write_bytes(response.read())
+
+    admin = "admin.enableServer=true\nadmin.serverAddress={address}\nforceSync=no\n"
+    older.data_of(zookeeper_home() / "lib", tmp_path / "old", fill_and_download, more=admin)
+    expect_restored(place, imported(place, download), tmp_path / "other")
+    assert any("a snapshot alone lacks all that was written after it" in said for said in place.said)
+
+
+@pytest.mark.slow
+def test_the_ephemeral_znodes_of_server_255_need_no_time_to_live(place: Place, tmp_path: Path) -> None:
+    member = "standaloneEnabled=false\ninitLimit=50\nsyncLimit=50\nserver.255={address}:2888:3888\n"
+    data = older.data_of(zookeeper_home() / "lib", tmp_path / "old", fill, 40, member, myid=255)
+    expect_restored(place, imported(place, data), tmp_path / "other")
+
+
+@pytest.mark.slow
+def test_an_owner_that_ends_a_server_with_extended_types_is_imported_only_without_them(place: Place, tmp_path: Path) -> None:
+    """Such are the sessions of ZooKeeper 3.4.5."""
+    session, without = 0xFF9B_2C3D_4E5F_0001 - (1 << 64), place.settings
+    content = struct.pack(">iqi", 1, session, 4000) + tree(*own(b"x"), znode("/lock", owner=session))[16:]
+    snapshot = write_snapshot(tmp_path / "old", 9, version="3.4", content=content)
+    place.settings = without._replace(zookeeper=without.zookeeper._replace(extra={"extendedTypesEnabled": True}))
+    with pytest.raises(ZkbootError, match=r"0xff, such as '/lock': remove zookeeper\.extra\.extendedTypesEnabled"):
+        imported(place, snapshot)
+    place.settings = without
+    imported(place, snapshot)
+
+
+@pytest.mark.slow
+def test_a_znode_with_a_time_to_live_is_not_lost_in_the_scratch_server(place: Place, tmp_path: Path) -> None:
+    snapshot = write_snapshot(tmp_path / "old", 9, content=tree(*own(b"x"), znode("/lease", owner=TTL + 10**12)))
+    with pytest.raises(ZkbootError, match="would delete znodes with a time to live, such as '/lease'"):
+        imported(place, snapshot)

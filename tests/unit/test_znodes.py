@@ -1,0 +1,64 @@
+"""A subtree follows transactions as a server's tree does."""
+
+import io
+import struct
+
+import pytest
+
+from tests.lab.zk_data import own, text, tree, znode
+from zkboot.zookeeper import formats
+from zkboot.zookeeper.transactions import CREATE, CREATE_TTL, DELETE, SET_DATA, TTL, Acl
+from zkboot.zookeeper.znodes import Subtree
+
+SOON_AFTER_BOOT = TTL + (60_000 << 16)  # a session of server 255 that looks exactly like a time to live
+OF_3_4_5 = 0xFF9B_2C3D_4E5F_0001 - (1 << 64)
+
+
+def loaded(*znodes: bytes, session: int = 7) -> Subtree:
+    content = struct.pack(">4siq", b"ZKSN", 2, -1) + struct.pack(">iqi", 1, session, 4000) + tree(*own(b""), *znodes)[16:]
+    subtree = Subtree("/made")
+    subtree.load(io.BytesIO(content), "snapshot")
+    return subtree
+
+
+def follow(subtree: Subtree, zxid: int, kind: int, body: bytes, session: int = 7) -> None:
+    packed = formats.pack_record(struct.pack(">qiqqi", session, 1, zxid, 0, kind) + body)
+    (record,) = formats.read_records(io.BytesIO(packed), "log", 0, 1000)
+    subtree.follow(record, "log")
+
+
+def creating(data: str, perms: int = 31, end: bytes = struct.pack(">?i", False, 1)) -> bytes:
+    return text("/made/a") + text(data) + struct.pack(">ii", 1, perms) + text("world") + text("anyone") + end
+
+
+def test_of_two_creates_of_one_path_the_first_stays_but_for_its_acls() -> None:
+    subtree = loaded()
+    follow(subtree, 2, CREATE, creating("message 1"))
+    follow(subtree, 3, CREATE, creating("message 2", perms=1))
+    kept = subtree.znodes["/made/a"]
+    assert (kept.data, kept.stat.czxid, kept.acl) == (b"message 1", 2, (Acl(1, "world", "anyone"),))
+
+
+def test_transactions_that_a_fuzzy_snapshot_holds_already_lead_to_the_same_znode() -> None:
+    without, fuzzy = loaded(), loaded(znode("/made/a", b"changed", acls=99))
+    for subtree in (without, fuzzy):
+        follow(subtree, 2, CREATE, creating("first"))
+        follow(subtree, 3, DELETE, text("/made/a"))
+        follow(subtree, 4, CREATE, creating("second"))
+        follow(subtree, 5, SET_DATA, text("/made/a") + text("changed") + struct.pack(">i", 1))
+    assert fuzzy.znodes == without.znodes
+
+
+@pytest.mark.parametrize("session", [SOON_AFTER_BOOT, OF_3_4_5])
+def test_a_session_that_begins_with_0xff_is_no_time_to_live(session: int) -> None:
+    in_snapshot = loaded(znode("/made/a", owner=session), session=session)
+    in_log, in_both = loaded(), loaded(znode("/made/a", owner=session))  # the session began while the snapshot was written
+    for subtree in (in_log, in_both):
+        follow(subtree, 2, CREATE, creating("", end=struct.pack(">?i", True, 1)), session)
+    assert [subtree.znodes["/made/a"].kind for subtree in (in_snapshot, in_log, in_both)] == ["ephemeral"] * 3
+
+
+def test_a_time_to_live_stays_one_whoever_creates_it() -> None:
+    in_log = loaded()
+    follow(in_log, 2, CREATE_TTL, creating("", end=struct.pack(">iq", 1, 5000)), SOON_AFTER_BOOT)
+    assert in_log.znodes["/made/a"].kind == loaded(znode("/made/a", owner=TTL + 5000)).znodes["/made/a"].kind == "ttl"
