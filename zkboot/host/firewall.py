@@ -106,9 +106,9 @@ def for_firewalld(zookeeper: Zookeeper, zones: str, default: str, interface: str
         commands += [("firewall-cmd", "--permanent", *added), ("firewall-cmd", *added)] if closed else []
     opened = [port for port in ports if any(port in closed for closed in to_open.values())]
     warnings = [
-        f"the zone {zone} has no rule for the TCP ports {', '.join(map(str, without_rule(zone)))}. If members or clients are among"
-        f" its sources ({' '.join(_field(listed[zone], 'sources'))}), open them: firewall-cmd --permanent --zone={zone}"
-        " --add-port=PORT/tcp"
+        f"the zone {zone} has no rule for the TCP ports {', '.join(map(str, without_rule(zone)))}. If members or clients are"
+        f" among its sources ({' '.join(_field(listed[zone], 'sources'))}), open them:"
+        f" firewall-cmd --permanent --zone={zone} --add-port=PORT/tcp; firewall-cmd --reload"
         for zone in with_sources
         if zone not in to_open and not accepts_all(zone) and without_rule(zone)
     ]
