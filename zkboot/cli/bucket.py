@@ -23,7 +23,7 @@ from zkboot.cli.shared import (
     speaker,
     world,
 )
-from zkboot.errors import DONE, FAILED, UsageError, ZkbootError
+from zkboot.errors import DONE, FAILED, WAITING, UnknownFact, UsageError, ZkbootError
 from zkboot.settings.keys import Settings
 
 if TYPE_CHECKING:
@@ -189,8 +189,8 @@ def history(options: Namespace) -> int:
     """Tell when a znode was created, changed and deleted.
 
     It reads the backups and the stream in the bucket, and needs no server. For each change it shows the time, the transaction
-    (zxid), the size of the data and the client's session. `zkboot show` and `zkboot restore` take the zxid. The exit code is 1 if
-    the znode never existed.
+    (zxid), the size of the data and the client's session. `zkboot show` and `zkboot restore` take the zxid. It names each gap in
+    the stream, with --json on stderr. If it finds no change, the exit code is 1; it is 3 if a gap may hide one.
     """
     from zkboot.cli import past
     from zkboot.restore import history, moment
@@ -199,7 +199,11 @@ def history(options: Namespace) -> int:
     _, repository, cluster_id = _past(options)
     told = history.read(repository, cluster_id, options.path, options.below, since)
     print_as(options, told, lambda told: past.format_history(told, options.below, place_of(options)), past.history_json)
-    return DONE if told.events else FAILED
+    if options.json and not told.is_complete:
+        print(*past.history_limits(told), sep="\n", file=sys.stderr)
+    if told.events:
+        return DONE
+    return FAILED if told.is_complete else WAITING
 
 
 @command(
@@ -217,7 +221,7 @@ def show(options: Namespace) -> int:
 
     It shows data, ACLs and the names of the children, from the bucket, and needs no server. Without --at and --before it shows
     the newest moment in the bucket. Characters that control a terminal are escaped; --raw writes the data as it is. The exit code
-    is 1 if the znode did not exist.
+    is 1 if the znode did not exist; it is 3 if the bucket does not reach that moment, and the znode did not exist before.
     """
     from zkboot.cli import past
     from zkboot.restore import moment
@@ -231,10 +235,12 @@ def show(options: Namespace) -> int:
     if not options.raw:
         print_as(options, told, past.show, past.show_json)
     elif told.znode is None:
-        raise ZkbootError(past.show(told))
+        raise (UnknownFact if found.gap else ZkbootError)(past.show(told))
     else:
         sys.stdout.buffer.write(told.znode.data)
-    return DONE if told.znode else FAILED
+    if told.znode:
+        return DONE
+    return WAITING if found.gap else FAILED
 
 
 @command(Group.LOOK, "zkboot top --since '30m ago'", SINCE, *PLACE, OF, *FROM_ANYWHERE)
