@@ -85,7 +85,7 @@ class Hints(NamedTuple):
         if reads and "--from" not in given:  # `backups` is there to show the ids, and a backup's name tells whose it is
             wanted += [(flag, value) for flag, value in self.reading if flag != "--of" or name in OF_PAST]
         yield from (f"{flag} {for_shell(value)}" for flag, value in wanted if value and flag not in given)
-        if self.copies and name in OF_BUCKET and "--copies" not in given:
+        if self.copies and name in OF_BUCKET and not {"--copies", "--from"} & {*given}:
             yield "--copies"
 
     def error(self, error: ZkbootError) -> ZkbootError:
