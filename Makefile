@@ -124,6 +124,11 @@ scale: venv zookeeper ## Measure zkboot with 3 to 255 members, and a bucket with
 soak: venv ## Simulate a million random schedules on all cores (continues after a stop); ARGS="--count 50000"
 	@$(RUN) tests.tools.soak $(ARGS)
 
+.PHONY: mutants
+mutants: venv ## Break the code that protects data, and list what no quick test notices (10 minutes; continues after a stop); SEED=2 COUNT=500 ONLY=restore,upkeep/prune
+	@UV_CACHE_DIR=$${XDG_CACHE_HOME:-$$HOME/.cache}/zkboot/uv $(VENV)/bin/uv run --quiet --no-project --python $(VENV)/bin/python \
+	    --with mutmut==3.10.0 python -m tests.tools.mutants $(call option,--seed,SEED) $(call option,--count,COUNT) $(call option,--only,ONLY)
+
 .PHONY: lint
 lint: venv ## Check rules and format (ruff), layers (import-linter) and types (mypy)
 	@$(RUN) ruff check
