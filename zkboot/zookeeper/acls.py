@@ -13,6 +13,9 @@ next new list in the log, with these results:
 No digest covers ACLs. So zkboot adds every missing number to the table before a server loads the snapshot. All references are
 then counted, no number is given out twice, and the replay gives each of these znodes its ACL again. If no log has a znode's ACL,
 the znode is left with `LOST`.
+
+A learner that gets the tree from its leader over the network has the same fault, and zkboot cannot prevent that: it applies the
+transactions of that time in memory, and only then writes its first file.
 """
 
 import os
