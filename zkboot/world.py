@@ -396,6 +396,21 @@ class Names:
 NO_NAMES = Names()
 
 
+class Probes:
+    """Evidence of why this node's server cannot join. No decision depends on it. This base class finds none."""
+
+    def connect(self, address: str, port: int) -> OSError | None:
+        """Open a TCP connection and close it. Returns the error, or None if the connection was accepted."""
+        return None
+
+    def read_server_errors(self) -> list[str]:
+        """The last few warnings and errors in the log of this node's server; none if the log cannot be read."""
+        return []
+
+
+NO_PROBES = Probes()
+
+
 class World(NamedTuple):
     """All protocols together."""
 
@@ -409,3 +424,4 @@ class World(NamedTuple):
     tls: Tls = PLAIN
     names: Names = NO_NAMES
     asked_to_leave: bool = False  # by `zkboot leave`: this instance counts as terminating, whatever the metadata says
+    probes: Probes = NO_PROBES

@@ -392,7 +392,7 @@ def test_without_a_line_the_operator_learns_what_to_check(
     monkeypatch.setattr(log_search, "tell", lambda asked: iter(()))
     assert parser.run(["logs", "--cluster", "orders", "--region", "eu-west-1", "--unit", "zkboot"]) == 0
     printed = capsys.readouterr()
-    assert printed.out == "" and "/zkboot/orders has no such line: check --since, --unit and --instance" in printed.err
+    assert printed.out == "" and "log group /zkboot/orders matches, with --since 1h: go further back" in printed.err
 
 
 def test_each_line_says_whose_it_is_and_has_its_time_once() -> None:

@@ -30,8 +30,11 @@ _ARGUMENT = rf"(?:{_VALUED}) {_WORD}|--[a-z-]+|(?:renew|list)\b|(?=[/'$0-9]|[A-Z
 ZKBOOT = re.compile(
     rf"(?P<sudo>sudo )?\bzkboot (?P<name>{'|'.join((*ON_MEMBER, *HERE, 'clusters'))})\b(?! in )"
     rf"(?P<arguments>(?: (?:{_ARGUMENT}))*)"
-    r"(?=` on (?P<on>i-[0-9a-f]+)|` (?P<here>t?here)\b|)"
+    r"(?=` on (?P<on>i-[0-9a-f]+)|` (?P<where>t?here)\b|)"
 )
+# What follows in the line was said by that instance.
+QUOTED = re.compile(r"(?:^|[;:] )(i-[0-9a-f]+)(?: cannot join| does not serve)?: ")
+INSTANCE = re.compile(r"\bi-[0-9a-f]+\b")
 AWS = re.compile(r"\baws (?:ec2|autoscaling|ssm|s3api) [a-z-]+(?![a-z-]| --region)")
 SENTENCES = ("message", "error", "next_step")  # keys of JSON; the others are data
 
@@ -47,8 +50,6 @@ class Hints(NamedTuple):
 
     def text(self, text: str, speaker: str = "") -> str:
         """The text, with commands for this place. `speaker` is the instance that has said it."""
-        if not speaker and (quoted := re.match(r"(i-[0-9a-f]+): ", text)):
-            speaker = quoted[1]
         if self.cluster or self.reading:
             text = ZKBOOT.sub(lambda found: self._command(found, speaker), text)
         return AWS.sub(lambda found: f"{found[0]} --region {for_shell(self.region)}", text) if self.region else text
@@ -76,7 +77,7 @@ class Hints(NamedTuple):
 
     def _missing(self, found: re.Match[str], speaker: str) -> Iterator[str]:
         name, given = found["name"], found["arguments"].split()
-        instance = found["on"] or (speaker if found["here"] or name == "plan" else "")
+        instance = _meant_instance(found, speaker)
         wanted = [("--cluster", self.cluster if name != "clusters" else ""), ("--region", self.region)]
         wanted += [("--instance", instance if name in (*ON_MEMBER, "status") else "")]
         sent = name in ON_MEMBER or (name == "status" and (instance or {"--live", "--instance"} & {*given}))
@@ -104,6 +105,21 @@ class Hints(NamedTuple):
         except Ended as ended:
             ended.left = self.text(ended.left)
             raise
+
+
+def _meant_instance(command: re.Match[str], speaker: str) -> str:
+    """The instance on which a message wants this command to run; "" for any."""
+    before = command.string[: command.start()].rpartition("\n")[2]
+    if command["where"] == "there":  # members up to 0.10.0 say this of the instance that they have just named
+        return "".join(INSTANCE.findall(before)[-1:])
+    if command["on"] or not (command["where"] or command["name"] == "plan"):
+        return command["on"] or ""
+    return speaker or "".join(_quoted_before(command)[-1:])
+
+
+def _quoted_before(command: re.Match[str]) -> list[str]:
+    """The instances whose words stand before the command. The indented lines of a list belong to the line above them."""
+    return QUOTED.findall(re.split(r"\n(?! )", command.string[: command.start()])[-1])
 
 
 AS_SAID = Hints()  # on an instance

@@ -16,7 +16,7 @@ from zkboot.errors import DONE, UnknownFact, UsageError
 from zkboot.settings import secrets
 from zkboot.settings.keys import EXTRA, KEYS
 from zkboot.settings.loading import load_with_origins
-from zkboot.text import table
+from zkboot.text import readable, table
 
 
 def _interval(text: str) -> float:
@@ -145,8 +145,9 @@ def logs(options: Namespace) -> int:
         found = True
         print(line, flush=options.follow)
     if not found:
-        advice = "check --since, --unit and --instance, or add --all for ordinary lines"
-        print(f"zkboot: {asked.group} has no such line: {advice}", file=sys.stderr)
+        problem = f"no message in the log group {asked.group} matches, with --since {readable(options.since)}"
+        advice = "go further back, as with --since 7d; check --unit and --instance; or add --all for routine messages"
+        print(f"zkboot: {problem}: {advice}", file=sys.stderr)
     return DONE
 
 

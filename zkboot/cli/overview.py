@@ -11,6 +11,7 @@ from zkboot.policy import losses
 from zkboot.remote import verdict
 from zkboot.remote.clusters import Cluster
 from zkboot.remote.facts import Facts, Member
+from zkboot.remote.holdups import failing_launches, other_holdups
 from zkboot.text import readable, span, table
 
 WARNINGS = {  # by the metric that is above 0
@@ -53,11 +54,15 @@ def status(facts: Facts, place: Hints = AS_SAID) -> str:
     for metric, warning in WARNINGS.items():
         if senders := [member.id for member in facts.members if member.metrics.get(metric)]:
             lines.append(f"WARNING: {warning}; `zkboot status --instance {senders[0]}` has the details")
-    lines += [_in_lines(problem, place) for problem in _problems(facts)]
+    problems = _problems(facts)
+    lines += [readable(holdup.problem) for holdup in other_holdups(facts, problems)]
+    lines += [_in_lines(problem, place) for problem in problems]
     serving = f"{sum(member.serves for member in facts.members)} of {facts.desired} instances are known to serve"
     more = "" if told["tolerance"] is None else f"; {told['tolerance']} more may fail"
     if told["health"] is verdict.Health.UNKNOWN:
         more = "; no fresh metrics of a leader are known: see `zkboot logs`, or ask a member: `zkboot status --live`"
+    if failing := failing_launches(facts):
+        more += f"; not coming into service: {', '.join(failing)}"
     return readable(place.text("\n".join([*lines, f"{told['health']}: {serving}{more}"])), "\n")
 
 
@@ -71,7 +76,9 @@ def _in_lines(problem: ZkbootError, place: Hints) -> str:
 
 def _problems(facts: Facts) -> list[ZkbootError]:
     obstacles = {error.next_step: error for error in verdict.obstacles(facts)}  # all members tell of the same halt
-    return [*obstacles.values(), *(UnknownFact(f"some facts are missing: {why}") for why in facts.unknown)]
+    holdups = (holdup for holdup in other_holdups(facts, list(obstacles.values())) if holdup.serious)
+    blocked = (UnknownFact(holdup.problem, holdup.next_step) for holdup in holdups)
+    return [*obstacles.values(), *blocked, *(UnknownFact(f"some facts are missing: {why}") for why in facts.unknown)]
 
 
 def status_json(facts: Facts, place: Hints = AS_SAID) -> str:

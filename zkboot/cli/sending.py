@@ -16,7 +16,8 @@ from zkboot.errors import DONE, UnknownFact, UsageError, ZkbootError
 from zkboot.loop import say
 from zkboot.record import store as records
 from zkboot.remote import choice, run_command
-from zkboot.remote.facts import Facts, Member, for_command
+from zkboot.remote.facts import Facts, Member, for_command, with_launches
+from zkboot.remote.holdups import find_holdups
 from zkboot.remote.progress import Progress
 from zkboot.remote.request import LIFE, QUESTION, Answer, Question, Request
 from zkboot.remote.run_command import TOO_OLD, NoWay
@@ -37,6 +38,9 @@ def send(options: Namespace, argv: list[str], way: OnMember) -> int:
         skew = facts.now - time.time()
         for why in facts.unknown:
             progress(f"going on, although this is unknown: {why}")
+        if options.command in ("plan", "status") and options.instance is None:  # the member that answers knows only of itself
+            for holdup in find_holdups(with_launches(settings, facts)):
+                progress(place.text(readable(holdup.problem)))
         members = _members(options, settings, facts)[:MOST_TRIED]
         caller = run_command.caller(settings)
     generation = facts.record.generation if facts.record else 0

@@ -40,6 +40,7 @@ def world(settings: Settings) -> "World":
     from zkboot.tls.node import NodeTls
     from zkboot.world import NO_NAMES, World
     from zkboot.zookeeper.disk import NodeDisk
+    from zkboot.zookeeper.probes import NodeProbes
     from zkboot.zookeeper.server import NodeServer
 
     metadata, store = node_metadata(settings), S3Store(settings)
@@ -62,6 +63,7 @@ def world(settings: Settings) -> "World":
         backups=NodeBackups(places.buckets(settings, quick=True), settings, back_up),
         tls=tls,
         names=Route53(settings) if settings.dns.name else NO_NAMES,
+        probes=NodeProbes(settings),
     )
 
 
@@ -91,16 +93,16 @@ def loop(
 
     quiet = getattr(options, "quiet", False)
     last: Turn | None = None
-    measured = clock.monotonic()
+    measured, sent_blocker = clock.monotonic(), False
     show_progress(options)
 
     def tell(turn: "Turn") -> None:
-        nonlocal quiet, last, measured
+        nonlocal quiet, last, measured, sent_blocker
         last = turn
         runs_longer()
-        # A boot can take long, so it writes its metrics as often as the recovery timer does.
-        if clock.monotonic() - measured >= settings.timing.recover_interval:
-            measured = clock.monotonic()
+        # A boot can take long, so it writes its metrics as often as the recovery timer does. A blocker is sent at once.
+        if clock.monotonic() - measured >= settings.timing.recover_interval or (turn.blocker and not sent_blocker):
+            measured, sent_blocker = clock.monotonic(), bool(turn.blocker)
             _write_figures(settings, turn)
         terminating = turn.observation is not None and turn.observation.terminating is True
         quiet = quiet and turn.decision.action == "healthy" and not terminating and not turn.warns
@@ -111,7 +113,12 @@ def loop(
     with node_lock(settings.node.state_dir, patience(settings), speak, clock):
         if operator := getattr(options, "operator", None):  # the lock may have come late
             operator.expect_same_generation()
-        code = command(world(settings), settings, tell)
+        here = world(settings)
+        try:
+            code = command(here, settings, tell)
+        except SettingsError as error:
+            _write_settings_error(here, settings, error)
+            raise
         if last is not None:
             _write_figures(settings, last)
         return code
@@ -133,8 +140,18 @@ def stopped_by_signal() -> Event:
     return stop
 
 
+def _write_settings_error(here: "World", settings: Settings, error: SettingsError) -> None:
+    """Tell the operator's machine that the settings do not fit this node, as with a heap that is too large for it."""
+    from zkboot.loop.blockers import note_identity
+    from zkboot.loop.memory import Notes
+    from zkboot.loop.turn import failed
+
+    note_identity(here, Notes(here))
+    _write_figures(settings, failed(error)._replace(blocker=str(error)))
+
+
 def _write_figures(settings: Settings, turn: "Turn") -> None:
-    from zkboot.model import Action, Unknown
+    from zkboot.model import Action, Code, Unknown
     from zkboot.monitoring import figures
 
     seen, decision = turn.observation, turn.decision
@@ -142,7 +159,8 @@ def _write_figures(settings: Settings, turn: "Turn") -> None:
     reason = "" if decision.action is Action.HEALTHY else turn.sentence
     unknown = seen is not None and isinstance(seen.record, Unknown)
     verdict = figures.Verdict(decision.row, decision.action, quorum, decision.action is Action.HALT, reason, unknown)
-    figures.write(settings, verdict._replace(code=decision.code, detail=decision.detail, choices=decision.choices))
+    code, detail = decision.code or (Code.BLOCKED if turn.blocker else Code.NONE), decision.detail or turn.blocker
+    figures.write(settings, verdict._replace(code=code, detail=detail, choices=decision.choices))
 
 
 @contextmanager

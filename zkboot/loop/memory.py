@@ -9,7 +9,9 @@ from zkboot.model import ConditionAge, Me, Pulse, Scope
 from zkboot.world import World
 
 KEPT_OVER_BOOTS = ("me", "copied", "created", "let_in", "server_id", "address", "version", "went_back")
-Moment = Literal["audited", "deleted", "reported", "started", "stuck", "progressed", "out_of_memory", "dns_failed"]
+Moment = Literal[
+    "audited", "deleted", "reported", "started", "stuck", "progressed", "out_of_memory", "dns_failed", "blocked", "reached_leader"
+]
 
 
 class Noted(TypedDict, total=False):
@@ -23,6 +25,7 @@ class Noted(TypedDict, total=False):
     paused: list[Any]  # the last pause that was read: its end in seconds since boot, `until` and `by`
     went_back: float  # when the last generation began that may lack writes, by S3's clock; for a metric
     halted: list[str]  # the reason of the last decision, and why its action has halted
+    failure: str  # the error of the last turn, if it has failed
     restarts: int
     starts: int
     pulse: dict[str, Any]  # the fields of the last `Pulse`; {} if there was none
@@ -41,6 +44,8 @@ class Noted(TypedDict, total=False):
     progressed: float
     out_of_memory: float
     dns_failed: float  # when `dns_failure` began
+    blocked: float  # since when each turn has found a blocker
+    reached_leader: float  # when the leader's ports last accepted a probe
     audited: float  # this and what follows is for the quick check
     healthy: bool
     restart_due: bool  # this member has a rolling restart ahead

@@ -47,7 +47,7 @@ def wait(world: World, settings: Settings, say: Say) -> int:
         if latest.decision.row not in BEFORE_ALL:
             return DONE
         if world.clock.monotonic() - begun >= settings.timing.bootstrap_timeout:
-            say(gave_up(settings, with_reason(world, latest), " and created nothing"))
+            say(gave_up(settings, with_reason(world, latest), nothing_created(latest)))
             return FAILED
         tell(latest)
         world.clock.sleep(settings.timing.turn_pause)
@@ -72,6 +72,11 @@ def gave_up(settings: Settings, latest: Turn, result: str = "") -> Turn:
     return latest._replace(sentence=f"gave up after {settings.timing.bootstrap_timeout:.0f} s{result}: {why}")
 
 
+def nothing_created(latest: Turn) -> str:
+    """Say that no cluster was created, but only if it is known that there is none. This node may be joining one that serves."""
+    return " and created nothing" if latest.observation is not None and latest.observation.record is None else ""
+
+
 def bootstrap(world: World, settings: Settings, say: Say) -> int:
     """Wait until the group is complete, then repeat turns until this node serves as a member and its launch hook is completed."""
     timeout, begun = settings.timing.bootstrap_timeout, False
@@ -84,7 +89,7 @@ def bootstrap(world: World, settings: Settings, say: Say) -> int:
     latest = repeat(world, settings, naming_the_missing(world, without_repeats(say)), timeout, done)
     if latest.exit_code != WAITING:
         return latest.exit_code
-    say(gave_up(settings, with_reason(world, latest), "" if begun else " and created nothing"))
+    say(gave_up(settings, with_reason(world, latest), "" if begun else nothing_created(latest)))
     return FAILED
 
 

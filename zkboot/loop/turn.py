@@ -9,12 +9,13 @@ from zkboot.actions.context import ActionContext
 from zkboot.actions.writing import put_report
 from zkboot.errors import DONE, HALTED, WAITING, Halted, SettingsError, Stale, ZkbootError
 from zkboot.loop import pause
+from zkboot.loop.blockers import Blocker, find_blocker, note_blocker
 from zkboot.loop.chores import do_chores
 from zkboot.loop.hooks import deadline, keep_waiting, keeper
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import NOBODY, Seen, learn, observe
 from zkboot.loop.vitals import note_vitals
-from zkboot.model import Action, Decision, Observation, State, Unknown
+from zkboot.model import Action, Code, Decision, Observation, State, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.health import needs_watching
 from zkboot.policy.losses import all_losses
@@ -40,6 +41,7 @@ class Turn(NamedTuple):
     peers: Mapping[str, Peer | None] = NOBODY  # the servers' answers before the decision
     etag: str = ""  # of the record before the decision
     warns: bool = False  # the sentence is printed although the node is healthy
+    blocker: str = ""  # why this node has been unable to go on for a while (`zkboot.loop.blockers`)
 
     @property
     def exit_code(self) -> int:
@@ -57,6 +59,10 @@ def turn(world: World, settings: Settings, say: Say = say_nothing, only: Contain
 
     `say` is called only before a step that takes long or ends this machine. Raises SettingsError, because waiting does not help.
     """
+    return with_blocker(world, settings, attempt_turn(world, settings, say, only))
+
+
+def attempt_turn(world: World, settings: Settings, say: Say, only: Container[Action]) -> Turn:
     try:
         notes = Notes(world)
         found, decision = observe_and_decide(world, settings, notes)
@@ -77,12 +83,27 @@ def turn(world: World, settings: Settings, say: Say = say_nothing, only: Contain
         return failed(e)
 
 
+def with_blocker(world: World, settings: Settings, latest: Turn) -> Turn:
+    """The turn with what keeps this node from going on. The notes are read again, because a failed turn must not save its own."""
+    notes, has_failed = Notes(world), latest.observation is None or latest.nothing_done
+    if latest.observation is None or has_failed:
+        blocker = Blocker(latest.sentence)
+    else:
+        blocker = find_blocker(world, notes, latest.observation, latest.decision)
+    patience = 0.0 if latest.decision.code is Code.CRASH_LOOP else settings.timing.start_limit / 4  # that has lasted already
+    lasting = note_blocker(world, notes, blocker.cause.removeprefix("waiting: "), has_failed, patience)
+    return latest._replace(sentence=latest.sentence + blocker.addition, blocker=lasting)
+
+
 def plan(world: World, settings: Settings) -> Turn:
-    """Look and decide, and say what a turn would do. Only the last turn can tell that the action halts, as for lack of room."""
+    """Look and decide, and say what a turn would do. Only the last turn can tell that the action fails or halts."""
     notes = Notes(world)
     (seen, *_), decision = observe_and_decide(world, settings, notes)
     if why := last_halt(notes, decision):
         decision = decision._replace(action=Action.HALT, reason=f"{why} (as the last turn has found)")
+    elif decision.action not in (Action.HEALTHY, Action.HALT):
+        failure = f"; the last turn has failed: {notes.state['failure']}" if "failure" in notes.state else ""
+        decision = decision._replace(reason=decision.reason + find_blocker(world, notes, seen, decision).addition + failure)
     return Turn(seen, decision, in_lines(decision, deadline(world, decision.hook, seen) if decision.action in IDLE else ""))
 
 
@@ -211,7 +232,8 @@ def allow_quick_checks(notes: Notes, view: ClusterView) -> None:
 
 
 def failed(error: ZkbootError) -> Turn:
-    return Turn(None, Decision(0, Action.WAIT, str(error)), str(error))
+    sentence = f"waiting: {str(error).removeprefix('waiting: ')}"
+    return Turn(None, Decision(0, Action.WAIT, sentence), sentence)
 
 
 def in_lines(decision: Decision, more: str = "") -> str:

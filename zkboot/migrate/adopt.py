@@ -13,7 +13,7 @@ from zkboot.loop.memory import Notes
 from zkboot.loop.observe import Seen, observe
 from zkboot.loop.repeat import bootstrap
 from zkboot.loop.turn import Say
-from zkboot.model import Claim, Disk, DiskState, Identity, Me, Mode, Record, State
+from zkboot.model import Claim, Disk, DiskState, Identity, Me, Mode, Record, Scope, State
 from zkboot.operator.commands import Refused, context_for_command, known_record, may_serve
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terms import ADOPTED, id_of
@@ -226,10 +226,15 @@ def follow_group(world: World, settings: Settings) -> str:
         )
     with step("follow group"):
         records.replace(world.store, settings.cluster, record._replace(scope=me.scope), found.etag)
-    return (
-        f"cluster {settings.cluster} has moved from group {record.scope.group} to {me.scope.group}; instances of the new group "
-        "join from now on"
-    )
+    move = describe_move(record.scope, me.scope)
+    return f"cluster {settings.cluster} has moved {move}; instances of the new group join from now on"
+
+
+def describe_move(before: Scope, after: Scope) -> str:
+    """Name both groups. A stack that is installed again keeps its group's name, so the VPCs are named if they differ."""
+    if before.vpc == after.vpc:
+        return f"from group {before.group} to {after.group}"
+    return f"from group {before.group} in {before.vpc} to group {after.group} in {after.vpc}"
 
 
 def living_elsewhere(world: World, record: Record, me: Me) -> dict[str, str]:

@@ -52,7 +52,7 @@ def about_others(w: ClusterView) -> str:
     """The end of a healthy member's sentence while another instance is the canary; "" if none is."""
     found = next((i for i in sorted(w.group.instances) if is_canary(w.group, i)), "") if w.group is not None else ""
     told = "is the first with a new image or setting, and not in service yet"
-    return f"; {found} {told}: type `zkboot status` there to see why" if found else ""
+    return f"; {found} {told}: `zkboot logs --instance {found}` says why" if found else ""
 
 
 def no_longer_wanted(w: ClusterView) -> Decision | None:

@@ -65,7 +65,7 @@ def join(w: ClusterView) -> Decision:
     if not w.in_step(w.seen.me.address):
         if hung(w):
             return begin(w, f"server {w.own_id} has run {not_serving_for(w):.0f} s without following: set up again and restarted")
-        return say(Action.WAIT, f"waiting: server {w.own_id} copies the data from server {w.quorum.leader}")
+        return say(Action.WAIT, f"waiting: server {w.own_id} does not follow server {w.quorum.leader} yet")
     if waits_alone(w) and not patience_over(w):
         return say(
             Action.WAIT,

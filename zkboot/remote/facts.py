@@ -4,6 +4,7 @@ Times are seconds since 1970 by AWS's clock, never by this machine's.
 """
 
 import json
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext, suppress
 from typing import Any, NamedTuple
@@ -22,12 +23,17 @@ from zkboot.record import store as records
 from zkboot.remote import discovery
 from zkboot.remote.reasons import Reason, of_metrics
 from zkboot.settings.keys import Aws, Settings
+from zkboot.text import readable
 from zkboot.tls import wish
 from zkboot.tls.levels import WANTED_LEVEL
 from zkboot.tls.status import TlsStatus
 
 FRESH = 180.0  # seconds: older metrics are unknown, unless timing.recover_interval is longer than a minute
 MUTE = 600.0  # seconds after its launch by which an instance has sent a log message, if it reaches AWS
+BOOT = 60.0  # seconds after its launch from which an instance without metrics is asked for its console
+# A line of zkboot among the console's, after the prefix of the kernel or cloud-init: a log message, or an error.
+ON_CONSOLE = re.compile(r"(?:^|\]: )((?:\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ|zkboot:) [^\r\n]+)", re.MULTILINE)
+CONSOLE_LINES = 2  # a boot that has failed ends with the cause, and then a line about recovery
 
 
 class Member(NamedTuple):
@@ -43,6 +49,11 @@ class Member(NamedTuple):
     state: str = "unknown"  # as EC2 says, such as running
     group: str = ""  # its name
     image: str = ""  # its id, if EC2 has told it
+    console: str = ""  # in words, what its console tells; only if it is launching, and its metrics are overdue
+
+    @property
+    def is_launching(self) -> bool:
+        return self.lifecycle.startswith("Pending")
 
     @property
     def serves(self) -> bool:
@@ -87,7 +98,7 @@ class Facts(NamedTuple):
     def launching_for(self, member: Member) -> float:
         """Seconds since the launch of an instance that is not in service yet; else 0."""
         launch = next((one for one in self.activities if member.id in one.description), None)
-        return self.now - launch.time if launch and member.lifecycle.startswith("Pending") else 0.0
+        return self.now - launch.time if launch and member.is_launching else 0.0
 
 
 class Dispensable:
@@ -122,6 +133,14 @@ def for_command(settings: Settings, choosing: bool, acting: bool) -> Facts:
     return Facts(settings.cluster, now, desired, tuple(sorted(members)), record, unknown=tuple(optional.failures))
 
 
+def with_launches(settings: Settings, facts: Facts) -> Facts:
+    """The facts for a command, with what `gather` knows of new instances that have sent no metrics."""
+    groups = sorted({member.group for member in facts.members if member.is_launching and not member.metrics})
+    with suppress(UnknownFact):  # the command does not depend on it
+        facts = facts._replace(activities=tuple(activity for group in groups for activity in _activities(settings, group)))
+    return _with_consoles(settings.aws, facts)
+
+
 def gather(settings: Settings) -> Facts:
     """Raises UnknownFact, and UsageError if there is no such cluster."""
     cluster, store, logs = settings.cluster, S3Store(settings), LogGroup(settings.aws, settings.aws.log_group)
@@ -150,6 +169,7 @@ def gather(settings: Settings) -> Facts:
         ),
         recorded=max((entry.modified for entry in store.list(records.record_key(cluster))), default=0.0),
     )
+    facts = _with_consoles(settings.aws, facts)
     late = (member for member in facts.members if not member.metrics and facts.launching_for(member) > MUTE)
     with optional():
         mute = (one.id for one in late if not any(logs.read(int((now - facts.launching_for(one)) * 1000), None, one.id)))
@@ -157,6 +177,26 @@ def gather(settings: Settings) -> Facts:
     images = {member.image for member in facts.members if member.image}
     versions = versions_of(settings.aws, images, Dispensable(strict=False))  # without them, an image's id says as much
     return facts._replace(versions=tuple(sorted(map(versions.__getitem__, images))), unknown=tuple(optional.failures))
+
+
+def _with_consoles(aws: Aws, facts: Facts) -> Facts:
+    def with_console(member: Member) -> Member:
+        is_overdue = not member.metrics and facts.launching_for(member) > BOOT
+        return member._replace(console=_read_console(aws, member.id)) if is_overdue else member
+
+    return facts._replace(members=tuple(map(with_console, facts.members)))
+
+
+def _read_console(aws: Aws, instance: str) -> str:
+    """Quote zkboot's last lines on the instance's console, or say why there are none."""
+    try:
+        with asking("ec2:GetConsoleOutput", instance):
+            output = clients(aws).client("ec2").get_console_output(InstanceId=instance, Latest=True).get("Output", "")
+    except UnknownFact as error:
+        return f"the cause is unknown, because its console cannot be read ({error.problem})"
+    if lines := ON_CONSOLE.findall(output)[-CONSOLE_LINES:]:
+        return f"its console ends with: {readable(' | '.join(lines))}"
+    return "the cause is unknown, because its console has no line of zkboot"
 
 
 def members_of(groups: Sequence[Any]) -> Iterator[Member]:

@@ -20,6 +20,8 @@ class Reason(NamedTuple):
 
 def of_metrics(metrics: Mapping[str, Any]) -> Reason:
     text, choices = str(metrics.get("Reason", "")), metrics.get("Choices")
+    if metrics.get("RecordUnknown") and not metrics.get("Code"):  # the only blocker that images up to 0.10.0 mark
+        return Reason(text, Code.BLOCKED)
     if "Code" not in metrics:
         return _of_old_image(text)
     listed = tuple(map(str, choices)) if isinstance(choices, list) else ()  # any program on the instance can write metrics

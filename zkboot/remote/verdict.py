@@ -10,10 +10,11 @@ from zkboot.errors import DONE, HALTED, WAITING, Halted, ZkbootError
 from zkboot.model import Code, State
 from zkboot.remote import reasons
 from zkboot.remote.facts import Facts, Member
+from zkboot.remote.holdups import BLOCKING, failing_launches, find_holdups
 
 REFRESHING = ("Pending", "InProgress", "Baking", "Cancelling", "RollbackInProgress")
 LAUNCH_FIRST = "MinHealthyPercentage=100,MaxHealthyPercentage=110"  # without these, AWS terminates a member first
-NO_BUCKET = 300.0  # seconds after its launch by which an instance reads the bucket; a new role needs some of them
+SETTLED = 300.0  # seconds after its launch from which a blocked instance ends a wait; a new role needs some of them
 NO_DNS = 180.0  # seconds for which the leader may fail to update the DNS records: Route 53 throttles, and a new role needs time
 CROWDED = "most voters are in one zone, until Auto Scaling has moved one"
 IN_A_ROW = 3  # metrics in which a canary must be worse; an election or a burst of writes can spoil one comparison
@@ -44,7 +45,7 @@ class MemberHalted(Halted):
 
 class Health(StrEnum):
     HEALTHY = "healthy"
-    DEGRADED = "degraded"  # a quorum serves, but a member does not, or is missing
+    DEGRADED = "degraded"  # a quorum serves, but a member does not, or is missing, or a new instance cannot join
     DOWN = "down"
     HALTED = "halted"
     OFF = "off"  # the group is scaled to zero
@@ -70,6 +71,11 @@ def health_of(metrics: Mapping[str, Any], desired: int, serving: int) -> Health:
 
 
 def health(facts: Facts) -> Health:
+    serving = _health_of_members(facts)
+    return Health.DEGRADED if serving is Health.HEALTHY and failing_launches(facts) else serving
+
+
+def _health_of_members(facts: Facts) -> Health:
     return health_of(of_ensemble(facts), facts.desired, sum(one.serves and not _differs(one) for one in facts.members))
 
 
@@ -81,7 +87,9 @@ def of_ensemble(facts: Facts) -> dict[str, Any]:
     """The leader's metrics, unless so many members have seen no quorum since that it cannot lead any more."""
     told = [member.metrics for member in facts.members]
     leader = max((one for one in told if "Tolerance" in one), key=lambda one: one["Time"], default={})
-    later = [one.get("Quorum") for one in told if one and one["Time"] > leader.get("Time", 0)]
+    # A new instance that reaches nobody says nothing about a leader that is known.
+    witnesses = [member.metrics for member in facts.members if not leader or not member.is_launching or member.serves]
+    later = [one.get("Quorum") for one in witnesses if one and one["Time"] > leader.get("Time", 0)]
     found = {"Quorum": 0} if 1 not in later and 2 * later.count(0) > leader.get("Voters", 0) else dict(leader)
     if "Voters" in found:  # a member may have ended since
         spare = sum(member.serves and not member.observer for member in facts.members) - (found["Voters"] // 2 + 1)
@@ -148,8 +156,8 @@ def awaited(facts: Facts) -> list[str]:
 def obstacles(facts: Facts, since: float = 0.0, halts_since: float = 0.0, patience: float = 0.0) -> Iterator[ZkbootError]:
     """Why waiting will not help, with the cure.
 
-    A launch that failed before `since` does not count, nor a halt before `halts_since`: the cause may be gone. AWS repeats
-    a launch that it has refused, so refusals count only after `patience` seconds without a success.
+    A launch that failed before `since` does not count, nor a halt or a blocker from before `halts_since`: the cause may be
+    gone. AWS repeats a launch that it has refused, so refusals count only after `patience` seconds without a success.
     """
     logs = f"zkboot logs --cluster {facts.cluster}"
     for member in facts.members:
@@ -157,15 +165,14 @@ def obstacles(facts: Facts, since: float = 0.0, halts_since: float = 0.0, patien
         reason = said.text or f"`{logs} --instance {member.id}` says why"
         if member.metrics.get("Halted") and facts.desired and member.metrics["Time"] >= halts_since:
             yield MemberHalted(f"{member.id}: {reason}", said.choices)
-        elif member.metrics.get("RecordUnknown") and facts.launching_for(member) > NO_BUCKET:
-            cure = "give the subnets a way to S3 (a gateway endpoint, NAT or http_proxy), and let the role read the bucket"
-            yield ZkbootError(f"{member.id} cannot read the bucket: {reason}", cure)
-    for instance in facts.mute:
+    yield from _blocked_launches(facts, halts_since)
+    for member in (member for member in facts.members if member.id in facts.mute):
         cure = (
-            f"`aws ec2 get-console-output --latest --instance-id {instance}` shows its boot: the subnets may lack a way to AWS "
+            f"`aws ec2 get-console-output --latest --instance-id {member.id}` shows its boot: the subnets may lack a way to AWS "
             "(endpoints, NAT or http_proxy), or the image may not know a setting"
         )
-        yield ZkbootError(f"{instance} has sent no log message since its launch", cure)
+        problem = f"{member.id} has sent no log message since its launch"
+        yield ZkbootError(f"{problem}; {member.console}" if member.console else problem, cure)
     leader = of_ensemble(facts)
     if leader.get("DnsFailure", 0) > NO_DNS and facts.desired:
         cure = "give the subnets a way to Route 53 (an endpoint, NAT or http_proxy), and let the role change the records"
@@ -193,14 +200,37 @@ def obstacles(facts: Facts, since: float = 0.0, halts_since: float = 0.0, patien
         )
 
 
+def _blocked_launches(facts: Facts, since: float) -> Iterator[ZkbootError]:
+    """The new instances that were blocked in their last two metrics, the newer of which is from after `since`."""
+    for member, problem, next_step, serious in find_holdups(facts):
+        if not serious or not member.metrics or member.metrics["Time"] < since or facts.launching_for(member) <= SETTLED:
+            continue
+        if all(reason.code in BLOCKING for reason in member.reasons[-2:]) and not _is_in_crash_loop(member):
+            cure = "correct the cause, and the instance joins by itself; or apply the former image and settings again"
+            if member.metrics.get("RecordUnknown"):
+                cure = "give the subnets a way to S3 (a gateway endpoint, NAT or http_proxy), and let the role read the bucket"
+            yield ZkbootError(problem, f"{cure}; {next_step}")
+
+
+def _is_in_crash_loop(member: Member) -> bool:
+    """Whether the server of an instance with the newest launch template ends at its start. That ends a wait at once.
+
+    Images up to 0.10.0 give no detail, and say nothing of a crash loop in the turn of a start. So their earlier metrics count.
+    """
+    telling = [*(reason for reason in member.reasons if not reason.detail), *member.reasons[-1:]]
+    return not member.outdated and not member.serves and any(reason.code == Code.CRASH_LOOP for reason in telling)
+
+
 def _failed_launches(facts: Facts, since: float, patience: float, logs: str) -> Iterator[ZkbootError]:
-    go_back = f"`{logs}` has the details; apply the former image and settings again"
     for new in (one for one in facts.members if one.lifecycle.startswith("Pending") and not one.outdated):
-        codes = [reason.code for reason in new.reasons]
+        codes, its_logs = [reason.code for reason in new.reasons], f"{logs} --instance {new.id}"
         if codes[-IN_A_ROW:] == [Code.BAD_CANARY] * IN_A_ROW:
-            yield ZkbootError(f"the canary {new.id} is bad, so no member is replaced: {new.reasons[-1].detail}", go_back)
-        elif not new.serves and Code.CRASH_LOOP in codes:
-            yield ZkbootError(f"the server on {new.id} ends soon after each start", go_back)
+            problem = f"the canary {new.id} is bad, so no member is replaced: {new.reasons[-1].detail}"
+            yield ZkbootError(problem, _go_back(its_logs))
+        elif _is_in_crash_loop(new):
+            cause = new.reasons[-1].detail
+            problem = f"{new.id} cannot join: {cause}" if cause else f"the server on {new.id} ends soon after each start"
+            yield ZkbootError(problem, _go_back(f"{its_logs} --unit zookeeper"))
     launches = [one for one in facts.activities if one.description.startswith("Launching") and one.time > since]
     ended = [one for one in launches if one.status in ("Successful", "Failed", "Cancelled")]
     if refused := list(takewhile(lambda one: one.status == "Failed", launches)):
@@ -208,7 +238,12 @@ def _failed_launches(facts: Facts, since: float, patience: float, logs: str) -> 
             cure = _cure(refused[0].message) or "AWS tries again; if this stays, correct the cause, then apply again"
             yield ZkbootError(f"AWS refuses to launch an instance: {refused[0].message}", cure)
     elif ended and ended[0].status == "Cancelled":  # its successor is launched at once, so it is seldom the newest
-        yield ZkbootError(f"a new instance did not come into service: {ended[0].message}", _cure(ended[0].message) or go_back)
+        cure = _cure(ended[0].message) or _go_back(logs)
+        yield ZkbootError(f"a new instance did not come into service: {ended[0].message}", cure)
+
+
+def _go_back(logs: str) -> str:
+    return f"`{logs}` has the details; apply the former image and settings again"
 
 
 def _cure(message: str) -> str:

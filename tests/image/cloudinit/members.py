@@ -12,12 +12,12 @@ WRITING = r"waiting: no quorum seen, and it is unknown what the members report \
 OVERTAKEN = (
     WRITING,
     r"another node wrote control/zk/record\.json first, now at revision \d+; checking again",
-    r"other nodes have written control/zk/record\.json, now at revision \d+: .*; checking again",
+    r"waiting: other nodes have written control/zk/record\.json, now at revision \d+: .*; checking again",
     r"waiting: the seed has (no claim in the record|not created the parameter .*) yet",
     r"waiting: no quorum seen, and it is unknown whether an ensemble serves \(the leader at .* could not be read: .*\)",
-    r"reconfiguration of version 0x\w+ refused: .*",
-    r"[\d.]+(:2181)? (gave no session|did not answer in time|closed the connection|accepted the reconfiguration).*",
-    r"[\d.]+:2181: (Connection refused|no connection)",
+    r"(waiting: )?reconfiguration of version 0x\w+ refused: .*",
+    r"(waiting: )?[\d.]+(:2181)? (gave no session|did not answer in time|closed the connection|accepted the reconfiguration).*",
+    r"(waiting: )?[\d.]+:2181: (Connection refused|no connection)",
 )
 EVERY = r"recovery every (minute|\d+ s)"
 BACKUP = r"(; next backup within 24 h)?"  # if systemd has the timer of backups
@@ -74,7 +74,7 @@ def joined_beside(seed: str, me: int) -> tuple[Line, ...]:
             *OVERTAKEN,
             rf"waiting: {from_seed} does not lead yet",
             rf"waiting: {from_seed} has not proved its quorum yet",
-            rf"waiting: server {me} copies the data from server 1",
+            rf"waiting: server {me} does not follow server 1 yet",
             rf"waiting: server {me} has all data; a second new server joins with it, so that one voter becomes three",
         ),
         may(rf"joined as server {me}, together with server {5 - me} \(i-\w+, [\d.]+\); voters now 1, 2, 3"),

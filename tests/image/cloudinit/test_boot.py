@@ -40,7 +40,7 @@ def joined(zk: Group, size: int, count: int, how: str, role: str) -> None:
         new,
         any_of(*OVERTAKEN),
         says(rf"joining the ensemble led by server \d: server {me} started"),
-        any_of(*OVERTAKEN, rf"waiting: server {me} copies the data from server \d"),
+        any_of(*OVERTAKEN, rf"waiting: server {me} does not follow server \d yet"),
         says(rf"joined as server {me}, {how}; voters now {voters}"),
         any_of(*OVERTAKEN, rf"waiting: server {me} runs but does not serve yet"),
         says(LET_IN.format(me)),

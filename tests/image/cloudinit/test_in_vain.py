@@ -27,10 +27,10 @@ UNUSABLE = r"no server is started and no timer is enabled: the settings cannot b
 STATUS = r"(; `zkboot status` shows all members; see docs/\S+)?"
 
 
-def in_vain(why: str) -> tuple[Line, ...]:
-    """Return the expected lines if a fact stays unknown."""
+def in_vain(why: str, result: str = " and created nothing") -> tuple[Line, ...]:
+    """Return the expected lines if a fact stays unknown. `result` is said only if it is known that there is no cluster."""
     why += STATUS
-    return any_of(rf"waiting: {why}"), says(rf"{GAVE_UP} and created nothing: {why}"), says(NOT_SERVING)
+    return any_of(rf"waiting: {why}"), says(rf"{GAVE_UP}{result}: {why}"), says(NOT_SERVING)
 
 
 class Boot(NamedTuple):
@@ -48,7 +48,8 @@ BOOTS = {
         in_vain(
             r"no quorum seen, and it is unknown what the record says "
             r"\(s3:GetObject on s3://no-such-bucket/control/\S+/record\.json: AccessDenied: .*; "
-            r"the instance role needs the permission s3:GetObject, and s3:ListBucket for the bucket: .*\)"
+            r"the instance role needs the permission s3:GetObject, and s3:ListBucket for the bucket: .*\)",
+            result="",
         ),
         1,
     ),
@@ -69,7 +70,8 @@ BOOTS = {
         (
             says(CREATING),
             says(
-                r"ssm:GetParameter on .* /other/secret: AccessDenied.*; the instance role needs the permission ssm:GetParameter.*"
+                r"waiting: ssm:GetParameter on .* /other/secret: AccessDenied.*; "
+                r"the instance role needs the permission ssm:GetParameter.*"
             ),
             says(rf"{GAVE_UP}: ssm:GetParameter on the parameter /other/secret: .*"),
             says(NOT_SERVING),

@@ -1,0 +1,167 @@
+"""Why a new instance cannot join: what the node finds out, and what the operator's machine makes of it."""
+
+import json
+from argparse import Namespace
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from tests.lab.situation import RECORD, SCOPE, SERVING
+from zkboot.cli import overview, shared
+from zkboot.cli.hints import Hints
+from zkboot.errors import SettingsError, UnknownFact
+from zkboot.loop import repeat
+from zkboot.loop.blockers import find_blocker
+from zkboot.loop.memory import Notes
+from zkboot.loop.turn import Turn, failed
+from zkboot.migrate.adopt import describe_move
+from zkboot.model import Action, ConditionAge, Decision, Mode, Observation, Process, Unknown, Vitals
+from zkboot.monitoring import figures
+from zkboot.policy.terms import SILENT
+from zkboot.remote import reasons, verdict, waiting
+from zkboot.remote.facts import Activity, Facts, Member
+from zkboot.settings.keys import Aws, Node, Settings
+from zkboot.world import Probes
+from zkboot.zookeeper import state_file
+from zkboot.zookeeper.probes import last_errors
+
+LEADS = {"Time": 990, "Quorum": 1, "Znodes": 5, "Decision": "healthy", "Voters": 1, "Tolerance": 0}
+WAITS = {"Time": 990, "Quorum": 1, "Decision": "wait", "Reason": "waiting: server 2 does not follow server 1 yet", "Code": ""}
+BLOCKED = WAITS | {"Code": "blocked", "Detail": "the cause"}
+CRASHES = WAITS | {"Code": "crash_loop", "Detail": "its server ends"}
+
+
+def refreshing(*metrics: dict[str, Any], age: float = 400, **fields: Any) -> Facts:
+    """An ensemble of one, and a successor that was launched `age` seconds ago and has sent these metrics."""
+    sent = {"metrics": metrics[-1] if metrics else {}, "reasons": tuple(map(reasons.of_metrics, metrics))}
+    members = Member("i-1", "a", "InService", metrics=LEADS), Member("i-2", "b", "Pending:Wait")._replace(**sent, **fields)
+    launch = Activity("Launching a new EC2 instance: i-2", "MidLifecycleAction", "", 1000 - age)
+    return Facts("orders", 1000, 1, members, RECORD, activities=(launch,))
+
+
+# The facts, the health, what `status` and a wait say, and whether a wait that began at 900 ends.
+CASES = {
+    "it is on its way": (refreshing(WAITS), "healthy", "i-2: server 2 does not follow server 1 yet", False),
+    "a new role may need time": (refreshing(BLOCKED, BLOCKED, age=100), "degraded", "i-2 cannot join: the cause", False),
+    "blocked": (refreshing(BLOCKED, BLOCKED), "degraded", "i-2 cannot join: the cause", True),
+    "it sees no quorum": (refreshing(BLOCKED | {"Quorum": 0, "Time": 995}), "degraded", "i-2 cannot join: the cause", True),
+    "blocked once in a long copy": (refreshing(WAITS, BLOCKED), "degraded", "i-2 cannot join: the cause", False),
+    "blocked before the wait": (refreshing(BLOCKED | {"Time": 890}), "degraded", "i-2 cannot join: the cause", False),
+    "a crash loop": (refreshing(CRASHES, age=50), "degraded", "i-2 cannot join: its server ends", True),
+    "a crash loop that is over": (refreshing(CRASHES, WAITS), "healthy", "i-2: server 2 does not follow", False),
+    "silent for a while": (refreshing(age=100, console="its console"), "healthy", "of it are known; its console", False),
+    "silent for too long": (refreshing(console="its console"), "degraded", "of it are known; its console", False),
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_status_and_a_wait_have_the_instances_own_words(case: str) -> None:
+    facts, health, words, ends = CASES[case]
+    shown = overview.status(facts)
+    assert shown.count(words) == 1 and shown.splitlines()[-1].startswith(f"{health}: ")
+    assert any(verdict.obstacles(facts, 900, 900)) == ends
+    with pytest.raises(UnknownFact) as timeout:
+        waiting.wait(lambda: facts, print, 0)
+    assert words in timeout.value.problem and "`zkboot logs --instance i-2`" in timeout.value.next_step
+
+
+def test_a_member_in_service_that_is_blocked_is_named_but_ends_no_wait() -> None:
+    facts = refreshing(BLOCKED, BLOCKED, lifecycle="InService")._replace(desired=2)
+    assert "i-2 does not serve: the cause" in overview.status(facts) and not any(verdict.obstacles(facts))
+
+
+@pytest.mark.parametrize(
+    ("said", "speaker"),
+    [
+        ("healthy: server 1 leads; i-b is the first with a new image or setting: type `zkboot status` there to see why", "i-a"),
+        ("waiting: 2 launching; i-a: all is well; i-b cannot join: run zkboot plan --why", ""),
+    ],
+)
+def test_a_hint_leads_to_the_instance_that_it_is_about(said: str, speaker: str) -> None:
+    assert "--cluster c --instance i-b" in Hints("c").text(said, speaker)
+
+
+class Ports(Probes):
+    """Ports that are all open or all closed. `probed` has those that were tried."""
+
+    def __init__(self, error: OSError | None) -> None:
+        self.error, self.probed = error, list[int]()
+
+    def connect(self, address: str, port: int) -> OSError | None:
+        self.probed.append(port)
+        return self.error
+
+
+def not_following(seconds: float, **changes: Any) -> Observation:
+    waited = {"server": Process(True, seconds, Mode.NONE), "condition_ages": {SILENT: ConditionAge(seconds, 0.0)}}
+    return SERVING._replace(quorum=SERVING.quorum._replace(leader=3), **waited, **changes)
+
+
+def causes(probes: Probes, *turns: Observation) -> list[str]:
+    clock = SimpleNamespace(boot_id=str, monotonic=float)
+    world: Any = SimpleNamespace(probes=probes, clock=clock, disk=SimpleNamespace(load=dict))
+    notes = Notes(world)
+    return [find_blocker(world, notes, seen, Decision(5, Action.WAIT, "")).cause for seen in turns]
+
+
+def test_a_start_a_restart_and_a_long_copy_are_not_probed_or_blamed() -> None:
+    ports = Ports(TimeoutError())
+    turns = not_following(5), not_following(5, restarts=1), not_following(900, vitals=Vitals(idle=1))
+    assert causes(ports, *turns) == ["", "", ""] and ports.probed == []
+
+
+def test_open_ports_are_probed_once_and_a_restart_in_vain_has_an_unknown_cause() -> None:
+    ports = Ports(None)
+    overdue, restarted = causes(ports, not_following(30), not_following(30, restarts=1))
+    assert overdue == "" and "the cause is unknown" in restarted and sorted(ports.probed) == [2888, 3888]
+
+
+def test_the_last_messages_of_a_server_have_no_routine_no_times_and_no_secrets() -> None:
+    run = (
+        "2026-11-22 10:00:0{0},127 [myid:] INFO  [main:o.a.z.s.q.QuorumPeerConfig@177] Reading configuration\n"
+        "2026-11-22 10:00:0{0},343 [myid:] ERROR [QuorumPeer[myid=1](plain=a):o.a.z.s.q.Main@99] Invalid config\n"
+        "java.io.IOException: password=hunter2\n\tat a.Frame(Frame.java:1)\n\n"
+    )
+    assert last_errors(run.format(1) + run.format(2)) == ["Invalid config", "java.io.IOException: password=(not shown)"]
+
+
+def test_settings_that_do_not_fit_the_node_reach_the_metrics(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The first turn ends before it has noted the instance's id, which the metrics need."""
+    settings, sent = Settings("demo", Aws("bucket", log_group="logs"), node=Node(state_dir=str(tmp_path))), []
+    disk = SimpleNamespace(load=dict, save=lambda state: state_file.write(settings.node, state))
+    world = SimpleNamespace(disk=disk, clock=SimpleNamespace(boot_id=str), metadata=SimpleNamespace(me=lambda: SERVING.me))
+    monkeypatch.setattr(shared, "settings_of", lambda options: settings)
+    monkeypatch.setattr(shared, "world", lambda settings: world)
+    monkeypatch.setattr(figures, "measure", lambda *_: ())
+    monkeypatch.setattr(figures, "to_journal", lambda line, *_: sent.append(json.loads(line)))
+
+    def refuse(*_: object) -> int:
+        raise SettingsError("the heap is too large")
+
+    with pytest.raises(SettingsError):
+        shared.loop(Namespace(json=False), refuse)
+    assert "i-2 cannot join: the heap is too large" in overview.status(refreshing(sent[-1] | {"Time": 990}))
+
+
+@pytest.mark.parametrize(
+    ("latest", "result"),
+    [
+        (Turn(SERVING._replace(record=None), Decision(13, Action.WAIT, ""), "waiting: why"), " and created nothing"),
+        (Turn(SERVING._replace(record=Unknown("denied")), Decision(11, Action.WAIT, ""), "waiting: why"), ""),
+        (Turn(SERVING, Decision(7, Action.WAIT, ""), "waiting: why"), ""),
+        (failed(UnknownFact("why")), ""),
+    ],
+)
+def test_a_boot_says_created_nothing_only_without_a_cluster(latest: Turn, result: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    said: list[str] = []
+    monkeypatch.setattr(repeat, "repeat", lambda *_: latest)
+    monkeypatch.setattr(repeat, "of_the_missing", lambda *_: "")
+    world: Any = SimpleNamespace(clock=SimpleNamespace(monotonic=float))
+    repeat.bootstrap(world, Settings("demo", Aws("bucket")), lambda turn: said.append(turn.sentence))
+    assert latest.sentence == "waiting: why" and said == [f"gave up after 1800 s{result}: why"]
+
+
+def test_a_move_between_groups_of_one_name_names_their_vpcs() -> None:
+    assert describe_move(SCOPE, SCOPE._replace(vpc="vpc-2")) == "from group demo in vpc-1 to group demo in vpc-2"
