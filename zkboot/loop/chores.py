@@ -8,7 +8,7 @@ from zkboot.actions.old_reports import delete_old_reports, end_dead_launches, en
 from zkboot.actions.writing import report_membership
 from zkboot.errors import UnknownFact
 from zkboot.loop.memory import Notes
-from zkboot.model import Action
+from zkboot.model import Action, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terminating import to_be_named
 from zkboot.world import World
@@ -38,8 +38,10 @@ CHORES = {
         urgent=True,
     ),
     "renew the certificate": Chore(
-        "A member renews its certificate if that is due, reads the revocations and the SASL users, and checks its secrets.",
-        lambda a: a.world.tls.refresh_secrets(),
+        "A healthy member renews its certificate if that is due, reads the revocations and the SASL users, and checks its "
+        "secrets. So does a member with TLS that serves and cannot read the leader's configuration.",
+        lambda a: a.world.tls.refresh_secrets() if a.decision.action is Action.HEALTHY or may_lack_new_cas(a) else "",
+        always=True,
         warns=True,
     ),
     "end the termination hooks of dead instances": Chore(
@@ -87,6 +89,15 @@ def do_chores(a: ActionContext, notes: Notes) -> Done:
     if a.settings.dns.name and not a.decision.change:
         note_names(notes, a.view, failures.get(NAMES, ""))
     return Done(said, warns or bool(failures), not any(CHORES[name].urgent for name in failures))
+
+
+def may_lack_new_cas(a: ActionContext) -> bool:
+    """Whether this member may be unable to connect to the leader because the leader has taken over new CAs first.
+
+    Such a member never becomes healthy with its former CAs, and it goes on accepting the keys that they have signed.
+    """
+    waits_for_leader = a.decision.action is Action.WAIT and isinstance(a.seen.quorum, Unknown)
+    return waits_for_leader and a.view.serves and a.seen.disk.identity is not None and bool(a.world.tls.level())
 
 
 def note_names(notes: Notes, view: ClusterView, failure: str) -> None:

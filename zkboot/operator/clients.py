@@ -11,6 +11,7 @@ from zkboot.aws.session import clients as aws_clients
 from zkboot.errors import Stale, UnknownFact, UsageError, ZkbootError
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import observe
+from zkboot.model import SERVING, Change, Observation, Unknown
 from zkboot.operator.commands import wake_members
 from zkboot.operator.renewal import overwrite
 from zkboot.settings.forms import NAME
@@ -103,13 +104,30 @@ def revoke(store: Store, settings: Settings, name: str) -> None:
 
 def reload(world: World, settings: Settings) -> None:
     """Make each member do a full turn. Raises UnknownFact if they cannot be told, or cannot use what they will read."""
-    woken = wake_members(world, settings, observe(world, settings, Notes(world)).observation)
+    seen = observe(world, settings, Notes(world)).observation
+    woken = wake_members(world, settings, seen) or _wake_through_own_server(world, settings, seen)
     try:
         world.tls.check_secrets()
     except UnknownFact as error:
         raise UnknownFact(f"the members cannot use all their secrets: {error.problem}", error.next_step) from error
     if not woken:
         raise UnknownFact("the members could not be told", "see `zkboot status`, then run the command again")
+
+
+def _wake_through_own_server(world: World, settings: Settings, seen: Observation) -> bool:
+    """Write the configuration again, unchanged, without a connection to the leader. Returns whether that worked.
+
+    After the CAs were replaced, this member and the leader refuse each other's new connections until both have the new CAs. The
+    servers keep their open connection, and this member's server forwards the request over it.
+    """
+    if not isinstance(seen.quorum, Unknown) or seen.server.mode not in SERVING or seen.disk.identity is None:
+        return False
+    with suppress(Stale, UnknownFact):
+        if password := world.store.secret(settings.aws.secret):
+            members = world.server.view(seen.me.address).configuration
+            world.server.reconfigure(seen.me.address, password, Change(members.voters[:1], (), members.version))
+            return True
+    return False
 
 
 def _write(store: Store, cluster: str, accepted: clients.Accepted) -> None:

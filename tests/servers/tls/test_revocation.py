@@ -20,10 +20,11 @@ from tests.lab.group import Group
 from tests.lab.laptop import CLUSTER, LOG_GROUP, Agents, Typed, account, shipped_metrics, zkboot
 from tests.lab.machines import Machine
 from tests.lab.settings import PATIENT, merged
-from tests.lab.story import LONG, record
-from tests.lab.tls import CONFIRM, ELECTION_PORT, done, password
+from tests.lab.story import LONG, have_it_look, record
+from tests.lab.tls import CONFIRM, ELECTION_PORT, authorities, done, password, presents
 from tests.servers.tls.clients import fetched, gets_in, passage
 from zkboot.remote import waiting
+from zkboot.tls.parameters import MEMBERS
 
 WAIT = ("status", "--wait", "--timeout", "5m")
 SASL = f"/zkboot/{CLUSTER}/sasl"
@@ -210,3 +211,24 @@ def test_a_stolen_key_of_each_kind_is_locked_out(monkeypatch: pytest.MonkeyPatch
 
         operator.type("revoke shared")
         assert count_accepting(zk, new_shared) == 0 and count_accepting(zk, fetched(zk, "clients/client")) == size
+
+
+@pytest.mark.slow
+def test_a_follower_ends_the_stolen_cas_although_the_leader_was_first(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The leader checks its secrets most often. With the new CAs it refuses the other members' zkboot."""
+    with operated_cluster(monkeypatch, 2, tls="on") as operator:
+        zk, stolen, leader = operator.zk, fetched(operator.zk, "client"), operator.zk.leader()
+        (follower,) = (member for member in zk.living if member is not leader)
+        follower.freeze_zkboot()
+        zk.region.client("ssm").delete_parameter(Name=f"/zkboot/{CLUSTER}/ca")
+        done("authority", "renew")
+        new_ca = authorities(zk).of(MEMBERS)[0]
+        have_it_look(leader)
+        zk.wait_until(lambda: presents(leader, new_ca), "the leader has the new CAs", LONG)
+        assert gets_in(zk, stolen, follower.address)
+        follower.thaw_zkboot()
+
+        done("reload", "--instance", follower.instance_id)
+        renewed = fetched(zk, "client")
+        zk.wait_until(lambda: gets_in(zk, renewed, follower.address), "the follower has the new CAs", LONG)
+        assert count_accepting(zk, stolen | {"ca": renewed["ca"]}) == 0
