@@ -1,0 +1,59 @@
+"""Stores in memory for tests of backups and restores that need no server."""
+
+from itertools import count
+
+from tests.lab.stream import Bucket
+from zkboot.backup.store import Listing
+from zkboot.errors import Stale
+from zkboot.world import Stored
+
+
+class TimedBucket(Bucket):
+    """A bucket that takes uploads, and whose clock the test sets."""
+
+    def __init__(self, now: float) -> None:
+        super().__init__()
+        self.now = now
+
+    def list(self, prefix: str, after: str = "") -> Listing:
+        return super().list(prefix, after)._replace(date=self.now)
+
+    def put(self, key: str, body: bytes) -> None:
+        self.objects[key], self.written[key] = body, self.now
+
+    def upload(self, key: str, size: int) -> "Upload":
+        return Upload(self, key)
+
+
+class Upload:
+    def __init__(self, bucket: Bucket, key: str) -> None:
+        self.bucket, self.key, self.body = bucket, key, bytearray()
+
+    def send(self, data: bytes) -> None:
+        self.body += data
+
+    def complete(self) -> None:
+        self.bucket.put(self.key, bytes(self.body))
+
+    def abort(self) -> None:
+        self.body.clear()
+
+
+class ControlStore:
+    """The record and the leases, changed by compare-and-set. See `zkboot.world.Store`."""
+
+    def __init__(self) -> None:
+        self.objects: dict[str, Stored] = {}
+        self.etags = map(str, count(1))
+
+    def get(self, key: str, listed: object = None) -> Stored | None:
+        return self.objects.get(key)
+
+    def put(self, key: str, body: bytes, match: str | None) -> str:
+        if match != (self.objects[key].etag if key in self.objects else None):
+            raise Stale(f"{key} has changed")
+        self.objects[key] = Stored(body, next(self.etags), 0.0, 0.0)
+        return self.objects[key].etag
+
+    def secret(self, name: str) -> None:
+        return None

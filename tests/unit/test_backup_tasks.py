@@ -1,0 +1,227 @@
+"""What one member does with its real files and buckets in memory: backups, copies, leases and old archives."""
+
+import json
+import os
+import threading
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from tests.lab.stream import BACKUPS
+from tests.lab.zk_data import write_epochs, write_snapshot
+from tests.unit import jute
+from tests.unit.backups import quorum
+from tests.unit.stand_ins import ControlStore, TimedBucket
+from zkboot.backup import age_file
+from zkboot.backup.manifest import ARCHIVE, VERIFIED
+from zkboot.errors import Damaged, UnknownFact
+from zkboot.loop import observe
+from zkboot.model import Archive, Identity, Me, Quorum, Scope
+from zkboot.settings.keys import Aws, Backup, Node, Settings
+from zkboot.stream.buckets import Buckets
+from zkboot.upkeep import copies, lease, making, schedule, tasks
+from zkboot.zookeeper.archives import Archives
+from zkboot.zookeeper.generation import Generation
+
+E1, DAY = 1 << 32, 86_400
+OWN = Identity("c", 1)
+LEASE = lease.lease_key("test")
+
+
+class Member:
+    """Server 1, a follower whose turn it is to make backups."""
+
+    def __init__(self, root: Path) -> None:
+        folders = {f"{name}_dir": f"{root}/{name}" for name in ("conf", "data", "state", "run")}
+        node = Node(data_log_dir=f"{root}/data", volume="", **folders)
+        self.settings = Settings("test", Aws("b"), node, backup=Backup(prefix=BACKUPS, bucket="b"))
+        self.folder = root / "data/version-2"
+        self.bucket, self.copy, self.control = TimedBucket(jute.BEGAN), TimedBucket(jute.BEGAN), ControlStore()
+        self.quorum: Quorum | None = quorum(leader=3)
+        self.running, self.stops, self.waited, self.writes = True, 0, 0.0, 0
+        self.said: list[str] = []
+        me = Me("i-1", "10.0.0.1", "a", Scope("1", "eu-west-1", "vpc", "group"))
+        self.world: Any = SimpleNamespace(
+            store=self.control,
+            metadata=SimpleNamespace(me=lambda: me, terminating=lambda: False),
+            server=SimpleNamespace(ask=lambda addresses: {}, process=lambda: self, stop=self.stop, start=self.start),
+            clock=SimpleNamespace(monotonic=lambda: self.waited, sleep=self.sleep),
+            backups=SimpleNamespace(moved=lambda cluster_id: ""),
+        )
+        write_snapshot(self.folder, E1)
+        write_epochs(self.folder, 1, 1)
+        Generation(OWN, 1, seeded=False).write(node.data_dir)
+
+    def stop(self) -> None:
+        self.running, self.stops = False, self.stops + 1
+
+    def start(self) -> None:
+        self.running = True
+
+    def sleep(self, seconds: float) -> None:
+        self.waited += 60
+        assert self.waited < DAY, "it waits forever"
+
+    def configure(self, **backup: Any) -> None:
+        self.settings = self.settings._replace(backup=self.settings.backup._replace(**backup))
+
+    def write(self) -> None:
+        self.writes += 1
+        jute.write_log(self.folder, E1 + self.writes, jute.set_data("/made", b"new"))
+
+    @property
+    def buckets(self) -> Buckets:
+        return Buckets.of(self.settings, self.bucket, self.copy if self.settings.backup.copy_bucket else None)
+
+    def run(self, task: Any, seconds_later: float = 1) -> list[int]:
+        """Run a task, and return the number of writes in each verified backup, oldest first."""
+        self.bucket.now = self.copy.now = self.bucket.now + seconds_later
+        task(self.world, self.buckets, self.settings, self.said.append)
+        first = self.buckets.first
+        return [first.manifest(entry.name).last - E1 for entry in first.catalogue().entries if entry.good]
+
+    def delete_marks(self, ending: str) -> None:
+        self.bucket.delete_all([key for key in self.bucket.objects if key.endswith(ending)])
+
+    @property
+    def known_gap(self) -> str | None:
+        known = age_file.read(self.settings.node.state_dir)
+        assert known is not None
+        return known.gap
+
+
+@pytest.fixture
+def member(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Member:
+    made = Member(tmp_path)
+    monkeypatch.setattr(observe, "find_quorum", lambda *_: (made.quorum, None))
+    monkeypatch.setattr(making, "expect_same_tree", lambda *_: None)
+    monkeypatch.setattr(os, "fsync", lambda _: None)
+    return made
+
+
+def test_the_first_backup_may_be_a_snapshot_alone_and_the_next_needs_a_write(member: Member) -> None:
+    assert member.run(tasks.make_now) == [0]
+    assert member.run(tasks.make_now, schedule.LOCK_RENEWAL) == [0], "only a copy has a lock that must be renewed"
+    member.write()
+    assert member.run(tasks.make_now) == [0, 1]
+    assert not member.stops
+
+
+def test_a_cold_backup_starts_the_server_again_also_if_it_fails(member: Member) -> None:
+    member.configure(mode="cold")
+    assert (member.run(tasks.make_now), member.stops, member.running) == ([0], 1, True)
+    member.write()
+
+    def refuse(key: str, size: int) -> None:
+        raise UnknownFact("SlowDown")
+
+    member.bucket.upload = refuse
+    with pytest.raises(UnknownFact, match="SlowDown"):
+        member.run(tasks.make_now)
+    assert (member.stops, member.running) == (2, True)
+
+
+def test_a_member_without_a_quorum_does_not_back_up_data_that_is_older_than_a_backup(member: Member) -> None:
+    """That backup was never read back, so it must be verified first."""
+    member.write()
+    member.run(tasks.make_now)
+    member.delete_marks(VERIFIED)
+    (member.folder / f"log.{E1 + 1:x}").unlink()
+    member.quorum = None
+    assert member.run(tasks.make_now) == [1]
+
+
+def test_the_timer_verifies_a_backup_whose_maker_died_before_it_read_it_back(member: Member) -> None:
+    member.run(tasks.make_now)
+    member.delete_marks(VERIFIED)
+    assert member.run(tasks.scheduled, schedule.TIMER_PERIOD + 1) == [0]
+
+
+@pytest.mark.parametrize("task", [tasks.scheduled, tasks.make_now])
+def test_only_a_new_backup_ends_a_gap_in_the_stream(member: Member, task: Any) -> None:
+    member.run(task)
+    member.quorum = member.quorum if task is tasks.scheduled else None  # with a quorum, the backup would become current
+    assert member.run(task, DAY) == [0] and member.known_gap
+    member.write()
+    assert member.run(task, DAY) == [0, 1] and member.known_gap == ""
+
+
+def test_a_backup_that_is_due_by_time_is_not_one_for_a_long_stream(member: Member, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Retention keeps the backups for a long stream for a shorter time."""
+    monkeypatch.setattr(tasks.due, "by_volume", lambda *_: 1.0)
+    for seconds_later in (1, 1, DAY):
+        member.write()
+        member.run(tasks.scheduled, seconds_later)
+        first = member.buckets.first
+        assert first.manifest(first.catalogue().entries[-1].name).by_volume == (member.writes == 2)
+
+
+def test_the_timer_deletes_an_archive_once_a_newer_backup_is_verified(member: Member, tmp_path: Path) -> None:
+    node = member.settings.node
+    archives = Archives(node.data_dir, node.log_dir, node.conf_dir)
+    write_snapshot(Path(archives.clear("1-old")[0]), E1)
+    archives.enter(Archive("1-old", OWN, 1, E1))
+    os.utime(tmp_path / "archive/1-old/archive.json", (jute.BEGAN, jute.BEGAN))
+    member.run(tasks.scheduled)
+    assert os.listdir(tmp_path / "archive") == ["1-old"], "there was no backup when that run began"
+    member.run(tasks.scheduled)
+    assert os.listdir(tmp_path / "archive") == []
+
+
+def test_a_backup_that_turns_out_damaged_is_marked_and_holds_up_no_later_copy(member: Member) -> None:
+    member.run(tasks.make_now)
+    member.write()
+    member.run(tasks.make_now)
+    member.configure(copy_bucket="copies")
+    first, second = member.buckets
+    older, newer = (entry.name for entry in first.catalogue().entries)
+    member.bucket.objects[first.key(newer, ARCHIVE)] += b"?"
+    with pytest.raises(Damaged):
+        copies.copy_missing(first, second, "i-1", lambda: None, member.said.append)
+    copies.copy_missing(first, second, "i-1", lambda: None, member.said.append)
+    assert [entry.name for entry in second.catalogue().entries if entry.good] == [older]
+
+
+def test_the_first_drill_is_due_in_the_second_of_the_first_backup(member: Member, monkeypatch: pytest.MonkeyPatch) -> None:
+    member.configure(drill_interval=DAY)
+    member.run(tasks.make_now)
+    member.quorum = None
+    with pytest.raises(UnknownFact, match="makes no drill: no quorum"):
+        tasks.drill_scheduled(member.world, member.buckets.first, member.settings, member.said.append)
+
+
+def test_the_first_backup_of_a_generation_waits_for_the_lease_but_not_forever(member: Member) -> None:
+    member.control.put(LEASE, json.dumps({"holder": "i-2"}).encode(), None)
+    with pytest.raises(lease.LeaseTaken, match="i-2"):
+        member.run(tasks.make_first)
+    member.world.clock.sleep = lambda seconds: member.control.objects.clear()
+    assert member.run(tasks.make_first) == [0]
+
+
+def test_a_lease_that_another_node_has_overwritten_at_once_is_not_held() -> None:
+    class Overtaken(ControlStore):
+        def put(self, key: str, body: bytes, match: str | None) -> str:
+            etag = super().put(key, body, match)
+            super().put(key, b'{"holder": "i-2"}', etag)
+            return etag
+
+    with pytest.raises(lease.LeaseTaken):
+        lease.Lease(Overtaken(), LEASE, "i-1").take()
+
+
+def test_a_lease_is_renewed_again_after_a_renewal_has_failed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(lease, "RENEWED", 0.001)
+    calls, renewed = iter(["take", "fail"]), threading.Event()
+
+    class Flaky(ControlStore):
+        def put(self, key: str, body: bytes, match: str | None) -> str:
+            if (call := next(calls, "renew")) == "fail":
+                raise UnknownFact("timeout")
+            if call == "renew":
+                renewed.set()
+            return super().put(key, body, match)
+
+    with lease.held(Flaky(), "test", "i-1"):
+        assert renewed.wait(30)

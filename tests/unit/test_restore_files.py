@@ -1,0 +1,174 @@
+"""From a bucket with a real archive and a stream to the chosen moment, a seed's archive, and an exported folder."""
+
+import os
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from tests.lab.servers import IDENTITY
+from tests.lab.stream import BACKUPS, LARGEST, STREAMS, Bucket, back_up, repository
+from tests.lab.zk_data import write_snapshot
+from tests.unit import jute
+from tests.unit.stand_ins import ControlStore
+from zkboot import files
+from zkboot.backup import manifest as manifests
+from zkboot.backup.manifest import MANIFEST, Manifest
+from zkboot.backup.source import Source
+from zkboot.errors import Unfit, UsageError
+from zkboot.model import Identity, Record, Scope, State
+from zkboot.record import store as records
+from zkboot.restore import export, moment, restore_path, unpack, whole
+from zkboot.restore.moment import END, Point
+from zkboot.restore.unpacked import Files, Folders
+from zkboot.restore.verify import Verified, verify_stream
+from zkboot.settings import sizing
+from zkboot.settings.keys import Aws, Backup, Node, Settings
+from zkboot.stream import segments
+from zkboot.zookeeper import contents, formats
+from zkboot.zookeeper.archives import Archives
+from zkboot.zookeeper.generation import Generation
+
+E1 = 1 << 32
+BACKED_UP, LAST = E1 + 2, E1 + 5
+STREAMED = [jute.create("/b", b"long" * 50, 2), jute.set_data("/a", b"three", 2), jute.delete("/b")]
+NEXT = Identity(IDENTITY.cluster_id, IDENTITY.generation + 1)
+
+
+class Site:
+    """A node, and a bucket with one verified backup and three more transactions in the stream."""
+
+    def __init__(self, root: Path) -> None:
+        node = Node(
+            data_log_dir=f"{root}/data", **{f"{name}_dir": f"{root}/{name}" for name in ("conf", "data", "state", "run")}
+        )
+        self.settings = Settings("test", Aws("b"), node, backup=Backup(prefix=BACKUPS, bucket="b"))
+        self.archives = Archives(node.data_dir, node.log_dir, node.conf_dir)
+        self.bucket = Bucket()
+        self.repository = repository(self.bucket)
+        write_snapshot(root / "old/version-2", E1)
+        jute.write_log(root / "old/version-2", E1 + 1, jute.create("/a", b"one"), jute.set_data("/a", b"two"))
+        self.manifest = back_up(self.bucket, root / "old")
+        self.stream(BACKED_UP, *STREAMED)
+        me = SimpleNamespace(instance_id="i-1")
+        self.world: Any = SimpleNamespace(
+            store=ControlStore(), metadata=SimpleNamespace(me=lambda: me), backups=SimpleNamespace(moved=lambda cluster_id: "")
+        )
+
+    def stream(self, after: int, *logged: jute.Transaction, ending: str = "") -> None:
+        key = segments.key_of(STREAMS, IDENTITY, after, after + len(logged), 1)
+        self.bucket.put(key + ending, segments.pack(jute.records(after + 1, logged)))
+
+    def record(self, state: State = State.CREATED, source: str = "") -> None:
+        scope = Scope("1", "eu-west-1", "vpc", "group")
+        record = Record(0, "", IDENTITY.cluster_id, scope, IDENTITY.generation, state, "i-1", True, (), 1, {}, source)
+        records.create(self.world.store, "test", record)
+
+    def replace_manifest(self, manifest: Manifest) -> None:
+        self.bucket.put(f"{BACKUPS}{manifest.name}{MANIFEST}", manifests.to_json(manifest))
+
+    def choose(self, before: Point | None = None, **more: Any) -> whole.Chosen:
+        return whole.choose(self.world, self.repository, self.settings, whole.Asked(None, before, True, **more), print)
+
+    def download(self, last: int | None) -> contents.Contents:
+        download = unpack.find(self.repository, Source(BACKUPS, self.manifest.name, last))
+        unpack.to_archive(download, self.settings, "restored", NEXT, 1, print)
+        return held_in(self.archives.folders("restored")[0])
+
+
+def held_in(data_dir: str | Path) -> contents.Contents:
+    return contents.Reader(str(data_dir), str(data_dir), LARGEST).read()
+
+
+@pytest.fixture
+def site(tmp_path: Path) -> Site:
+    return Site(tmp_path)
+
+
+# --- the moment
+
+
+def test_the_stream_is_measured_before_it_is_restored(site: Site) -> None:
+    creation, *others = map(len, jute.records(1, STREAMED))
+    around = formats.RECORD_HEADER.size + len(formats.RECORD_END)
+    state, measured = verify_stream(moment.find(site.repository, END, IDENTITY.cluster_id))
+    assert (state.last, measured) == (LAST, Verified(creation + sum(others), creation - around, creation))
+
+
+def test_a_backup_that_this_server_would_damage_is_refused_before_its_archive_is_read(site: Site) -> None:
+    site.replace_manifest(site.manifest._replace(extended_types=True))
+    site.bucket.objects.pop(site.repository.key(site.manifest.name, manifests.ARCHIVE))
+    with pytest.raises(Unfit, match="extendedTypesEnabled"):
+        site.choose()
+
+
+def test_a_transaction_in_the_stream_that_this_server_cannot_load_is_refused(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sizing, "longest_record", lambda jute_maxbuffer: 200)
+    assert site.choose(Point(zxid=BACKED_UP + 1)).last == BACKED_UP
+    with pytest.raises(Unfit, match="jute_maxbuffer"):
+        site.choose()
+
+
+def test_a_zxid_of_a_later_epoch_is_taken_for_a_typing_error(site: Site) -> None:
+    with pytest.raises(UsageError, match="of a later epoch"):
+        site.choose(moment.point_of("0x200000001"))
+
+
+@pytest.mark.parametrize("last", [LAST - 1, LAST + 2], ids=["the stream has grown since", "it ends in a member's last log"])
+def test_a_repeated_restore_goes_to_the_transaction_that_the_interrupted_one_chose(site: Site, last: int) -> None:
+    site.stream(LAST, *[jute.set_data("/a", b"last")] * 3, ending=segments.REST)
+    site.record(State.RESTORING, str(Source(BACKUPS, site.manifest.name, last)))
+    assert site.choose().last == last
+
+
+def test_a_path_is_read_as_it_was_in_the_recorded_cluster(site: Site) -> None:
+    site.record()
+    past = restore_path.past_of(site.world, site.repository, site.settings, f"{LAST:#x}")("/a")
+    assert (past.tree["/a"].data, past.last, past.instant, past.backup) == (b"three", LAST - 1, jute.BEGAN + 4, "")
+
+
+# --- the files
+
+
+@pytest.mark.parametrize("last", [None, LAST - 1], ids=["the backup alone", "with the stream"])
+def test_a_download_becomes_an_archive_from_which_the_seed_can_start(site: Site, last: int | None) -> None:
+    held = site.download(last)
+    (archive,) = site.archives.whole()
+    assert (held.zxid, held.damage, archive.zxid) == (last or BACKED_UP, "", last or BACKED_UP)
+    assert Generation.read(site.archives.folders(archive.name)[0]) == Generation(NEXT, 1, seeded=True)
+
+
+def test_a_stream_that_does_not_fit_leaves_no_archive_and_blocks_no_shorter_restore(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (needed,) = unpack.needs(site.manifest, site.settings).values()
+    monkeypatch.setattr(files, "room", lambda folder: needed + len(jute.records(1, STREAMED)[0]))
+    with pytest.raises(unpack.DoesNotFit):
+        site.download(LAST)
+    assert not site.archives.whole()
+    assert site.download(BACKED_UP + 1).zxid == BACKED_UP + 1
+
+
+@pytest.mark.parametrize("named", [False, True])
+def test_an_export_is_a_whole_data_folder(site: Site, tmp_path: Path, named: bool) -> None:
+    folder, wanted = tmp_path / "export", BACKED_UP if named else LAST
+    last = export.write(site.repository, IDENTITY.cluster_id, site.manifest.name if named else None, None, str(folder), print)
+    assert (last, held_in(folder).zxid, held_in(folder).damage) == (wanted, wanted, "")
+    assert export.is_untouched(f"{folder}/version-2")
+
+
+def test_restored_files_and_their_names_survive_a_power_cut(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    folder, synced = tmp_path / "version-2", set()
+    with Files(Folders(str(tmp_path), str(tmp_path))) as written:
+        written.write("version-2/log.1", b"x")
+        monkeypatch.setattr(os, "fsync", lambda descriptor: synced.add(os.fstat(descriptor).st_ino))
+    assert synced == {folder.stat().st_ino, (folder / "log.1").stat().st_ino}
+
+
+def test_a_failed_download_keeps_no_file_open_which_would_hold_its_space(tmp_path: Path) -> None:
+    before = set(os.listdir("/dev/fd"))
+    with pytest.raises(ConnectionError), Files(Folders(str(tmp_path), str(tmp_path))) as written:
+        written.write("version-2/log.1", b"x")
+        raise ConnectionError
+    assert set(os.listdir("/dev/fd")) <= before

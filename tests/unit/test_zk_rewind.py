@@ -1,0 +1,77 @@
+"""The log that ends all sessions and skips sequence numbers. `tests/servers/test_rewind.py` has a server load it."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.lab.zk_data import write_epochs, write_snapshot
+from tests.unit import jute
+from zkboot.model import Archive, Identity
+from zkboot.settings.keys import Node
+from zkboot.zookeeper import contents, rewind, transactions, txnlog
+from zkboot.zookeeper.archives import Archives
+from zkboot.zookeeper.formats import CLOSE_SESSION
+from zkboot.zookeeper.rewind import SKIPPED
+
+LARGEST = 2 << 20
+E1, EPOCH = 1 << 32, 1 + rewind.EPOCH_MARGIN
+
+
+@pytest.fixture
+def node(tmp_path: Path) -> Node:
+    return Node(conf_dir=f"{tmp_path}/conf", data_dir=f"{tmp_path}/data", data_log_dir=f"{tmp_path}/data")
+
+
+def fill(data_dir: str, *logged: jute.Transaction) -> Path:
+    """Write a snapshot with session 7 and the znode /made, and a log after it."""
+    folder = Path(data_dir, "version-2")
+    write_snapshot(folder, E1)
+    jute.write_log(folder, E1 + 1, *logged)
+    write_epochs(folder, 1, 1)
+    return folder
+
+
+def set_aside(node: Node, name: str, *logged: jute.Transaction) -> Path:
+    archives = Archives(node.data_dir, node.log_dir, node.conf_dir)
+    folder = fill(archives.clear(name)[0], *logged)
+    archives.enter(Archive(name, Identity("c", 1), 1, E1 + len(logged)))
+    return folder
+
+
+def rewound(node: Node) -> tuple[str, list[int], list[str], dict[str, int]]:
+    """Write the log. Returns the message, the ended sessions, the deleted znodes, and each parent's new counter."""
+    message = rewind.write(node, LARGEST, EPOCH, jute.BEGAN, skip=True)
+    records = list(txnlog.read_log(f"{node.log_dir}/version-2/log.{(EPOCH << 32) + 1:x}", LARGEST))
+    headers = map(transactions.header_of, records)
+    changes = [change for record in records for change in transactions.effect_of(record, "the log").changes]
+    return (
+        message,
+        [header.session for header in headers if header.kind == CLOSE_SESSION],
+        [change.path for change in changes if change.deletes and "/zkboot-" not in change.path],
+        {change.path.rpartition("/")[0]: change.version for change in changes if change.creates},
+    )
+
+
+def test_sessions_end_with_their_znodes_and_counters_skip(node: Node) -> None:
+    lock = jute.create("/made/lock", counter=40, ephemeral=True)._replace(session=8)
+    without_counter = jute.create("/made/old", counter=-1)
+    fill(node.data_dir, jute.open_session(8), jute.open_session(9), lock, without_counter, jute.close_session(9))
+    assert rewound(node)[1:] == ([7, 8], ["/made/lock"], {"/made": 41 + SKIPPED})
+
+
+def test_an_empty_last_log_is_removed_because_no_server_accepts_it_before_another(node: Node) -> None:
+    (fill(node.data_dir, jute.create("/a")) / f"log.{E1 + 2:x}").touch()
+    rewound(node)
+    assert not contents.Reader(node.data_dir, node.log_dir, LARGEST).read().damage
+
+
+def test_numbers_that_only_the_replaced_data_gave_out_are_skipped_too(node: Node) -> None:
+    fill(node.data_dir, jute.create("/queue"))
+    set_aside(node, "1-replaced", jute.create("/queue"), jute.create("/queue/job", counter=500))
+    assert rewound(node)[3]["/queue"] == 500 + SKIPPED
+
+
+def test_replaced_data_that_cannot_be_read_stops_no_restore_and_is_named(node: Node) -> None:
+    fill(node.data_dir, jute.create("/queue"))
+    (set_aside(node, "1-replaced", jute.create("/queue")) / f"snapshot.{E1:x}").unlink()
+    assert "WARNING: sequence numbers that only the replaced data had may repeat" in rewound(node)[0]
