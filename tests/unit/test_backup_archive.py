@@ -20,6 +20,7 @@ from zkboot.backup import manifest as manifests
 from zkboot.backup.archive import Checksums
 from zkboot.backup.compressed import FAST, Inflater
 from zkboot.backup.manifest import Manifest
+from zkboot.backup.sequence import Sequence, Watched
 from zkboot.errors import Damaged, NewerSchema, UnknownFact
 from zkboot.zookeeper import txnlog
 
@@ -283,6 +284,30 @@ def resealed(manifest: Manifest, body: bytes) -> tuple[Manifest, bytes]:
     sums.add(body)
     size, sha256, pieces = sums.end()
     return manifest._replace(size=size, sha256=sha256, pieces=pieces), body
+
+
+def test_bytes_in_the_padding_behind_a_file_are_damage(whole: tuple[Manifest, bytes]) -> None:
+    manifest, body = whole
+    plain = bytearray(gzip.decompress(body))
+    plain[tarfile.BLOCKSIZE + manifest.files[0].size] = 1
+    with pytest.raises(Damaged, match="bytes after its end"):
+        check(*resealed(manifest, gzip.compress(plain)))
+
+
+def test_a_second_snapshot_and_a_cut_log_are_damage_whatever_their_checksums(tmp_path: Path) -> None:
+    def verify(*paths: Path) -> None:
+        sequence = Sequence(LARGEST)
+        for path in paths:
+            size = path.stat().st_size
+            sequence.file(Watched(io.BytesIO(path.read_bytes()).read, path.name, size, len), path.name, size)
+
+    snapshot, log = write_snapshot(tmp_path, 0), write_log(tmp_path, [1, 2], padding=0)
+    verify(snapshot, log)
+    with pytest.raises(Damaged, match="a second snapshot"):
+        verify(snapshot, snapshot)
+    log.write_bytes(log.read_bytes()[:-5])
+    with pytest.raises(Damaged, match="no whole record"):
+        verify(snapshot, log)
 
 
 def member(name: str, kind: bytes = tarfile.REGTYPE, link: str = "") -> tarfile.TarInfo:

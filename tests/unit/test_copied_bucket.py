@@ -10,7 +10,7 @@ import pytest
 from tests.lab.stream import BACKUPS, STREAMS, Bucket, node_backups, repository
 from tests.unit.streams import BEGAN, SETTINGS, backed_up_twice
 from zkboot.backup.manifest import CURRENT, DIFFERS, DRILLED
-from zkboot.backup.place import Place
+from zkboot.backup.place import Place, parse_place
 from zkboot.backup.repository import Repository
 from zkboot.backup.store import ReadOnly
 from zkboot.cli import places
@@ -95,3 +95,9 @@ def test_a_place_keeps_its_time(monkeypatch: pytest.MonkeyPatch) -> None:
         assert places.opened(Namespace(place=typed, as_of=as_of))[1].place == Place("copies", BACKUPS, BEGAN)
     with pytest.raises(UsageError, match="and --as-of another one"):
         places.opened(Namespace(place=typed, as_of="1h ago"))
+
+
+@pytest.mark.parametrize("text", ["s3://B_/backups/test/", "s3://copies/control/test/"])
+def test_a_place_needs_both_a_valid_bucket_and_a_valid_prefix(text: str) -> None:
+    with pytest.raises(UsageError, match="is no place of backups"):
+        parse_place(text)

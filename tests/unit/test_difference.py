@@ -98,3 +98,20 @@ def test_a_plain_folder_does_not_count_what_a_generation_skipped() -> None:
     then = {"/a": counted(SKIPPED + 2), "/a/ids": counted(SKIPPED), "/a/jobs": counted(SKIPPED + 1)}
     then[f"/a/jobs/{SKIPPED:010}"] = counted(0)
     assert [counter.path for counter in difference.plan(then, {}, False).counters] == ["/a/ids", "/a/jobs"]
+
+
+def test_a_transaction_is_filled_to_its_limit_and_data_and_acls_count() -> None:
+    large = Change("/a", Znode(bytes(1000), NOBODY, Stat(0, 0, 0, 0, 0, 0, 0, 0, 0)), None)
+    assert large.size > 1000 + len("digest" + "nobody:x")
+    assert [len(part) for part in difference.transactions([large] * 5, 2 * large.size)] == [2, 2, 1]
+
+
+def test_each_znode_above_is_named_once() -> None:
+    assert sorted(difference.above(["/a/b/c", "/a/b/d", "/a/e"])) == ["/a", "/a/b"]
+
+
+def test_no_client_can_draw_a_number_below_a_new_parent_until_it_has_counted_on() -> None:
+    queue = Znode(b"", EVERYBODY, Stat(0, 0, 0, 0, 0, 7, 0, 0, 0))
+    plan, (opening,) = difference.closing(difference.plan({"/queue": queue}, {}, delete_newer=False))
+    assert [acl.perms & difference.MAY_CREATE for acl in plan.create[0].then.acl] == [0]
+    assert (opening.path, opening.then) == ("/queue", EVERYBODY)

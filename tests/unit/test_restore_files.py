@@ -17,7 +17,7 @@ from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import MANIFEST, Manifest
 from zkboot.backup.source import Source
 from zkboot.errors import Unfit, UsageError
-from zkboot.model import Identity, Record, Scope, State
+from zkboot.model import Configuration, Data, Holds, Identity, Record, Report, Scope, Server, State
 from zkboot.record import store as records
 from zkboot.restore import export, moment, restore_path, unpack, whole
 from zkboot.restore.moment import END, Point
@@ -25,7 +25,7 @@ from zkboot.restore.unpacked import Files, Folders
 from zkboot.restore.verify import Verified, verify_stream
 from zkboot.settings import sizing
 from zkboot.settings.keys import Aws, Backup, Node, Settings
-from zkboot.stream import segments
+from zkboot.stream import last_reports, segments
 from zkboot.zookeeper import contents, formats
 from zkboot.zookeeper.archives import Archives
 from zkboot.zookeeper.generation import Generation
@@ -40,9 +40,7 @@ class Site:
     """A node, and a bucket with one verified backup and three more transactions in the stream."""
 
     def __init__(self, root: Path) -> None:
-        node = Node(
-            data_log_dir=f"{root}/data", **{f"{name}_dir": f"{root}/{name}" for name in ("conf", "data", "state", "run")}
-        )
+        node = Node(data_log_dir=f"{root}/data", **{f"{name}_dir": f"{root}/{name}" for name in ("conf", "data", "state", "run")})
         self.settings = Settings("test", Aws("b"), node, backup=Backup(prefix=BACKUPS, bucket="b"))
         self.archives = Archives(node.data_dir, node.log_dir, node.conf_dir)
         self.bucket = Bucket()
@@ -120,6 +118,18 @@ def test_a_repeated_restore_goes_to_the_transaction_that_the_interrupted_one_cho
     site.stream(LAST, *[jute.set_data("/a", b"last")] * 3, ending=segments.REST)
     site.record(State.RESTORING, str(Source(BACKUPS, site.manifest.name, last)))
     assert site.choose().last == last
+
+
+def test_a_confirmed_planned_move_goes_to_the_end_that_the_last_reports_prove(site: Site) -> None:
+    """The operator confirmed that end on another machine, and only a member's last log has it."""
+    end, alone = LAST + 1, Configuration(1, (Server(1, "10.0.0.1"),))
+    site.stream(LAST, jute.set_data("/a", b"last"), ending=segments.REST)
+    data = Data(1, 1, end, alone)
+    last_reports.write(
+        site.repository, Report("i-1", "10.0.0.1", Holds.STOPPED, IDENTITY, 1, 1, data, (), ids=data.ids, last=True)
+    )
+    chosen = site.choose(end=Point(zxid=end + 1), planned=True)
+    assert (chosen.last, chosen.whole) == (end, True)
 
 
 def test_a_path_is_read_as_it_was_in_the_recorded_cluster(site: Site) -> None:

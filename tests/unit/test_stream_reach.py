@@ -59,6 +59,7 @@ class Bucket:
     [
         ([(5, 20, 1, 9.0), (12, 30, 2, 4.0)], Reach(30, 4.0), ""),
         ([(5, 10, 1, 90.0), (10, 10, 1, 5.0)], Reach(10, 5.0), ""),
+        ([(5, 10, 1, 200.0), (10, 10, 1, 90.0)], Reach(10, 90.0), ""),
         ([(5, 20, 1, 9.0), (25, 30, 2, 2.0)], Reach(20, 9.0), ""),  # the others are about to send it
         ([(5, 20, 1, 90.0), (25, 30, 2, 70.0)], Reach(20, 90.0, 25), "the stream lacks the transactions after 0x14, up to 0x19"),
         ([], Reach(10, None), "the stream has nothing after 0xa"),
@@ -70,6 +71,15 @@ class Bucket:
 def test_how_far_it_goes_on(written: list[tuple[int, int, int, float]], expected: Reach, gap: str) -> None:
     found = reach.look(repository(Bucket(*written), "backups/orders/"), ORDERS, 10)
     assert (found, found.gap) == (expected, gap)
+
+
+@pytest.mark.parametrize("count", [1, 20])
+def test_the_volume_after_a_backup_is_that_of_its_unpacked_segments(count: int) -> None:
+    bucket = Bucket(*((after, after + 1, 1, 60.0) for after in range(10, 10 + count)))
+    bucket.contents = dict.fromkeys(bucket.objects, segments.pack([bytes(1000)]))
+    bucket.add_backup(7200)
+    backups = repository(bucket, "backups/orders/")
+    assert reach.volume(backups, backups.manifest(name_of(NOW - 7200))) == pytest.approx(count * 1000, rel=0.05)
 
 
 def test_the_segments_of_a_week_are_not_listed() -> None:

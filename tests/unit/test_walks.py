@@ -91,6 +91,15 @@ def test_decay_is_noticed_within_an_hour_while_the_server_runs(tmp_path, snapsho
     assert "seal is missing or wrong" in reader(lambda: True).read().damage
 
 
+@pytest.mark.parametrize("seconds", [walks.TRUSTED, -60], ids=["expired", "from before a boot"])
+def test_a_note_that_the_quick_check_has_not_renewed_is_not_trusted(snapshot, reader, monkeypatch, seconds):
+    reader().read()
+    decay(snapshot, monkeypatch)
+    now = walks.time.monotonic() + seconds
+    monkeypatch.setattr(walks.time, "monotonic", lambda: now)
+    assert "seal is missing or wrong" in reader(lambda: True).read().damage
+
+
 def test_a_lower_limit_is_noticed(snapshot, reader):
     reader().read()
     with pytest.raises(UnknownFact, match="jute_maxbuffer"):

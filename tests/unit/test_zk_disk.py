@@ -161,6 +161,14 @@ def test_nothing_is_empty_and_a_promise_is_remembered(folders: Folders) -> None:
     assert folders.disk.read() == Disk(DiskState.EMPTY)
 
 
+def test_a_promise_that_cannot_be_read_holds(folders: Folders, monkeypatch: pytest.MonkeyPatch) -> None:
+    def unreadable(path: str) -> bool:
+        raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+    monkeypatch.setattr(files, "exists", unreadable)
+    assert folders.disk.read().promised
+
+
 def test_the_small_state_is_kept(folders: Folders) -> None:
     assert folders.disk.load() == {}
     folders.disk.save({"boot": "b", "since": 1.5})
@@ -299,6 +307,12 @@ def test_a_joiner_built_again_keeps_its_data_and_loses_a_marker(folders: Folders
     disk = folders.disk.read()
     assert disk.data is not None and not disk.marked
     assert (disk.data.zxid, disk.data.committed) == (E1 + 9, watching)
+
+
+def test_a_seed_is_built_from_data_without_a_pending_configuration(folders: Folders) -> None:
+    pending.set_aside(str(fill(folders).conf))
+    folders.disk.build_from_own(NEW, 1, ALONE, EPOCH)
+    assert folders.disk.read().data == Data(EPOCH, EPOCH, E1 + 9, ALONE)
 
 
 def test_only_a_seed_is_fenced(folders: Folders) -> None:
@@ -496,6 +510,17 @@ def test_an_archive_is_made_or_not_begun(folders: Folders) -> None:
     assert folders.disk.archive() is None
 
 
+def test_an_archive_has_its_generation_in_its_name_and_takes_the_configuration_along(folders: Folders) -> None:
+    fill(folders)
+    members = {name: (folders.conf / name).read_text() for name in configuration.dynamic_names(str(folders.conf))}
+    made = folders.disk.archive()
+    assert made is not None and made.name.startswith(f"{OLD.generation}-")
+    kept = folders.root / "volume/archive" / made.name / "conf"
+    assert members and {name: (kept / name).read_text() for name in members} == members
+    assert "dynamicConfigFile" in (kept / "zoo.cfg").read_text()
+    assert configuration.pointer(str(folders.conf)) is None
+
+
 def test_a_joiner_is_built_over_an_interrupted_archive(folders: Folders) -> None:
     def prepare(at: Folders) -> None:
         fill(at)
@@ -571,7 +596,8 @@ def test_an_empty_seed_is_built_or_is_no_ones(folders: Folders) -> None:
 
 
 def test_a_build_from_the_own_data_is_what_was_until_it_is_whole(folders: Folders) -> None:
-    seed = Disk(DiskState.DATA, identity=NEW, server_id=1, seeded=True, data=Data(EPOCH, EPOCH, E1 + 9, ALONE))
+    alone = ALONE._replace(servers=(ME._replace(id=5),))  # the seed's id may differ from its former one
+    seed = Disk(DiskState.DATA, identity=NEW, server_id=5, seeded=True, data=Data(EPOCH, EPOCH, E1 + 9, alone))
 
     def look(at: Folders) -> None:
         disk = at.disk.read()
@@ -587,10 +613,11 @@ def test_a_build_from_the_own_data_is_what_was_until_it_is_whole(folders: Folder
             assert Path(pending.next_file(str(beside.conf))).exists()
             assert not (beside.data / "zkboot-build.json").exists()
             assert (beside.data / "version-2/currentEpoch").read_text() == "1\n"
+            assert (beside.data / "myid").read_text() == "1\n"
             shutil.rmtree(beside.root.parent)
 
-    assert at_every_step(folders, fill, lambda at: at.disk.build_from_own(NEW, 1, ALONE, EPOCH), look) > 6
-    assert folders.disk.read() == seed
+    assert at_every_step(folders, fill, lambda at: at.disk.build_from_own(NEW, 5, alone, EPOCH), look) > 6
+    assert folders.disk.read() == seed and not (folders.data / "zkboot-build.json").exists()
     assert not Path(pending.next_file(str(folders.conf))).exists()
 
 
@@ -618,7 +645,8 @@ def test_a_damaged_disk_without_one_whole_transaction_is_archived_and_told(folde
     stopped = Report("i-1", "10.0.0.1", Holds.STOPPED, None, None, 0, damaged.data.for_report, ())  # for an operator command
     assert documents.report_of_json(documents.report_to_json(stopped), "a report") == stopped
     made = folders.disk.archive()
-    assert made is not None and made.damaged
+    assert made is not None and made.damaged and made.name.startswith("0-")
+    assert (made.current_epoch, made.zxid) == (0, 0), "it must not rank above any data"
     after = folders.disk.read()
     assert after.state is DiskState.EMPTY and after.archives == (made,)
     report = Report("i-1", "10.0.0.1", Holds.STOPPED, None, None, 0, None, after.archives)

@@ -19,7 +19,9 @@ E1, EPOCH = 1 << 32, 1 + rewind.EPOCH_MARGIN
 
 @pytest.fixture
 def node(tmp_path: Path) -> Node:
-    return Node(conf_dir=f"{tmp_path}/conf", data_dir=f"{tmp_path}/data", data_log_dir=f"{tmp_path}/data")
+    return Node(
+        conf_dir=f"{tmp_path}/conf", data_dir=f"{tmp_path}/data", data_log_dir=f"{tmp_path}/data", run_dir=f"{tmp_path}/run"
+    )
 
 
 def fill(data_dir: str, *logged: jute.Transaction) -> Path:
@@ -62,6 +64,7 @@ def test_sessions_end_with_their_znodes_and_counters_skip(node: Node) -> None:
 def test_an_empty_last_log_is_removed_because_no_server_accepts_it_before_another(node: Node) -> None:
     (fill(node.data_dir, jute.create("/a")) / f"log.{E1 + 2:x}").touch()
     rewound(node)
+    write_epochs(Path(node.data_dir, "version-2"), EPOCH, EPOCH)
     assert not contents.Reader(node.data_dir, node.log_dir, LARGEST).read().damage
 
 

@@ -8,7 +8,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from tests.lab.zk_data import LOG_HEADER, record, write_log
-from zkboot.zookeeper import txnlog
+from zkboot.errors import Damaged
+from zkboot.zookeeper import formats, txnlog
 
 LARGEST = 100_000
 E1 = 1 << 32
@@ -139,3 +140,31 @@ def test_a_log_that_cannot_be_written_anew_stays(tmp_path: Path, monkeypatch: py
     with pytest.raises(OSError, match="Bad file descriptor"):
         mend(path)
     assert path.read_bytes() == before and list(tmp_path.iterdir()) == [path]
+
+
+def test_a_buffer_that_was_written_again_behind_its_torn_copy_is_mended(tmp_path: Path) -> None:
+    whole = [record(E1 + number) for number in range(1, 5)]
+    writer = Writer()
+    writer.written += b"".join([*whole[:3], whole[3][:30], *whole[1:]])
+    path = str(log_of(writer, tmp_path))
+    assert txnlog.mend(path, f"{tmp_path}/aside", LARGEST)
+    assert Path(path).read_bytes() == LOG_HEADER + b"".join(whole)
+
+
+@pytest.mark.parametrize("size", [20, 2 * formats.PIECE], ids=["short", "long"])
+def test_an_unfinished_record_ends_the_log_only_if_zeros_follow_it(tmp_path: Path, size: int) -> None:
+    path, unfinished = tmp_path / f"log.{E1 + 1:x}", LOG_HEADER + record(E1 + 1) + record(E1 + 2, b"x" * size)[:-1]
+    path.write_bytes(unfinished + bytes(100))
+    assert [whole.zxid for whole in txnlog.read_log(str(path), 4 * formats.PIECE)] == [E1 + 1]
+    path.write_bytes(unfinished + b"?" + bytes(100))
+    with pytest.raises(Damaged, match="bytes after the end"):
+        list(txnlog.read_log(str(path), 4 * formats.PIECE))
+
+
+def test_a_length_that_reaches_into_the_zeros_is_not_taken_for_an_unfinished_record(tmp_path: Path) -> None:
+    whole = record(E1 + 1)
+    checksum, length = formats.RECORD_HEADER.unpack_from(whole)
+    path = tmp_path / f"log.{E1 + 1:x}"
+    path.write_bytes(LOG_HEADER + formats.RECORD_HEADER.pack(checksum, length + 64) + whole[txnlog.HEAD :] + bytes(100))
+    with pytest.raises(Damaged, match="the length of a record is wrong"):
+        list(txnlog.read_log(str(path), LARGEST))

@@ -13,13 +13,34 @@ from mutmut.mutation.mutators import mutation_operators
 from tests.tools.mutants.tracing import PACKAGES, ROOT
 
 # These modules do not decide whether data is loaded, set aside, restored, pruned or called complete.
-OUT_OF_SCOPE = {
-    "actions": "context members rolling",
-    "backup": "age_file progress",
-    "restore": "clone history scratch top when",
-    "upkeep": "due inventory schedule table",
-    "zookeeper": "configuration fourletter jvm membership pulse server service silence state_file tls_folder zoo_cfg",
-}
+OUT_OF_SCOPE = (
+    "zkboot/actions/context.py",
+    "zkboot/actions/members.py",
+    "zkboot/actions/rolling.py",
+    "zkboot/backup/age_file.py",
+    "zkboot/backup/progress.py",
+    "zkboot/restore/clone.py",
+    "zkboot/restore/coverage.py",
+    "zkboot/restore/history.py",
+    "zkboot/restore/scratch.py",
+    "zkboot/restore/top.py",
+    "zkboot/restore/when.py",
+    "zkboot/upkeep/due.py",
+    "zkboot/upkeep/inventory.py",
+    "zkboot/upkeep/schedule.py",
+    "zkboot/upkeep/table.py",
+    "zkboot/zookeeper/configuration.py",
+    "zkboot/zookeeper/fourletter.py",
+    "zkboot/zookeeper/jvm.py",
+    "zkboot/zookeeper/membership.py",
+    "zkboot/zookeeper/pulse.py",
+    "zkboot/zookeeper/server.py",
+    "zkboot/zookeeper/service.py",
+    "zkboot/zookeeper/silence.py",
+    "zkboot/zookeeper/state_file.py",
+    "zkboot/zookeeper/tls_folder.py",
+    "zkboot/zookeeper/zoo_cfg.py",
+)
 # mutmut's other operators change the wording of a text, or put None where mypy refuses it.
 KINDS = ("operator", "operator.unary", "keyword", "name", "number", "if_expression", "assignment.augmented")
 MESSAGE = (
@@ -96,12 +117,8 @@ def functions_of(body: Iterable[libcst.CSTNode], prefix: str = "") -> Iterator[t
 
 
 def files_in_scope() -> list[str]:
-    return [
-        f"zkboot/{package}/{path.name}"
-        for package in PACKAGES
-        for path in sorted((ROOT / "zkboot" / package).glob("*.py"))
-        if path.stem not in OUT_OF_SCOPE[package].split()
-    ]
+    files = (str(path.relative_to(ROOT)) for package in PACKAGES for path in sorted((ROOT / package).rglob("*.py")))
+    return [file for file in files if file not in OUT_OF_SCOPE]
 
 
 def draw(files: Iterable[str], seed: int, count: int) -> list[Mutant]:

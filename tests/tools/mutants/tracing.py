@@ -13,7 +13,7 @@ from coverage import Coverage
 from tests.tools.report.played import Results
 
 ROOT = Path(__file__).parents[3]
-PACKAGES = ("actions", "backup", "restore", "upkeep", "zookeeper")
+PACKAGES = ("zkboot/actions", "zkboot/backup", "zkboot/restore", "zkboot/upkeep", "zkboot/zookeeper")
 
 
 class Trace(NamedTuple):
@@ -40,7 +40,7 @@ class Tracer:
     def __init__(self, traces: Results[Trace]) -> None:
         self.traces = traces
         self.passed = True
-        included = [f"{ROOT}/zkboot/{package}/*" for package in PACKAGES]
+        included = [f"{ROOT}/{package}/*" for package in PACKAGES]
         self.coverage = Coverage(data_file=None, config_file=False, include=included, concurrency=["thread", "greenlet"])
         self.coverage.set_option("run:disable_warnings", ["no-data-collected"])
 
