@@ -25,6 +25,15 @@ from tests.tools.report.played import Results
 
 # The quick tests of these suites judge. They start no server, so a mutant that only a test on real servers notices lives here.
 JUDGES = ("unit", "sim")
+# These play thousands of schedules. They would take most of the time of the tracing, and are too dear to judge a mutant.
+LEFT_OUT = (
+    "tests/sim/test_agreement.py",
+    "tests/sim/test_clauses.py",
+    "tests/sim/test_progress.py",
+    "tests/sim/test_random.py",
+    "tests/sim/test_sim.py",
+    "tests/sim/test_soak.py",
+)
 
 
 def run_pytest(plugin: object, judges: Iterable[str] = JUDGES) -> None:
@@ -32,7 +41,7 @@ def run_pytest(plugin: object, judges: Iterable[str] = JUDGES) -> None:
     paths = [str(ROOT / "tests" / judge) for judge in judges]
     options = ["-qq", "--tb=no", "--disable-warnings", "-p", "no:cacheprovider", "--timeout=300", "-m", "not slow and not long"]
     with TemporaryDirectory(prefix="mutants-") as folder:
-        arguments = [*options, f"--basetemp={folder}/tests", *paths]
+        arguments = [*options, f"--basetemp={folder}/tests", *(f"--ignore={ROOT / file}" for file in LEFT_OUT), *paths]
         process = get_context("fork").Process(target=lambda: sys.exit(pytest.main(arguments, plugins=[plugin])))
         process.start()
         with suppress(KeyboardInterrupt):  # the fork gets it too, and ends first
@@ -47,7 +56,7 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1, help="the same seed draws the same mutants (default: 1)")
     parser.add_argument("--count", type=int, default=300, help="how many mutants are drawn (default: 300)")
     parser.add_argument("--only", default="", metavar="PATHS", help="beginnings of paths, with commas: restore,zookeeper/disk")
-    parser.add_argument("--seconds", type=float, default=10, help="the CPU time of the tests for one mutant (default: 10)")
+    parser.add_argument("--seconds", type=float, default=4, help="the CPU time of the tests for one mutant (default: 4)")
     options = parser.parse_args()
     beginnings = [f"zkboot/{path.strip()}" for path in options.only.split(",")]
     in_scope = files_in_scope()
