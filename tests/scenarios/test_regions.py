@@ -218,7 +218,7 @@ def test_a_planned_move_loses_nothing_and_says_so(region: Region) -> None:
         assert session.create("/queue/n-", sequence=True) == "/queue/n-0000000001"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_cluster_halts_if_only_the_copy_has_its_last_writes(region: Region) -> None:
     zk = production(region, 1)
     to_the_first_bucket = Fault(faults.unavailable, (), "s3:*", 0, lambda environ: f"{BUCKET}/streams/" in environ["PATH_INFO"])

@@ -53,8 +53,8 @@ def group(account: Account) -> Any:
     return account.client("autoscaling").describe_auto_scaling_groups(AutoScalingGroupNames=[GROUP])["AutoScalingGroups"][0]
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("program", ["terraform", "tofu"])
+@pytest.mark.slow
+@pytest.mark.parametrize("program", ["terraform", pytest.param("tofu", marks=pytest.mark.long)])
 def test_an_upgrade_destroys_nothing_also_with_all_changes_at_once(stack: Stack, tmp_path: Path, program: str) -> None:
     with opened(tmp_path, program, stack) as account:
         account.use_module(RELEASE)

@@ -8,13 +8,13 @@ from tests.tools.sequences.play import IMPOSSIBLE, RIGHT, play
 SLOW = (
     "late majority-terminated:serving all-terminated",  # a seed that serves alone leaves a last report
     "alone acls containers all-terminated:serving",  # a restore keeps each ACL, and does not halt for wrong digests
+    "alone import:done all-terminated",  # the imported tree comes back, and status still tells of the restore
+    "joining/process killed/leader",  # a real fault during a join
 )
 LONG = (
-    "alone import:done all-terminated",  # the imported tree comes back, and status still tells of the restore
     "alone move:serving move-back",
     "alone rehearsal:serving copy-late:serving region-lost",
     "zone-lost",  # and then one more instance may fail
-    "joining/process killed/leader",
     "broken-request:serving",
     "container majority-dies",
     "containers patch all-die:serving",
