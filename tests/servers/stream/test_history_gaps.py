@@ -8,8 +8,10 @@ import pytest
 from tests.lab.servers import IDENTITY, machines
 from tests.lab.stream import STREAMS, Bucket, back_up, records, repository, ship
 from tests.servers.backup.ensemble import client
+from zkboot.__main__ import main
 from zkboot.backup.manifest import Manifest
 from zkboot.cli import past
+from zkboot.errors import DONE, FAILED, WAITING
 from zkboot.restore import history, moment
 from zkboot.zookeeper import formats
 
@@ -104,3 +106,19 @@ def test_backups_that_have_outlived_their_stream_are_named_and_read_on_request(s
     assert "Older backups (1) were not read" in past.format_history(story.read("/doomed", streamed), below=False)
     asked = story.read("/doomed", streamed, moment.point_of(hex(story.first.last + 1)))
     assert asked.deleted_in_gaps == ("/doomed",) and not asked.is_complete
+
+
+def test_the_exit_code_tells_unknown_from_absent(
+    story: Past, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr("zkboot.cli.bucket._past", lambda options: (None, repository(story.bucket), IDENTITY.cluster_id))
+    show = ["show", "/middle", "--before", hex(story.zxids["middle"] - 1)]
+    story.read("/", [(story.first.last, story.zxids["last"])])
+    assert (main(["history", "/never"]), main(show)) == (FAILED, DONE)
+
+    story.read("/", [(story.first.last, story.zxids["early"])])
+    assert main(show) == WAITING
+    capsys.readouterr()
+    assert main(["history", "/never", "--json"]) == WAITING
+    printed = capsys.readouterr()
+    assert printed.out == "" and printed.err.startswith("GAP: the stream lacks")
