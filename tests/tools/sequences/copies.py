@@ -201,7 +201,7 @@ def restored_elsewhere(scene: Scene, struck: Struck) -> End:
 
 
 def applied(scene: Scene, size: int) -> Group:
-    """Apply the module in the other region. Its instances must halt."""
+    """Apply the module in the other region. Its instances must halt, unless an earlier rehearsal has passed for a move."""
     if (there := scene.region.groups.get(f"{THERE}-{CLUSTER}")) is None:
         backup = {VAULT: settings(plain=False), PLAIN: {}, "": {"backup": {"bucket": BUCKET}}}[scene.copy]
         own = merged({**scene.zk.plan.settings, "backup": {}}, backup)
@@ -212,6 +212,8 @@ def applied(scene: Scene, size: int) -> Group:
         admit(scene)
     there.scale(size)
     scene.within(LONG, lambda: len(there.living) == size and any(has_halted(one) or one.answer() for one in there.living))
+    if scene.may_be_marked and any(one.answer() for one in there.living):
+        return there
     if not any(has_halted(one) for one in there.living) or any(one.answer() for one in there.living):
         raise Wrong(f"the instances in {THERE} do not halt, although the bucket has production's backups")
     return there
