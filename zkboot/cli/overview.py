@@ -46,7 +46,6 @@ def status(facts: Facts, place: Hints = AS_SAID) -> str:
         lines += table([(*keys[:-1], "clients", "zkboot does", "reported"), *rows], "  ")
     lines += [f"image: {version}" for version in told["versions"]]
     lines.append(f"age of the newest backup: {_age(told['backup_age'])}")
-    lines += [f"WARNING: {problem}" for problem in verdict.auth_problems(facts)]
     if facts.pause:
         lines.append(f"{facts.pause}: no node changes the ensemble by itself; `zkboot resume` ends this")
     if told["changes"]:
@@ -78,7 +77,8 @@ def _problems(facts: Facts) -> list[ZkbootError]:
     obstacles = {error.next_step: error for error in verdict.obstacles(facts)}  # all members tell of the same halt
     holdups = (holdup for holdup in other_holdups(facts, list(obstacles.values())) if holdup.serious)
     blocked = (UnknownFact(holdup.problem, holdup.next_step) for holdup in holdups)
-    return [*obstacles.values(), *blocked, *(UnknownFact(f"some facts are missing: {why}") for why in facts.unknown)]
+    auth = (UnknownFact(f"WARNING: {problem}") for problem in verdict.auth_problems(facts))
+    return [*obstacles.values(), *blocked, *auth, *(UnknownFact(f"some facts are missing: {why}") for why in facts.unknown)]
 
 
 def status_json(facts: Facts, place: Hints = AS_SAID) -> str:

@@ -75,7 +75,7 @@ def test_a_first_boot_of_a_machine_that_holds_data_while_aws_is_away(zk: Group) 
             follower,
             says(rf"server {me} is in the configuration and stopped: started with its data"),
             may(rf"waiting: server {me} runs but does not serve yet"),
-            may(rf"healthy: server {me} serves as follower, voters {voters}"),
+            may(rf"healthy: server {me} serves as follower, voters {voters}(; WARNING: ssm:GetParameter on .*)?"),
             says(rf"serving as follower, server {me}; the voters are {voters}; {EVERY}"),
         )
     zk.wait_serving(len(zk.living))

@@ -62,7 +62,7 @@ class Reader:
             hint = self.terminal.region.wait_until(lambda: re.search(r"--before (0x\w+)", self.terminal.type(command)), "a hint")
             self.own[ZXID] = hint[1]
             return ""
-        if command.endswith("cloud-init-main"):  # an instance is in service just before its last line
+        if "--unit cloud-init-main" in command:  # an instance is in service just before its last line
 
             def ended() -> str:
                 shown = self.terminal.type(command)
