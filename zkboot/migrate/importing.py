@@ -58,8 +58,8 @@ def bring(world: World, repository: Repository, settings: Settings, asked: Asked
         try:
             making.finish(repository, made, held, lambda: None)
             drill.drill(repository, settings, made, me.instance_id, tell)
-        except drill.LostAcls as lost:  # the other ensemble had lost them, and refusing its data would not bring them back
-            tell(f"WARNING: {lost}")
+        except (drill.LostAcls, drill.DigestMismatch) as fault:  # the other ensemble had it, and a refusal repairs nothing
+            tell(f"WARNING: {fault}")
         except BaseException:
             with suppress(UnknownFact):
                 prune.delete(repository, name)

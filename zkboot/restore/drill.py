@@ -5,7 +5,7 @@ numbers, and prepares the snapshot for a start. The server then writes its whole
 znode in it, and compares their number and their ACLs with what it has calculated from the files without a server.
 
 The server itself compares its tree with the digests that the ensemble's leader wrote into the log. A leader computes some digests
-wrongly, so a mismatch is only a warning.
+wrongly, so a mismatch proves nothing against the backup. The drill then raises its alarm, and the backup still counts as drilled.
 """
 
 import time
@@ -39,6 +39,10 @@ class LostAcls(ZkbootError):
     """The backup can be restored, but some of its znodes had lost their ACLs before it was made."""
 
 
+class DigestMismatch(ZkbootError):
+    """The backup can be restored and counts as drilled, but its tree does not match the digests in its transaction log."""
+
+
 class Took(NamedTuple):
     """How long the parts of a drill took, in seconds."""
 
@@ -57,7 +61,7 @@ def drill(repository: Repository, settings: Settings, manifest: Manifest, by: st
 
     Raises Damaged if the archive is damaged, Unfit, UnknownFact if memory or disk space are short, and ZkbootError if the server
     does not start or has other data. This may be the fault of this machine, so the backup stays valid. It also stays valid after
-    LostAcls.
+    LostAcls and DigestMismatch.
     """
     note = f"{settings.node.state_dir}/{FAILED}"
     try:
@@ -130,7 +134,7 @@ def _drill(
         if stream is not None:
             unpacking += add(stream, server.data)
         try:
-            wanted, found, took, lost = _restore(server, manifest, last, unpacking, tell)
+            wanted, found, took, lost, mismatch = _restore(server, manifest, last, unpacking)
         except Damaged as difference:
             if stream is not None:
                 raise OtherData(difference) from difference
@@ -153,6 +157,12 @@ def _drill(
     with step("mark drilled"):
         repository.mark(manifest.name, DRILLED, by=by, **facts, **seconds)
     tell(sentence(manifest, stream, wanted, found, took, age))
+    if mismatch:
+        raise DigestMismatch(
+            f"the backup {manifest.name} can be restored, but from transaction 0x{mismatch:x} on, its tree does not match the"
+            " digests of the ensemble",
+            'that can be harmless: see "A drill failed, or a tree differs" in docs/backup-and-recovery.md',
+        )
 
 
 class Restored(NamedTuple):
@@ -162,9 +172,10 @@ class Restored(NamedTuple):
     found: tree.Tree
     took: Took
     lost_acls: list[str]
+    mismatch: int | None  # the first transaction whose digest did not match
 
 
-def _restore(server: Scratch, manifest: Manifest, last: int, unpacking: float, tell: Tell) -> Restored:
+def _restore(server: Scratch, manifest: Manifest, last: int, unpacking: float) -> Restored:
     """Start the server from its unpacked files as a seed starts, and check its tree. Raises Damaged if the tree differs."""
     folder = f"{server.data}/version-2"
     wanted, began = expected(server.data), time.monotonic()
@@ -187,14 +198,11 @@ def _restore(server: Scratch, manifest: Manifest, last: int, unpacking: float, t
                 f"{manifest.name}: a server that starts from it has other ACLs than its files, for {len(findings.wrong)} znodes:"
                 f" {_some_of(findings.wrong)}"
             )
-        if mismatch := own_load.mismatch(server.data, server.data):
-            tell(
-                f"WARNING: from transaction 0x{mismatch:x} on, the tree restored from {manifest.name} does not match the digests"
-                ' of the ensemble. That can be harmless: see "A drill failed, or a tree differs" in docs/backup-and-recovery.md'
-            )
-        elif (files.read_text(f"{server.data}/{own_load.TRAIL}") or "").endswith(f"m{own_load.LOADED}"):  # the last one matched
+        mismatch = own_load.mismatch(server.data, server.data)
+        last_digest_matched = (files.read_text(f"{server.data}/{own_load.TRAIL}") or "").endswith(f"m{own_load.LOADED}")
+        if not mismatch and last_digest_matched:
             found = found._replace(digest=wanted.digest)
-    return Restored(wanted, found, took, findings.lost)
+    return Restored(wanted, found, took, findings.lost, mismatch)
 
 
 def _after_rewind(wanted: tree.Tree, folder: str, last: int) -> tuple[tree.Tree, int]:

@@ -1,7 +1,6 @@
 """A drill starts a server from a backup. It fails if the server's tree differs from the tree in the backup's files."""
 
 import json
-import re
 import struct
 import subprocess
 import zlib
@@ -168,18 +167,21 @@ def change(log: Path, found: bytes, other: bytes) -> None:
     log.write_bytes(body)
 
 
-def test_a_digest_mismatch_in_a_whole_backup_is_a_warning(place: Place, server: Machine, tmp_path: Path) -> None:
+def test_a_digest_mismatch_in_a_whole_backup_raises_the_alarm_and_leaves_the_backup_valid(
+    place: Place, server: Machine, tmp_path: Path
+) -> None:
     with client(server) as zk:
         zk.create("/told")
         log = wait_for("a log that holds what was told", lambda: told_in_a_log(zk, place, tmp_path))
     change(log, b"the truth", b"a falsity")
     made = rebuilt(place, log.parent, 2 << 20)
     place.verify(made)
-    drilled(place, made)
-    assert re.match(r"WARNING: from transaction 0x\w+ on, the tree restored from \w+ does not match the digests", place.said[-2])
+    with pytest.raises(drill.DigestMismatch, match=r"can be restored, but from transaction 0x\w+ on, its tree does not match"):
+        drilled(place, made)
     assert "no digest confirmed" in place.said[-1]
     found = place.listed().named(made.name)
     assert found.verified and found.drilled and not found.differs and not found.damaged
+    assert "does not match the digests" in drill.failure(place.settings, found.drilled)
 
 
 def test_a_znode_fewer_is_found(place: Place, server: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
