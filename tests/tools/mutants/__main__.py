@@ -24,7 +24,8 @@ from tests.tools.report.code import digest
 from tests.tools.report.played import Results
 
 # The quick tests of these suites judge. They start no server, so a mutant that only a test on real servers notices lives here.
-JUDGES = ("unit", "sim")
+# Each has the kind of concurrency that coverage.py follows in it. With both at once, Python 3.11 can spin forever.
+JUDGES = {"unit": "thread", "sim": "greenlet"}
 # These play thousands of schedules. They would take most of the time of the tracing, and are too dear to judge a mutant.
 LEFT_OUT = (
     "tests/sim/test_agreement.py",
@@ -71,7 +72,8 @@ def main() -> int:
     traces = Results(folder / "traces.jsonl", lambda fields: Trace(**fields))
     verdicts = Results(folder / "verdicts.jsonl", lambda fields: Verdict(**fields))
     print("Tracing the lines that each new test executes.", flush=True)
-    run_pytest(Tracer(traces))
+    for suite, concurrency in JUDGES.items():
+        run_pytest(Tracer(traces, concurrency), [suite])
     run_pytest(Judge(mutants, list(traces.kept().values()), verdicts, options.seconds))
 
     outcomes = {name: verdict.outcome for name, verdict in verdicts.kept().items()}

@@ -37,11 +37,11 @@ def cpu_seconds() -> float:
 class Tracer:
     """A pytest plugin that runs the tests that have no trace yet, or whose file has changed."""
 
-    def __init__(self, traces: Results[Trace]) -> None:
+    def __init__(self, traces: Results[Trace], concurrency: str) -> None:
         self.traces = traces
         self.passed = True
         included = [f"{ROOT}/{package}/*" for package in PACKAGES]
-        self.coverage = Coverage(data_file=None, config_file=False, include=included, concurrency=["thread", "greenlet"])
+        self.coverage = Coverage(data_file=None, config_file=False, include=included, concurrency=concurrency)
         self.coverage.set_option("run:disable_warnings", ["no-data-collected"])
 
     @pytest.hookimpl(trylast=True)
