@@ -19,6 +19,7 @@ from tests.tools.sequences import foreign
 from tests.tools.sequences.events import COPY, NO_COPY, End, Struck, at_once, empty_bucket, event, lose, to_zero
 from tests.tools.sequences.model import LAST_SECONDS
 from tests.tools.sequences.scene import CLIENTS_STAY, CONFIRM, LONG, Command, Scene, Stream, Wrong, has_halted
+from zkboot.aws.imds import OBSERVERS
 
 MOVES = ("move", "region-lost", "move-back")
 OWN, PLAIN = "zkboot-lab-there", "zkboot-lab-copies"  # buckets in the other region
@@ -171,19 +172,23 @@ def go_there(scene: Scene, *more: str) -> End:
 def move_back(scene: Scene, struck: Struck) -> End:
     """The old region returns, and takes the data of the new one, whose instances are shut down."""
     home = scene.region.groups[f"{REGION}-{CLUSTER}"]
+    observers = scene.region.groups.get(f"{REGION}-{CLUSTER}{OBSERVERS}")
     scene.writer.rest()
     scene.excuse(0.0 if scene.was_whole else scene.copy_stream.may_lack())
     to_zero(scene, scene.zk)
     scene.end_all()
     scene.region.no_capacity()
     home.scale(scene.size)
-    for machine in home.living:
+    if observers:
+        observers.scale(1)
+    for machine in [*home.living, *(observers.living if observers else ())]:
         if not machine.on:
             machine.power_on()
     if not scene.within(LONG, lambda: any(one.answer() or has_halted(one) for one in home.living)):
         raise Wrong("the old region neither serves nor halts")
     confirm_move(scene, restore(scene, home, "--of", scene.record["cluster_id"], "--replace-live"))
     scene.move_to(home)
+    scene.observers = observers
     return None
 
 
