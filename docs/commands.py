@@ -20,7 +20,8 @@ def page() -> str:
     for group in Group:
         lines += ["", f"## {group.capitalize()}", "", "| command | what it does | arguments |", "|---|---|---|"]
         lines += [f"| `{one.name}` | {one.what} | {arguments(one)} |" for one in COMMANDS.values() if one.group is group]
-    return "\n".join([*lines, "", "## Exit codes", "", *(f"  {line}" for line in EXIT_CODES.splitlines()[1:]), ""])
+    exit_codes = [line.removeprefix("  ") for line in EXIT_CODES.splitlines()[1:]]
+    return "\n".join([*lines, "", "## Exit codes", "", "```text", *exit_codes, "```", ""])
 
 
 def arguments(command: Command) -> str:

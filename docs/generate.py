@@ -128,9 +128,9 @@ def troubleshooting() -> str:
     figures = {1: Figures("3.9.7", 0, 14, 86_400 * 9), 2: Figures(), 3: Figures("3.9.7", 0, 11, 86_400 * 9)}
     due = Next(backup=3600 * 13, drill=86_400 * 4, audit=240)
     told = output.status(Status(Turn(seen, decision, decision.reason), figures, next=due, stream=Stream(4.0, "")))
-    shown = indent(example(told), "    ") + "\n"
+    shown = f"```text\n{example(told)}\n```\n"
     page = (HERE / "troubleshooting.md").read_text(encoding="utf-8")
-    return re.sub(r"(<!-- status, written by `make docs` -->\n\n)(?:    .*\n)*", lambda mark: mark[1] + shown, page)
+    return re.sub(r"(<!-- status, written by `make docs` -->\n\n)```text\n(?:.*\n)*?```\n", lambda mark: mark[1] + shown, page)
 
 
 PAGES: dict[str, Callable[[], str]] = {

@@ -15,6 +15,7 @@ import yaml
 
 from tests.lab.ensemble import client
 from tests.lab.machines import CHECKOUT
+from tests.lab.manual import code_blocks
 from tests.lab.servers import Machine, machines
 from zkboot.cli import status
 from zkboot.monitoring import figures, prometheus
@@ -120,7 +121,7 @@ def test_each_alert_names_metrics_of_zkboots() -> None:
 
 def test_cloudwatchs_agent_finds_each_metric_that_the_docs_name(machine: Machine) -> None:
     told = (CHECKOUT / "docs/monitoring.md").read_text()
-    (block,) = re.findall(r"(?ms)^    \{$.*?^    \}$", told)
+    (block,) = code_blocks(told, "json")
     (wanted,) = json.loads(block)["logs"]["metrics_collected"]["prometheus"]["emf_processor"]["metric_declaration"]
     names = scrape(machine).keys()
     assert wanted["metric_selectors"]

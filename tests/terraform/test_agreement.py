@@ -22,6 +22,7 @@ from tests.lab import region
 from tests.lab.alarms import alarms
 from tests.lab.full.apply import SCALE
 from tests.lab.iam import ACCOUNT, PARTITION
+from tests.lab.manual import code_lines
 from tests.lab.terraform import CHECKOUT, MODULE, OBJECTS, as_text, blocks, local_values, read, resources
 from zkboot.aws.imds import GROUP_TAG, OBSERVERS
 from zkboot.monitoring import metrics
@@ -208,19 +209,15 @@ def test_instances_show_the_tag_that_names_their_group(planned: dict[str, dict[s
 
 def test_the_first_apply_of_the_readme_lets_clients_and_operators_in() -> None:
     first = (CHECKOUT / "README.md").read_text().partition("> terraform/terraform.tfvars")[0]
-    given = set(re.findall(r"^    (\w+) +=", first, re.MULTILINE))
+    given = set(re.findall(r"^ *(\w+) +=", first, re.MULTILINE))
     assert {"alarms", "ami", "clients", "dns", "session_manager"} < given <= dict(blocks("variable")).keys()
 
 
 @pytest.mark.parametrize("pages", ["README.md", "*/README.md", "docs/*.md"])
 def test_what_is_typed_on_an_instance_is_typed_as_root(pages: str) -> None:
     for page in CHECKOUT.glob(pages):
-        assert (
-            re.findall(
-                r"^ {4,}(?:zkboot|journalctl) (?!clusters|completion|.*--cluster|.*--from s3).*", page.read_text(), re.MULTILINE
-            )
-            == []
-        ), page
+        on_an_instance = r"(?:zkboot|journalctl) (?!clusters|completion|.*--cluster|.*--from s3)"
+        assert [line for line in code_lines(page.read_text(), "sh") if re.match(on_an_instance, line)] == [], page
 
 
 @pytest.mark.filterwarnings("ignore:deprecated string literal")  # `terraform output` would escape the quotes of the newer form
@@ -234,7 +231,7 @@ def test_the_command_prints_a_connect_string_of_the_members() -> None:
 
 def test_the_output_and_the_documentation_scale_by_the_same_command() -> None:
     page = (CHECKOUT / "docs/operations.md").read_text()
-    (typed,) = re.findall(r"^    aws (.*) zkboot-orders --desired-capacity 5$", page, re.MULTILINE)
+    (typed,) = re.findall(r"^ *aws (.*) zkboot-orders --desired-capacity 5$", page, re.MULTILINE)
     printed = dict(blocks("output"))["commands"]["value"]["scale"]
     assert printed.replace(" --region ${local.region}", "") == f"aws {typed} ${{local.name}} --desired-capacity 5"
     assert typed == SCALE.replace(f" --region {region.REGION}", "")

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from docs.generate import PAGES
+from tests.lab.manual import FENCED
 
 CHECKOUT = Path(__file__).parents[2]
 TEXTS = sorted((*CHECKOUT.glob("*.md"), *(CHECKOUT / "docs").glob("*.md"), *CHECKOUT.glob("*/README.md")))
@@ -14,8 +15,17 @@ RELEASED = (
     "after-lost-writes.md",
     "backup-and-recovery.md#a-drill-failed-or-a-tree-differs",
     "coming-from.md",
+    "company.md#one-image-for-several-accounts",
+    "compatibility.md",
+    "disaster-recovery.md#the-old-region-returns",
+    "halted.md",
     "operations.md#alarms",
+    "policy.md",
     "remote.md",
+    "security.md#who-changed-a-znode",
+    "settings.md",
+    "sizing-and-cost.md#quotas",
+    "troubleshooting.md#log-messages-that-last",
 )
 
 
@@ -35,6 +45,14 @@ def test_each_link_leads_to_a_file_and_a_heading(page: Path) -> None:
         assert not heading or heading in headings(target), link
 
 
+@pytest.mark.parametrize("page", TEXTS, ids=lambda path: str(path.relative_to(CHECKOUT)))
+def test_each_code_block_is_fenced_and_names_its_language(page: Path) -> None:
+    """The tests that run the manual's commands would not see any other block."""
+    text = page.read_text(encoding="utf-8")
+    assert [code for _, language, code in FENCED.findall(text) if not language] == []
+    assert re.findall(r"\n\n {4,}\S.*", FENCED.sub("a block", text)) == []
+
+
 def test_the_readme_names_every_page() -> None:
     named = re.findall(r"\]\(docs/([a-z-]+\.md)\)", (CHECKOUT / "README.md").read_text(encoding="utf-8"))
     assert {path.name for path in (CHECKOUT / "docs").glob("*.md")} <= set(named)
@@ -52,5 +70,5 @@ def test_each_page_that_the_product_names_exists() -> None:
 
 def headings(page: Path) -> set[str]:
     """Return the headings of a page as GitHub names them in links."""
-    found = re.findall(r"^#+ (.*)$", page.read_text(encoding="utf-8"), re.MULTILINE)
+    found = re.findall(r"^#+ (.*)$", FENCED.sub("", page.read_text(encoding="utf-8")), re.MULTILINE)
     return {re.sub(r"[^\w\- ]", "", text.lower()).replace(" ", "-") for text in found}

@@ -13,6 +13,7 @@ from botocore import xform_name
 from botocore.exceptions import UnknownServiceError
 from botocore.utils import ArgumentGenerator
 
+from tests.lab.manual import code_lines
 from zkboot.cli.parser import COMMANDS, parse
 from zkboot.settings.keys import KEYS, SECTIONS
 
@@ -29,7 +30,7 @@ SESSION = botocore.session.Session()
 def shown(page: Path) -> Iterator[str]:
     """Yield each command of the page: the lines of code blocks, and what stands in the text between backticks."""
     text = page.read_text(encoding="utf-8").replace("\\\n", " ")
-    yield from (line.strip() for line in re.findall(r"^(?: {4}|\t).*$", text, re.MULTILINE))
+    yield from (line.strip() for line in code_lines(text, "sh"))
     yield from re.findall(r"`([^`\n]+)`", text)
 
 

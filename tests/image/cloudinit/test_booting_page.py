@@ -1,18 +1,18 @@
 """The example logs in docs/booting.md contain only lines that zkboot really writes."""
 
-import re
 from pathlib import Path
 
 from tests.image.cloudinit.in_vain import FULL, third_missing
 from tests.image.cloudinit.members import joined_beside
 from tests.image.cloudinit.story import BEGINS, hold, says
+from tests.lab.manual import code_blocks
 
 PAGE = Path(__file__).resolve().parents[3] / "docs/booting.md"
 
 
 def logs() -> list[list[str]]:
     """Return each block of lines with times."""
-    blocks = re.findall(r"(?:^    20.*\n)+", PAGE.read_text(), re.MULTILINE)
+    blocks = [block for block in code_blocks(PAGE.read_text(), "text") if block.startswith("20")]
     return [[line.strip() for line in block.splitlines()] for block in blocks]
 
 

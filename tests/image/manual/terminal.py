@@ -22,6 +22,7 @@ from tests.lab.full.check import NO_REGISTRY
 from tests.lab.full.region import HEAP, FullRegion
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.machines import CHECKOUT
+from tests.lab.manual import code_lines
 from tests.lab.region import REGION
 from tests.lab.settings import FASTER, PATIENT, merged
 from tests.lab.terraform import NoTerraform, copied
@@ -31,9 +32,9 @@ SMALL = "examples/small"
 
 
 def commands(text: str) -> Iterator[str]:
-    """Yield the commands in the text's code blocks. A command goes on while a quote is open, and after a pipe."""
+    """Yield the commands in the text's `sh` blocks. A command goes on while a quote is open, and after a pipe."""
     command = ""
-    for line in re.findall(r"^    (?!# )(.*)$", text, re.MULTILINE):
+    for line in (line for line in code_lines(text, "sh") if not line.startswith("# ")):
         command += f"{line}\n"
         if not command.count("'") % 2 and not line.endswith("|"):
             yield command.strip()

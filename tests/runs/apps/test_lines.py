@@ -1,10 +1,9 @@
 """The lines that docs/clients.md gives for a dead host are those of the programs that are measured."""
 
-import re
-
 import pytest
 
 from tests.lab.machines import CHECKOUT
+from tests.lab.manual import code_blocks
 
 APPS = CHECKOUT / "tests/tools/apps"
 
@@ -18,7 +17,7 @@ APPS = CHECKOUT / "tests/tools/apps"
     ],
 )
 def test_the_manual_has_the_lines_that_are_measured(holding: str, program: str) -> None:
-    blocks = re.findall(r"^    .*\n(?:\n?    .*\n)*", (CHECKOUT / "docs/clients.md").read_text(), re.MULTILINE)
+    blocks = code_blocks((CHECKOUT / "docs/clients.md").read_text())
     lines = [line.strip() for block in blocks if holding in block for line in block.splitlines()]
     source = (APPS / program).read_text()
     assert lines, f"docs/clients.md has no block with {holding}"

@@ -1,10 +1,8 @@
 """Clients that connect as the manual says."""
 
 import os
-import re
 import subprocess
 from pathlib import Path
-from textwrap import dedent
 
 from kazoo.exceptions import KazooException
 from kazoo.handlers.threading import KazooTimeoutError
@@ -12,6 +10,7 @@ from kazoo.handlers.threading import KazooTimeoutError
 from tests.lab import ensemble
 from tests.lab.group import Group
 from tests.lab.laptop import CLUSTER
+from tests.lab.manual import code_blocks
 from tests.lab.settings import zookeeper_home
 from tests.lab.story import LONG
 
@@ -51,9 +50,9 @@ def in_java(zk: Group, options: dict[str, object], *lines: str) -> str:
 
 def passage(page: str, holding: str) -> str:
     """The block of the manual that has this text."""
-    blocks = re.findall(r"(?:^    .*\n)+", (Path(__file__).parents[3] / "docs" / page).read_text(), re.MULTILINE)
+    blocks = code_blocks((Path(__file__).parents[3] / "docs" / page).read_text())
     (block,) = (block for block in blocks if holding in block)
-    return dedent(block)
+    return block
 
 
 def as_in_the_manual(page: str, holding: str, folder: Path) -> None:

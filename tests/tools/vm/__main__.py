@@ -36,7 +36,7 @@ STORIES = (
 )
 ABOUT = "Boot the image in QEMU, and play what containers cannot show. Needs root and Linux, and no KVM."
 NAMES = f"""\
-docs/proof.md describes the stories: {", ".join(dict.fromkeys(story.name.partition("/")[0] for story in STORIES))}
+docs/testing.md describes the stories: {", ".join(dict.fromkeys(story.name.partition("/")[0] for story in STORIES))}
 
   make vm ONLY=hang,limits/logs   two stories
   make vm ARCH=arm64              the image for Graviton; without ONLY: {ON_ARM}
