@@ -8,15 +8,26 @@ HEAD = """\
 
 <!-- Written from the definitions in zkboot/cli/: change them there, then run `make docs`. -->
 
-Run them on an instance, with `sudo`. Those with `--cluster` also run [on your own machine](remote.md), and take `--region`.
-`authority renew`, `client issue`, `client revoke` and `restart --new-password` run only there, because they write parameters that
-an instance may not overwrite.
-All take `--help`, `--debug`, [`--json`](json.md), and [`--config FILE` and `--set KEY=VALUE`](settings.md)."""
+This page lists every command of `zkboot`. `zkboot COMMAND --help` explains a command and its arguments, and gives an example.
+[The glossary](glossary.md) explains the terms.
+
+You can run commands in two places:
+
+- **On an instance**, run them with `sudo`. The commands under "Run by systemd" run there by themselves.
+- **[On your own machine](remote.md)**, add `--cluster NAME`, and `--region REGION` if you need it. This works for each command
+  that has `--cluster` among its arguments below. `clusters`, `version` and `completion` need no `--cluster`.
+
+Four commands run only on your own machine: `authority renew`, `client issue`, `client revoke` and `restart --new-password`. They
+write SSM parameters that an instance may not overwrite.
+
+Every command takes `--help`, `--debug`, [`--json`](json.md), and [`--config FILE` and `--set KEY=VALUE`](settings.md).
+
+The tables show these frequent options without their values:"""
 COMMON = ("--cluster NAME", "--instance ID", "--confirm CLUSTER", "--from s3://BUCKET/PREFIX", "--as-of TIME", "--of CLUSTER_ID")
 
 
 def page() -> str:
-    lines = [HEAD, f"These take a value wherever they stand: {', '.join(f'`{usage}`' for usage in COMMON)}."]
+    lines = [HEAD, f"{', '.join(f'`{usage}`' for usage in COMMON)}."]
     for group in Group:
         lines += ["", f"## {group.capitalize()}", "", "| command | what it does | arguments |", "|---|---|---|"]
         lines += [f"| `{one.name}` | {one.what} | {arguments(one)} |" for one in COMMANDS.values() if one.group is group]

@@ -25,7 +25,22 @@ PLAIN = (
     forms.MODE,
     forms.SSE,
 )
-TREATMENTS = {"zkboot writes it": "Set by zkboot", "restricted": "Restricted", "refused": "Refused", "passed on": "Passed on"}
+# For each treatment of a property: its heading, and the sentence that introduces its list.
+TREATMENTS = {
+    "zkboot writes it": (
+        "Set by zkboot",
+        "`zkboot` sets these properties itself. It refuses another value, except where the note allows one.",
+    ),
+    "restricted": (
+        "Restricted",
+        "These properties may have only ZooKeeper's default, or the value that the note names. The note gives the reason.",
+    ),
+    "refused": ("Refused", "Do not set these properties. The note says why `zkboot` refuses them."),
+    "passed on": (
+        "Passed on",
+        "You may set these properties. The note gives a condition, or a default that differs from ZooKeeper's.",
+    ),
+}
 
 
 def page(name: str) -> str:
@@ -56,7 +71,7 @@ def allowed(key: Key) -> str:
         words = rule.form.words.removeprefix('"" or ') if rule.form else ""
         return "" if words in {form.words for form in PLAIN} else words
     if rule.least:
-        return f"otherwise at least {rule.least:g}"
+        return f"0, or at least {rule.least:g}" if rule.high == float("inf") else f"0, or {rule.least:g} to {rule.high:.0f}"
     if rule.high != float("inf"):
         return f"{rule.low:g} to {rule.high:.0f}"
     return f"at least {rule.low:g}" if rule.low else ""
@@ -69,11 +84,12 @@ def properties() -> str:
         if row.name not in FROM_SETTINGS and row.name not in MISNAMED and (row.why or row.does != "passed on"):
             names[row.does].setdefault(row.why, []).append(f"`{row.name}`")
     lines = [
-        "A property that has a setting above, such as `tickTime`, is refused with that setting's name.",
-        "A name that ZooKeeper would ignore, such as `requestThrottleLimit`, is refused with the right one.",
+        "If a property has a key above, such as `tickTime`, `zkboot` refuses the property and names the key to use.",
+        "`zkboot` also refuses some names that ZooKeeper would ignore, such as `requestThrottleLimit`, and gives the right name.",
     ]
     for does, reasons in names.items():
-        lines += ["", f"### {TREATMENTS[does]}", ""]
+        heading, introduction = TREATMENTS[does]
+        lines += ["", f"### {heading}", "", introduction, ""]
         lines += [f"- {', '.join(same)}: {escaped(why)}" for why, same in reasons.items()]
     return "\n".join(lines) + "\n"
 
@@ -86,7 +102,8 @@ def metrics() -> str:
 
     whole, each = ([name for name, metric in METRICS.items() if metric.each == wanted] for wanted in (False, True))
     header = ("metric", "what it is")
-    return f"{table(header, map(one, whole))}\nThese also have the dimension `Instance`:\n\n{table(header, map(one, each))}"
+    between = "The next metrics also have the dimension `Instance`, so you can look at each member by itself:"
+    return f"{table(header, map(one, whole))}\n{between}\n\n{table(header, map(one, each))}"
 
 
 def table(header: tuple[str, ...], lines: Iterable[tuple[str, ...]]) -> str:
