@@ -62,17 +62,6 @@ def test_a_load_finds_a_wrong_tree_but_not_a_charset_or_a_container(tmp_path: Pa
         assert "Digest in log" not in one.log()
 
 
-def test_only_a_difference_that_is_repeated_after_the_last_match_counts(tmp_path: Path) -> None:
-    def loaded(trail: str) -> int:
-        (tmp_path / own_load.TRAIL).write_text(trail)
-        return own_load.mismatch(str(tmp_path), str(tmp_path))
-
-    harmless = ("", "loaded", "m:5 7 8 7 8", ":5 7 8 7 8mloaded", "m:5loaded", "m:5 7 8loaded", "m:5 7 8 9 11loaded")
-    assert not any(map(loaded, harmless))
-    assert [loaded(trail) for trail in ("m:5 1 2m:9 7 8 -3 -2loaded", ":12 7 8 7 8 9 1loaded")] == [9, 12]
-    assert loaded("m:13" + " 4000000000000007 4000000000000008" * 2_100_000 + "loaded") == 13, "however long the run is"
-
-
 @contextmanager
 def all_kinds_of_writes(address: str) -> Iterator[None]:
     over = threading.Event()

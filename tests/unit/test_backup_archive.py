@@ -430,3 +430,27 @@ def test_files_that_come_twice_or_out_of_order_are_no_manifest(whole: tuple[Mani
 
 def test_names_are_times() -> None:
     assert manifests.name_of(manifests.instant_of(NAME)) == NAME
+
+
+def test_a_broken_record_in_an_older_log_is_damage_although_the_next_log_begins_an_epoch(tmp_path: Path) -> None:
+    """No gap between the two logs shows that the rest of the older one is missing."""
+    write_snapshot(tmp_path, 1)
+    older = write_log(tmp_path, range(1, 6))
+    older.write_bytes(older.read_bytes().replace(record(4), record(4).replace(b"transaction", b"transgressn")))
+    write_log(tmp_path, [(1 << 32) + 1])
+    with pytest.raises(Damaged, match=older.name):
+        written(tmp_path, wanted=2)
+
+
+def test_a_backup_waits_a_second_for_a_record_that_the_server_is_writing(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    log, pauses = data / "log.9", list[float]()
+    finished = log.read_bytes()
+    log.write_bytes(finished.replace(record(11), record(11).replace(b"a trans", bytes(7))))
+
+    def sleep(seconds: float) -> None:
+        pauses.append(seconds)
+        if sum(pauses) >= 1:
+            log.write_bytes(finished)
+
+    monkeypatch.setattr(survey.time, "sleep", sleep)
+    assert written(data, wanted=11)[0].last == 11

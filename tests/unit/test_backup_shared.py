@@ -18,7 +18,7 @@ from zkboot.backup.manifest import ARCHIVE, CURRENT, DRILLED, MANIFEST, VERIFIED
 from zkboot.backup.repository import Repository
 from zkboot.backup.store import Listing
 from zkboot.errors import UnknownFact
-from zkboot.model import Identity
+from zkboot.model import Identity, Intent, State
 from zkboot.operator.commands import Refused
 from zkboot.restore import whole
 from zkboot.restore.moment import END, Point
@@ -219,3 +219,26 @@ def test_the_list_judges_the_stream_of_the_cluster_that_is_meant() -> None:
     assert "with --of CLUSTER_ID" in table.as_text(listed)
     assert [entry.name for entry in listed._replace(meant="eu").complete.entries] == [OLD, EU]
     assert [entry.name for entry, _ in listed.only("us").rows] == [US]
+
+
+def test_a_backup_that_was_still_being_made_is_not_from_before_that_time(settings: Settings) -> None:
+    assert choose(settings, BOTH, None, None, Point(instant=instant_of(US) + 0.5), True).manifest.name == EU
+
+
+@pytest.mark.parametrize(
+    ("intent", "state", "deleted"),
+    [
+        (Intent("restore", "i-1", PREFIX + OLD, NOW), State.RESEEDING, ()),
+        (None, State.RESTORING, ()),
+        (None, State.RESEEDING, (OLD,)),
+    ],
+    ids=["asked for", "being restored", "no restore"],
+)
+def test_an_old_backup_is_kept_while_a_restore_needs_it(
+    settings: Settings, monkeypatch: pytest.MonkeyPatch, intent: Intent | None, state: State, deleted: tuple[str, ...]
+) -> None:
+    record = SimpleNamespace(cluster_id="eu", intent=intent, state=state, source=PREFIX + OLD)
+    monkeypatch.setattr(prune.records, "read", lambda *_: (record, ""))
+    strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0))
+    world: Any = SimpleNamespace(store=None)
+    assert prune.plan(world, repository(Shelf(BOTH[:2]), PREFIX), strict).delete == deleted

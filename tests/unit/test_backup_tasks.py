@@ -18,10 +18,11 @@ from zkboot.backup import age_file
 from zkboot.backup.manifest import ARCHIVE, VERIFIED
 from zkboot.errors import Damaged, UnknownFact
 from zkboot.loop import observe
-from zkboot.model import Archive, Identity, Me, Quorum, Scope
+from zkboot.model import Archive, Identity, Me, Mode, Pulse, Quorum, Scope
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream.buckets import Buckets
-from zkboot.upkeep import copies, lease, making, schedule, tasks
+from zkboot.upkeep import copies, lease, prune, schedule, tasks
+from zkboot.upkeep.node import belongs
 from zkboot.zookeeper.archives import Archives
 from zkboot.zookeeper.generation import Generation
 
@@ -42,11 +43,14 @@ class Member:
         self.quorum: Quorum | None = quorum(leader=3)
         self.running, self.stops, self.waited, self.writes = True, 0, 0.0, 0
         self.said: list[str] = []
+        self.pulses: dict[str, Pulse] = {}  # by address
         me = Me("i-1", "10.0.0.1", "a", Scope("1", "eu-west-1", "vpc", "group"))
         self.world: Any = SimpleNamespace(
             store=self.control,
             metadata=SimpleNamespace(me=lambda: me, terminating=lambda: False),
-            server=SimpleNamespace(ask=lambda addresses: {}, process=lambda: self, stop=self.stop, start=self.start),
+            server=SimpleNamespace(
+                ask=lambda addresses: {}, process=lambda: self, stop=self.stop, start=self.start, pulse=self.pulses.get
+            ),
             clock=SimpleNamespace(monotonic=lambda: self.waited, sleep=self.sleep),
             backups=SimpleNamespace(moved=lambda cluster_id: ""),
         )
@@ -96,7 +100,6 @@ class Member:
 def member(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Member:
     made = Member(tmp_path)
     monkeypatch.setattr(observe, "find_quorum", lambda *_: (made.quorum, None))
-    monkeypatch.setattr(making, "expect_same_tree", lambda *_: None)
     monkeypatch.setattr(os, "fsync", lambda _: None)
     return made
 
@@ -225,3 +228,29 @@ def test_a_lease_is_renewed_again_after_a_renewal_has_failed(monkeypatch: pytest
 
     with lease.held(Flaky(), "test", "i-1"):
         assert renewed.wait(30)
+
+
+def test_a_member_whose_tree_differs_from_the_leaders_leaves_the_backup_to_another(member: Member) -> None:
+    member.pulses["10.0.0.1"] = pulse = Pulse(0.01, Mode.FOLLOWER, E1, differs=True)
+    with pytest.raises(UnknownFact):
+        member.run(tasks.make_now)
+    assert not member.bucket.objects
+    member.pulses["10.0.0.1"] = pulse._replace(differs=False)
+    assert member.run(tasks.make_now) == [0]
+
+
+def test_pruning_tells_whether_there_was_anything_to_delete(member: Member) -> None:
+    for _ in range(2):
+        member.write()
+        member.run(tasks.make_now)
+    member.configure(keep_count=1, keep_days=0)
+    held: Any = SimpleNamespace(confirm=lambda: None)
+    deleted = [prune.delete_old(member.world, member.buckets.first, member.settings, held, print) for _ in range(2)]
+    assert deleted == [True, False] and len(member.buckets.first.catalogue().entries) == 1
+
+
+def test_data_of_an_earlier_generation_is_backed_up_only_if_there_is_no_quorum() -> None:
+    record: Any = SimpleNamespace(cluster_id="c", generation=2)
+    disks = Identity("c", 1), Identity("c", 2), Identity("c", 3), Identity("other", 2)
+    assert [belongs(identity, record, None) for identity in disks] == [True, True, False, False]
+    assert [belongs(identity, record, quorum(leader=3)) for identity in disks] == [False, True, False, False]

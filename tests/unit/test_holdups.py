@@ -165,3 +165,9 @@ def test_a_boot_says_created_nothing_only_without_a_cluster(latest: Turn, result
 
 def test_a_move_between_groups_of_one_name_names_their_vpcs() -> None:
     assert describe_move(SCOPE, SCOPE._replace(vpc="vpc-2")) == "from group demo in vpc-1 to group demo in vpc-2"
+
+
+def test_the_last_message_of_a_server_comes_last_although_it_was_logged_before() -> None:
+    others = [f"java.io.IOException: {number}" for number in range(50)]
+    fatal = "java.lang.OutOfMemoryError"
+    assert last_errors("\n".join([fatal, *others, fatal]))[-1] == fatal

@@ -19,7 +19,7 @@ from zkboot.backup import moved
 from zkboot.backup.manifest import ARCHIVE, DIFFERS, MANIFEST, VERIFIED, name_of, to_json
 from zkboot.backup.moved import Mark, Why
 from zkboot.backup.place import Place
-from zkboot.backup.repository import Repository
+from zkboot.backup.repository import IMPORT, Repository
 from zkboot.backup.store import ReadOnly
 from zkboot.cli import moves, parser
 from zkboot.errors import Denied, UnknownFact
@@ -27,6 +27,7 @@ from zkboot.host.clock import NodeClock
 from zkboot.model import Configuration, Data, Holds, Identity, Origin, Report, Server, State
 from zkboot.operator.commands import Refused
 from zkboot.restore import whole
+from zkboot.restore.succession import NoEvidence
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import beginnings, last_reports, segments
 from zkboot.stream.buckets import Buckets
@@ -449,3 +450,55 @@ def test_a_verified_archive_that_cannot_be_read_now_is_refused_before_a_server_s
     copies.read = read_from_glacier  # type: ignore[method-assign]
     with pytest.raises(Denied):
         choose_from(copies, Site("new", copies, tmp_path))
+
+
+@pytest.mark.parametrize("other", [{"cluster": "staging"}, {"cluster_id": "new"}, {"mode": IMPORT}], ids=str)
+def test_a_restore_of_an_import_an_own_backup_or_another_names_backup_marks_nobody(
+    copies: Bucket, tmp_path: Path, other: dict[str, Any]
+) -> None:
+    site, name = Site("new", copies, tmp_path), ran(copies, OWN, BEGAN)
+    copies.put(f"{BACKUPS}{name}{MANIFEST}", to_json(repository(copies).manifest(name)._replace(**other)))
+    site.restored(name, BEGAN + 600)
+    assert marked(copies) == marked(site.first) == set()
+
+
+def test_a_damaged_manifest_of_the_source_is_no_evidence_that_it_has_stopped(copies: Bucket, tmp_path: Path) -> None:
+    site, name = Site("new", copies, tmp_path), ran(copies, OWN, BEGAN)
+    copies.put(f"{BACKUPS}{name}{MANIFEST}", b"{")
+    with pytest.raises(NoEvidence):
+        site.restored(name, BEGAN + 600)
+    assert marked(copies) == marked(site.first) == set()
+
+
+def test_a_cluster_that_has_reseeded_since_its_restore_can_still_keep_its_clients(
+    copies: Bucket, tmp_path: Path, typed: Callable[..., int]
+) -> None:
+    new = Site("new", copies, tmp_path)
+    new.restored(ran(copies, OWN, BEGAN + 5), BEGAN)
+    new.record.source, new.record.origin = "", Origin(BEGAN + 9000, 0x20, parent=3)
+    assert typed(new, *CONFIRM) == 0 and marked(copies) == {"c"}
+
+
+def refuse_to_list_the_stream(bucket: Bucket, patch: pytest.MonkeyPatch) -> None:
+    listing = bucket.list
+    patch.setattr(bucket, "list", lambda prefix, after="": deny() if prefix.startswith(STREAMS) else listing(prefix, after))
+
+
+def test_a_restore_leaps_over_what_a_stream_that_it_may_not_list_may_show(
+    copies: Bucket, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ran(copies, OWN, BEGAN)
+    refuse_to_list_the_stream(copies, monkeypatch)
+    generation, epoch = Site("c", copies, tmp_path).backups.highest("c")
+    assert generation > OWN.generation + LEAP + 1 and epoch > 5 + (LEAP + 1) * EPOCH_MARGIN
+
+
+def test_an_empty_copy_is_not_ahead_but_one_whose_stream_is_refused_may_be(
+    copies: Bucket, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    backups = Site("c", copies, tmp_path).backups
+    assert backups.copy_ahead("c", END + 7) is None
+    ran(copies, OWN, BEGAN)
+    refuse_to_list_the_stream(copies, monkeypatch)
+    with pytest.raises(UnknownFact):
+        backups.copy_ahead("c", END + 7)

@@ -200,3 +200,58 @@ def test_a_backup_that_differed_replaces_nothing_and_its_copy_and_successor_are_
     assert moment.find(repository(copy), moment.END, "c").entry.name == first
     cluster.back_up()
     assert schedule.drill_due(listed, 3600) < 0 <= schedule.drill_due(catalogue.read(bucket, BACKUPS), 3600)
+
+
+def restored_to_the_seventh_of_ten() -> tuple[Cluster, int]:
+    """Return a cluster whose second generation has not sent anything yet, and the last zxid that the restore has left out."""
+    cluster = Cluster(7)
+    cluster.write(5)
+    cluster.back_up()
+    cluster.write(5)
+    cluster.ship()
+    left_out = cluster.history[-1].zxid
+    cluster.history = cluster.history[:7]
+    cluster.generation, cluster.epoch, cluster.after = 2, 9, cluster.history[-1].zxid
+    cluster.write(5)
+    return cluster, left_out
+
+
+def test_a_later_backup_of_what_was_left_out_also_wins_over_a_merged_stream() -> None:
+    """A merged segment does not tell when it was sent, so the time of its last transaction counts."""
+    cluster, left_out = restored_to_the_seventh_of_ten()
+    cluster.put(segments.MERGED, cluster.after, cluster.log)
+    cluster.put_backup(cluster.now + 60, 1, left_out)
+    assert found_at(cluster, moment.END) == ([left_out], "")
+
+
+def test_a_zxid_behind_the_end_of_a_history_that_was_given_up_is_a_gap_only_within_its_epoch() -> None:
+    cluster, left_out = restored_to_the_seventh_of_ten()
+    cluster.ship()
+    zxids, gap = found_at(cluster, moment.point_of(hex(left_out + 5)))
+    assert zxids[-1] == left_out and hex(left_out + 4) in gap
+    zxids, gap = found_at(cluster, moment.point_of(hex((2 << 32) + 5)))
+    assert (zxids[-1], gap) == (left_out, "")
+
+
+def test_the_earliest_backup_is_none_older_than_the_moment_needs_and_none_before_a_gap() -> None:
+    cluster, first, second = backed_up_twice()
+    there = repository(cluster.bucket)
+    assert moment.earliest(there, "c").entry.name == first
+    assert moment.earliest(there, "c", moment.point_of(hex(cluster.history[-2].zxid))).entry.name == second
+    sent = segments.listed(cluster.bucket.written.items(), STREAMS, "c")
+    cluster.bucket.delete_all([segment.key for segment in sent if segment.after < cluster.history[5].zxid <= segment.last])
+    assert moment.earliest(there, "c").entry.name == second
+
+
+def test_a_damaged_segment_that_was_written_at_that_very_time_is_a_gap() -> None:
+    cluster = Cluster(1)
+    cluster.write(5)
+    cluster.back_up()
+    cluster.write(15)
+    history, bucket = cluster.history, cluster.bucket
+    for begin in (5, 10, 15):
+        cluster.put(1, history[begin - 1].zxid, history[begin : begin + 5])
+    _, damaged, _ = sorted(bucket.list(STREAMS).objects)
+    bucket.objects[damaged], bucket.written[damaged] = bucket.objects[damaged][:-20], history[14].instant + 2
+    zxids, gap = found_at(cluster, moment.Point("then", instant=bucket.written[damaged]))
+    assert zxids[-1] == history[9].zxid and hex(history[14].zxid) in gap

@@ -52,3 +52,12 @@ def test_only_the_end_is_read_record_by_record(tmp_path: Path, monkeypatch: pyte
     monkeypatch.setattr(formats, "Record", lambda *fields: made.append(fields) or make(*fields))
     assert read(tmp_path, RECORDS).zxid == E1 + len(RECORDS)
     assert len(made) < len(RECORDS) / 3
+
+
+def test_a_log_that_had_only_its_header_is_read_again_when_it_has_grown(tmp_path: Path) -> None:
+    write_snapshot(tmp_path / "version-2", E1)
+    log, reader = tmp_path / f"version-2/log.{E1 + 1:x}", contents.Reader(str(tmp_path), str(tmp_path), LARGEST)
+    log.write_bytes(LOG_HEADER)
+    assert reader.read().zxid == E1
+    log.write_bytes(LOG_HEADER + RECORDS[0])
+    assert reader.read().zxid == E1 + 1

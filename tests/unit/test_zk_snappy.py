@@ -26,3 +26,10 @@ def test_a_block_is_expanded_and_a_cut_one_is_damage(block: bytes, content: byte
     assert content_of(block, block) == content * 2
     with pytest.raises(Damaged, match="incomplete or damaged"):
         content_of(block[:3])
+
+
+def test_a_written_literal_states_its_length_less_one_as_the_format_demands() -> None:
+    file = io.BytesIO()
+    snappy.Writer(file).write(LONG)
+    block, _ = BLOCKS["a long literal"]
+    assert file.getvalue()[snappy.HEADER :] == len(block).to_bytes(4) + block

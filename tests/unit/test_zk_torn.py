@@ -168,3 +168,13 @@ def test_a_length_that_reaches_into_the_zeros_is_not_taken_for_an_unfinished_rec
     path.write_bytes(LOG_HEADER + formats.RECORD_HEADER.pack(checksum, length + 64) + whole[txnlog.HEAD :] + bytes(100))
     with pytest.raises(Damaged, match="the length of a record is wrong"):
         list(txnlog.read_log(str(path), LARGEST))
+
+
+def test_a_record_that_is_too_short_for_a_transaction_does_not_end_a_tear(tmp_path: Path) -> None:
+    """It is one byte short, so the mark at its end, 0x42, reads as the last byte of the next zxid."""
+    path = write_log(tmp_path, [E1 + 0x41], padding=0)
+    short = formats.pack_record(record(E1 + 0x42)[12:31])
+    path.write_bytes(path.read_bytes() + short[:20] + short + bytes(1000))
+    with pytest.raises(Damaged) as raised:
+        list(txnlog.read_log(str(path), LARGEST))
+    assert not isinstance(raised.value, txnlog.Torn)

@@ -6,9 +6,10 @@ import struct
 import pytest
 
 from tests.lab.zk_data import own, text, tree, znode
+from zkboot.errors import UsageError
 from zkboot.zookeeper import formats
 from zkboot.zookeeper.transactions import CREATE, CREATE_TTL, DELETE, SET_DATA, TTL, Acl
-from zkboot.zookeeper.znodes import Subtree
+from zkboot.zookeeper.znodes import Subtree, path_of
 
 SOON_AFTER_BOOT = TTL + (60_000 << 16)  # a session of server 255 that looks exactly like a time to live
 OF_3_4_5 = 0xFF9B_2C3D_4E5F_0001 - (1 << 64)
@@ -62,3 +63,19 @@ def test_a_time_to_live_stays_one_whoever_creates_it() -> None:
     in_log = loaded()
     follow(in_log, 2, CREATE_TTL, creating("", end=struct.pack(">iq", 1, 5000)), SOON_AFTER_BOOT)
     assert in_log.znodes["/made/a"].kind == loaded(znode("/made/a", owner=TTL + 5000)).znodes["/made/a"].kind == "ttl"
+
+
+def test_a_persistent_znode_from_a_log_is_not_taken_for_an_ephemeral_one() -> None:
+    subtree = loaded()
+    follow(subtree, 2, CREATE, creating("data"))
+    assert subtree.znodes["/made/a"].kind == "persistent"
+
+
+@pytest.mark.parametrize("typed", ["", "a/b", "//a", "/./a", "/..", "/a//b", "/a/.."])
+def test_a_relative_path_or_an_empty_name_is_refused(typed: str) -> None:
+    with pytest.raises(UsageError):
+        path_of(typed)
+
+
+def test_a_slash_at_the_end_of_a_path_is_dropped_except_for_the_root() -> None:
+    assert [path_of(typed) for typed in ("/a/b/", "/a", "/")] == ["/a/b", "/a", "/"]
