@@ -22,7 +22,7 @@ from tests.lab import region
 from tests.lab.alarms import alarms
 from tests.lab.full.apply import SCALE
 from tests.lab.iam import ACCOUNT, PARTITION
-from tests.lab.manual import code_lines
+from tests.lab.manual import code_blocks, code_lines
 from tests.lab.terraform import CHECKOUT, MODULE, OBJECTS, as_text, blocks, local_values, read, resources
 from zkboot.aws.imds import GROUP_TAG, OBSERVERS
 from zkboot.monitoring import metrics
@@ -208,8 +208,9 @@ def test_instances_show_the_tag_that_names_their_group(planned: dict[str, dict[s
 
 
 def test_the_first_apply_of_the_readme_lets_clients_and_operators_in() -> None:
-    first = (CHECKOUT / "README.md").read_text().partition("> terraform/terraform.tfvars")[0]
-    given = set(re.findall(r"^ *(\w+) +=", first, re.MULTILINE))
+    (root,) = (block for block in code_blocks((CHECKOUT / "README.md").read_text(), "hcl") if 'module "zookeeper"' in block)
+    given = set(re.findall(r"^ *(\w+) +=", root.partition("\noutput ")[0], re.MULTILINE)) - {"source"}
+    assert set(re.findall(r"module\.zookeeper\.(\w+)", root)) <= dict(blocks("output")).keys()
     assert {"alarms", "ami", "clients", "dns", "session_manager"} < given <= dict(blocks("variable")).keys()
 
 

@@ -29,13 +29,14 @@ from tests.lab.terraform import NoTerraform, copied
 
 PATIENCE = 900.0  # seconds for one command
 SMALL = "examples/small"
+OWN_ROOT = "../orders"  # the README's folder with the `module` block
 
 
 def commands(text: str) -> Iterator[str]:
     """Yield the commands in the text's `sh` blocks. A command goes on while a quote is open, and after a pipe."""
     command = ""
     for line in (line for line in code_lines(text, "sh") if not line.startswith("# ")):
-        command += f"{line}\n"
+        command += f"{line.partition('   # ')[0].rstrip()}\n"
         if not command.count("'") % 2 and not line.endswith("|"):
             yield command.strip()
             command = ""
@@ -76,13 +77,26 @@ class Terminal:
         """Tell both stacks where the region's AWS is, and make their instances as fast and small as the lab's."""
         settings = merged({"aws": {"endpoint_url": self.region.endpoint}, "zookeeper": {"heap": HEAP}}, merged(FASTER, PATIENT))
         arguments = {"settings": settings, **({"data_volume": None} if self.region.no_volumes else {})}
+        override = {"module": {"zookeeper": arguments}}
         for name, content in {
-            "lab.tf.json": {"provider": {"aws": PROVIDER}},
-            "lab.auto.tfvars.json": arguments,
-            f"{SMALL}/lab_override.tf.json": {"provider": {"aws": PROVIDER}, "module": {"zookeeper": arguments}},
-            f"{SMALL}/lab.auto.tfvars.json": {"cidr": CIDR},
+            f"{OWN_ROOT}/lab.tf.json": {"provider": {"aws": PROVIDER}},
+            f"{OWN_ROOT}/lab_override.tf.json": override,
+            f"terraform/{SMALL}/lab_override.tf.json": {"provider": {"aws": PROVIDER}, **override},
+            f"terraform/{SMALL}/lab.auto.tfvars.json": {"cidr": CIDR},
         }.items():
-            (self.checkout / "terraform" / name).write_text(json.dumps(content))
+            self.save(name, json.dumps(content))
+
+    def save(self, name: str, text: str) -> None:
+        """Write a file, as with an editor. `name` is relative to the checkout."""
+        path = (self.checkout / name).resolve()
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(text)
+
+    def commit_checkout(self) -> str:
+        """Make the checkout a git repository, which stands for the company's git server. Returns the commit's hash."""
+        author = "-c user.name=reader -c user.email=reader@example.com -c commit.gpgsign=false"
+        self.type(f"git init --quiet && git add . && git {author} commit --quiet --no-verify --message Import")
+        return self.type("git rev-parse HEAD").strip()
 
     def type(self, command: str, until: str = "") -> str:
         """Return what the terminal shows. The command must succeed, unless it gets Ctrl-C when it has shown `until`."""
@@ -126,10 +140,15 @@ class Terminal:
         return done.stderr
 
     def _take_the_labs_image(self) -> str:
-        """A build takes minutes, and the lab's image comes from the same template. So Packer only reads the typed values."""
+        """A build takes minutes, and the lab's image comes from the same template. So Packer only reads the typed values.
+
+        Returns the image's id.
+        """
         assert self.region.image is not None
         (self.checkout / "build").mkdir(exist_ok=True)
         manifest = json.loads((self.region.image.layers[-1].parent / "ami.json").read_text())
-        manifest["builds"][-1]["artifact_id"] = f"{REGION}:{self.region.register(self.region.image)}"
+        image_id = self.region.register(self.region.image)
+        manifest["builds"][-1]["artifact_id"] = f"{REGION}:{image_id}"
         (self.checkout / "build/ami.json").write_text(json.dumps(manifest))
-        return self.type(f"packer inspect -var-file=image.pkrvars.hcl {CHECKOUT}/packer | grep var.session_manager.*true")
+        self.type(f"packer inspect -var-file=image.pkrvars.hcl {CHECKOUT}/packer | grep var.session_manager.*true")
+        return image_id

@@ -1,4 +1,4 @@
-"""The tutorial and the README's four steps, taken from the pages and typed in order, in an empty account."""
+"""The tutorial and the README's steps for production, taken from the pages and typed in order, in an empty account."""
 
 import re
 from collections.abc import Iterator
@@ -14,9 +14,11 @@ from tests.lab.full.ec2 import Image
 from tests.lab.full.machine import FullMachine
 from tests.lab.full.region import FullRegion
 from tests.lab.machines import CHECKOUT
+from tests.lab.manual import code_blocks
 from tests.lab.region import REGION
 
-INSTANCE, ZXID = "i-0123456789abcdef0", "0x100000a31"  # stand for what the reader has just seen
+INSTANCE, IMAGE, ZXID = "i-0123456789abcdef0", "ami-0123456789abcdef0", "0x100000a31"  # stand for what the reader has just seen
+NAME = "zk.orders.internal"
 ANSWERS = {"Enter a value: ": "yes", "to go on: ": "tutorial"}
 READING = ("zkboot status", "zkboot logs", "zkboot history")
 FAULT = re.compile(r"(?im)^.*(?:warn|error|exception|fail(?:ed|ure)|cannot|degraded|unexpected).*$")
@@ -41,13 +43,15 @@ class Reader:
         self.terminal, self.own = terminal, own
 
     def follow(self, text: str) -> str:
-        """Return what the last command has shown."""
+        """Save the text's files, whose first line is their name, and type its commands. Returns what the last one has shown."""
+        for block in code_blocks(text, "hcl"):
+            self.terminal.save(block.splitlines()[0].removeprefix("# "), self._with_own_values(block))
         shown, steps = "", commands(text)
-        for command in steps:
-            for example, value in self.own.items():
-                command = command.replace(example, value)  # noqa: PLW2901
+        for command in map(self._with_own_values, steps):
             if command.startswith("aws ssm start-session"):  # the lab has no Session Manager, but the same shell
                 self._in_a_shell(command.split()[-1], list(iter(steps.__next__, "exit")))
+            elif command.startswith("zkCli.sh"):  # only the lab's instances have this client
+                shown = self._in_a_shell(self.own[INSTANCE], [command])
             elif command.endswith("--follow"):
                 self.terminal.type(command, until=rf"(?!{self.own[INSTANCE]})i-\w+ \S+ serving as leader")
             else:
@@ -55,6 +59,11 @@ class Reader:
                     self.terminal.type(command)
                 shown = self._checked(command)
         return shown
+
+    def _with_own_values(self, text: str) -> str:
+        for example, value in self.own.items():
+            text = text.replace(example, value)
+        return text
 
     def _checked(self, command: str) -> str:
         """Type the command for the last time, and read what it shows."""
@@ -70,18 +79,22 @@ class Reader:
 
             return str(self.terminal.region.wait_until(ended, "each boot has ended"))
         shown = self.terminal.type(command)
+        if command == "make ami":
+            self.own[IMAGE] = shown
         if command.startswith("zkboot status"):
+            assert re.search(r"(?m)^healthy: ", shown)
             assert not FAULT.findall(shown)
             self.own[INSTANCE] = re.findall(r"(?m)^  (i-\w+) ", shown)[0]
         if " apply" in command:
             assert "0 added, 0 changed, 0 destroyed" in shown and "zkboot status --cluster" in shown[-1000:]
         return shown
 
-    def _in_a_shell(self, instance: str, lines: list[str]) -> None:
+    def _in_a_shell(self, instance: str, lines: list[str]) -> str:
         machine = self.terminal.region.machine(instance)
         assert isinstance(machine, FullMachine)
         done = machine.run("runuser", "--user=nobody", "--", "sh", "-ec", "\n".join(lines))
         assert done.returncode == 0, done.stdout
+        return done.stdout
 
 
 def boots(shown: str) -> dict[str, list[str]]:
@@ -102,6 +115,14 @@ def usual_faults(terminal: Terminal, cluster: str) -> set[str]:
     shown = FAULT.findall(terminal.type(f"zkboot logs --cluster {cluster}"))
     one, other = ({form(line) for line in shown if line.split()[1] == name} for name in [*terminal.region.machines][-2:])
     return {line for line in one & other if "fsync-ing" not in line}
+
+
+def resolve(region: FullRegion, name: str) -> list[str]:
+    """Return the addresses that Route 53 has for the name. The lab has no resolver for them."""
+    route53 = region.client("route53")
+    (zone,) = route53.list_hosted_zones()["HostedZones"]
+    records = route53.list_resource_record_sets(HostedZoneId=zone["Id"])["ResourceRecordSets"]
+    return [one["Value"] for record in records if record["Name"].rstrip(".") == name for one in record["ResourceRecords"]]
 
 
 def test_the_tutorial(terminal: Terminal) -> None:
@@ -125,11 +146,19 @@ def test_the_tutorial(terminal: Terminal) -> None:
 @pytest.mark.long
 def test_the_readme(terminal: Terminal) -> None:
     region = terminal.region
-    steps, _, sample = README[README.index("    # 1. ") : README.index("**Status")].partition("\nStep 4 prints")
-    subnets = dict(zip(re.findall(r"subnet-\w+", steps), region._subnets(REGION), strict=True))
+    build, start, scale, read, write = re.split(r"\n### \d\. ", README.partition("\n## Versions")[0])[1:]
+    own = dict(zip(re.findall(r"subnet-\w+", start), region._subnets(REGION), strict=True))
+    own |= {"10.0.0.0/16": "10.77.0.0/16", "https://git.example.com/zkboot.git": terminal.checkout.as_uri()}
+    reader = Reader(terminal, own | {"COMMIT": terminal.commit_checkout()})
     terminal.type(f"export AWS_PROFILE=sandbox AWS_REGION={REGION}")
-    told = boots(Reader(terminal, subnets | {"10.0.0.0/16": "10.77.0.0/16"}).follow(steps))
+    for step in (build, start, scale):
+        reader.follow(step)
+    told = boots(reader.follow(read))
     assert told.keys() == region.machines.keys() and len(told) == 5
-    quoted = {form(line) for line in re.findall(r"(?m)^ +20.*", sample)}
+    quoted = {form(line) for line in re.findall(r"(?m)^ +20.*", read)}
     assert quoted and quoted <= {form(line) for line in [*told.values()][-1]}
     assert usual_faults(terminal, "orders") == set()
+    reader.own[NAME] = region.wait_until(lambda: resolve(region, NAME), f"{NAME} resolves")[0]
+    assert "`Created /hello`" in write and "Created /hello" in reader.follow(write)
+    with ensemble.client(reader.own[NAME]) as client:
+        assert client.get("/hello")[0] == b"world"
