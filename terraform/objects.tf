@@ -1,7 +1,7 @@
 # Written by reference.py from objects/variables.tf: change it there.
 
 variable "clients" {
-  description = "Who may connect to ZooKeeper's client port, in addition to the members: security groups, each under a name of your choice, and IPv4 or IPv6 ranges."
+  description = "Who may connect to ZooKeeper's client port, in addition to the members. `security_groups` maps names of your choice to the ids of security groups. `cidrs` lists IPv4 or IPv6 ranges."
   type        = any
   default     = {}
   nullable    = false
@@ -13,7 +13,7 @@ variable "clients" {
 }
 
 variable "dns" {
-  description = "A DNS name for clients that stays when members are replaced, such as zk.orders.internal. It leads to all members that serve; zk-1.orders.internal and so on lead to one each. The leader writes these records, so the instances must reach Route 53. Give your hosted zone's `zone_id`, or set `create_zone`: the module then creates the private zone orders.internal, which hides all other names of that domain in the VPC. The VPC needs DNS support and DNS hostnames. null makes no name."
+  description = "A stable DNS name for clients, such as zk.orders.internal. It resolves to all members that serve. The numbered names, zk-1.orders.internal and so on, resolve to one member each. The leader writes these records, so the instances must reach Route 53. Give the `zone_id` of your hosted zone, or set `create_zone`. The module then creates the private zone orders.internal, which hides all other names of that domain in the VPC. The VPC needs DNS support and DNS hostnames. null creates no name."
   type        = any
   default     = null
 
@@ -29,7 +29,7 @@ variable "dns" {
 }
 
 variable "http_proxy" {
-  description = "An HTTP proxy as the instances' only way to AWS: its `url` (http://host:port, without a password) and the ranges with its addresses. The instances then reach AWS through this proxy alone, and `egress_cidrs` has no effect. README.md lists what the proxy must allow."
+  description = "An HTTP proxy through which the instances reach AWS. Give its `url` (http://host:port, without a password), and in `cidrs` the address ranges in which it runs. The instances then use only this proxy, and `egress_cidrs` has no effect. The module's README.md lists what the proxy must allow."
   type        = any
   default     = null
 
@@ -50,7 +50,7 @@ variable "http_proxy" {
 }
 
 variable "vpc_endpoints" {
-  description = "VPC endpoints for subnets without internet access: a gateway endpoint for S3 in these route tables, and interface endpoints for EC2, Auto Scaling, SSM and CloudWatch Logs. Everyone in the VPC then reaches these services through the interface endpoints, which admit only the members and `cidrs`: if others use the services too, add the VPC's range. `route53` adds the endpoint that `dns` needs (not in China and GovCloud, and perhaps not in Seoul's zones apne2-az2 and apne2-az4); it is on if `dns` has `create_zone`. Leave all of this out if the VPC already has these endpoints."
+  description = "Creates VPC endpoints, for subnets without internet access. S3 gets a gateway endpoint in `route_table_ids`. EC2, Auto Scaling, SSM and CloudWatch Logs get interface endpoints. All machines in the VPC then reach these four services through the interface endpoints, which admit only the members and `cidrs`. So if other machines use these services, add the VPC's range to `cidrs`. `route53` adds the endpoint that `dns` needs, and is on if `dns` has `create_zone`. That endpoint does not exist in China and GovCloud, and perhaps not in Seoul's zones apne2-az2 and apne2-az4. Leave this argument out if the VPC already has these endpoints."
   type        = any
   default     = null
 
@@ -66,7 +66,7 @@ variable "vpc_endpoints" {
 }
 
 variable "observers" {
-  description = "More members that serve clients and never vote, in an Auto Scaling group of their own: for clients far from the voters, or for very many that read. `size` is how many; each apply sets it again. `subnet_ids` are in the same VPC, in any zones; null takes those of the voters, and null as `instance_type` takes theirs. With `spot`, all of them run on spot instances. null makes none."
+  description = "Additional members that serve clients but never vote, in a second Auto Scaling group. Use them for clients that are far from the voters, or for very many readers. `size` is their number, and each apply sets it again. Their `subnet_ids` can be in any zones of the same VPC. `subnet_ids` and `instance_type` default to those of the voters. With `spot`, all observers run on spot instances. null creates no observers."
   type        = any
   default     = null
 
@@ -82,7 +82,7 @@ variable "observers" {
 }
 
 variable "ami" {
-  description = "The image. Give its `id`, the `manifest` that `make ami` writes (build/ami.json), or the name or ARN of an SSM `parameter` that has the id. Otherwise the newest image with this `name` is used (`*` and `?` match). The image must belong to one of these `owners`: for an image of another account, name that account."
+  description = "The image. Give one of: its `id`, the `manifest` that `make ami` writes (build/ami.json), or the name or ARN of an SSM `parameter` that holds the id. Otherwise the module takes the newest image that matches `name` (`*` and `?` are wildcards). The image must belong to one of the `owners`. For an image of another account, name that account there."
   type        = any
   default     = {}
   nullable    = false
@@ -106,7 +106,7 @@ variable "root_volume" {
 }
 
 variable "data_volume" {
-  description = "A separate volume (gp3) for ZooKeeper's data: size in GiB, IOPS, throughput in MiB/s. null creates none. The volume is deleted with its instance: the replacement copies the data from the other members."
+  description = "A separate volume (gp3) for ZooKeeper's data: size in GiB, IOPS, throughput in MiB/s. null creates none. The volume is deleted with its instance, and the replacement gets the data from the leader."
   type        = any
   default     = null
 
@@ -138,7 +138,7 @@ variable "log_volume" {
 }
 
 variable "instance_refresh" {
-  description = "How running instances are replaced after a change of the image, the type or a setting: one after the other, each only when its successor serves. The refresh pauses for `checkpoint_delay` seconds at each of `checkpoint_percentages`. If the last percentage is below 100, the remaining instances are not replaced. null replaces no instances: the change then applies to new instances only."
+  description = "How the running instances are replaced after a change of the image, the instance type or a setting. Auto Scaling replaces one after the other, each only when its successor serves. It waits for `checkpoint_delay` seconds at each of `checkpoint_percentages`. If the last percentage is below 100, the remaining instances are not replaced. With null, no instance is replaced, and the change applies only to new instances."
   type        = any
   default     = {}
 
@@ -149,7 +149,7 @@ variable "instance_refresh" {
 }
 
 variable "bucket" {
-  description = "The bucket for the cluster record, the reports and the backups. This module creates it. To use your own bucket, which must be versioned, give its `name` and `create = false`. `terraform destroy` deletes a bucket that is not empty only with `force_destroy`. `undo_days`: for how many days a deleted or overwritten backup can be brought back."
+  description = "The bucket for the cluster record, the instances' reports and the backups. The module creates it. To use your own bucket, which must be versioned, give its `name` and `create = false`. `terraform destroy` deletes a bucket with objects only if you set `force_destroy`. A deleted or overwritten backup can be brought back for `undo_days` days."
   type        = any
   default     = {}
   nullable    = false
@@ -161,7 +161,7 @@ variable "bucket" {
 }
 
 variable "role" {
-  description = "The instances' role. This module creates it, with this `permissions_boundary`, and at this `path`, which cannot be changed later. The instance profile is at that path too. To use your own role, give its `name` and attach the policies of the output `node_policies` to it. The name must be known when Terraform plans, so it cannot come from a `name_prefix`."
+  description = "The IAM role of the instances. The module creates it with this `permissions_boundary`. The role and its instance profile get this `path`, which cannot be changed later. To use your own role, give its `name`, and attach the policies of the output `node_policies` to it. The name must be known when Terraform plans, so it cannot come from a `name_prefix`."
   type        = any
   default     = {}
   nullable    = false
@@ -173,7 +173,7 @@ variable "role" {
 }
 
 variable "alarms" {
-  description = "The alarms, and whom they notify: SNS topics, and `emails`. Each address must confirm AWS's first mail. `backup_age`: seconds after which the last verified backup is too old. `disk_percent`: how full a disk may be. `image_days`: after how many days a member's image is overdue. null creates no alarms."
+  description = "The CloudWatch alarms. They notify the SNS topics in `topic_arns` and the addresses in `emails`. Each address must confirm AWS's first mail. An alarm fires if the last verified backup is older than `backup_age` seconds, if a disk is fuller than `disk_percent`, or if a member's image is older than `image_days`. null creates no alarms."
   type        = any
   default     = {}
 
@@ -184,7 +184,7 @@ variable "alarms" {
 }
 
 variable "prometheus" {
-  description = "Lets Prometheus read the metrics of ZooKeeper and zkboot, at this `port` of each member, path /metrics. `security_groups`, each under a name of your choice, and `cidrs` say from where. With `security_group_ids`, open the port in your own groups. null closes the port."
+  description = "Lets Prometheus read the metrics of ZooKeeper and zkboot, at this `port` of each member and the path /metrics. `security_groups` and `cidrs` say who may connect, as in `clients`. If you set `security_group_ids`, open the port in your own groups. null closes the port."
   type        = any
   default     = null
 

@@ -1,5 +1,5 @@
 output "group_name" {
-  description = "The Auto Scaling group."
+  description = "The name of the Auto Scaling group."
   value       = aws_autoscaling_group.this.name
 }
 
@@ -19,7 +19,7 @@ output "log_group" {
 }
 
 output "security_group_ids" {
-  description = "The instances' security groups. Use them in egress rules, if your clients have these."
+  description = "The security groups of the instances. If your clients have egress rules, allow these groups there."
   value       = local.security_group_ids
 }
 
@@ -34,12 +34,12 @@ output "node_policies" {
 }
 
 output "policies" {
-  description = "IAM policies for those who type `zkboot COMMAND --cluster`: `viewer`, `operator` and `rescuer`. policies/README.md says what each allows."
+  description = "The IAM policies for those who operate the cluster: `viewer`, `operator` and `rescuer`. policies/README.md says what each allows."
   value       = local.role_policies
 }
 
 output "client_policy" {
-  description = "What a client's role must be allowed, to fetch its certificate (`commands.client_certificate`). null where settings.zookeeper.tls is off."
+  description = "The IAM policy that a client's role needs to fetch its certificate (`commands.client_certificate`). It is null if settings.zookeeper.tls is off."
   value = local.chosen["zookeeper.tls"] == "off" ? null : replace(templatefile("${path.module}/policies/client.json.tftpl", {
     partition = local.partition
     region    = local.region
@@ -62,24 +62,24 @@ locals {
 }
 
 output "connect_string" {
-  description = "For a tool that takes only one address: the load balancer's name, or else that of `dns`. null without both: use `commands.addresses`."
+  description = "One address, for tools that take only one: the load balancer's name, or else the `dns` name. It is null if you have neither. Then use `commands.addresses`."
   value       = var.load_balancer ? local.balancer_entry : module.objects.dns != null ? "${module.objects.dns.name}:${local.ports.client}" : null
 }
 
 output "java_connect_string" {
-  description = "The connect string for applications, in any language: the load balancer's name three times, or else `dns_connect_string`. With one entry, a dead host can use up the session timeout."
+  description = "The connect string for applications, in any language. docs/clients.md explains the three connect strings."
   value       = local.client_entries
 }
 
 output "dns_connect_string" {
-  description = "The numbered names of `dns`, for clients that are set up to leave a dead host quickly."
+  description = "The numbered names of `dns`, for clients that are tuned to give up a dead host quickly."
   value       = local.dns_entries
 }
 
 # Terraform prints the outputs by the alphabet, so this name puts it after the long ones. They cannot be hidden as `sensitive`:
 # that would spread to each configuration that uses them.
 output "what_next" {
-  description = "What to type after the apply."
+  description = "The next steps after the apply, with the connect string."
   value = join("", concat(
     ["The instances may still be booting. Wait until they serve:\n  zkboot status --cluster ${local.cluster} --region ${local.region} --wait\n"],
     var.load_balancer ? ["Give your applications this connect string. It repeats the name, so that a client tries three times:\n  ${local.client_entries}\n"] :
@@ -94,7 +94,7 @@ output "zone_id" {
 }
 
 output "settings" {
-  description = "The argument `settings`, by key. A plan shows the user data only in base64, and this output shows which setting changes. Any such change replaces all members. zookeeper.extra and jvm_flags may have passwords, so only a checksum stands for them."
+  description = "The argument `settings`, by key. A plan shows the user data only in base64, so read in this output which setting changes. Any such change replaces all members. zookeeper.extra and jvm_flags appear only as a checksum, in case somebody has put a password there by mistake."
   value = merge([
     for section, values in var.settings : {
       for key, value in values : "${section}.${key}" => [value, "checksum ${substr(sha256(jsonencode(value)), 0, 8)}"][contains(["extra", "jvm_flags"], key) ? 1 : 0]
@@ -104,7 +104,7 @@ output "settings" {
 }
 
 output "commands" {
-  description = "Commands to copy: `addresses`, `observers` and `load_balancer_addresses` print addresses; `instances`, `activities` and `scale` are for the group; `story`, `boots` and `logs` (without zkboot) print logs; `shell` opens one on an instance; `client_certificate` fetches the shared certificate."
+  description = "Commands to copy. `addresses`, `observers` and `load_balancer_addresses` print IP addresses. `instances` and `activities` describe the Auto Scaling group, and `scale` changes its size. `story` prints zkboot's log, `boots` prints the boot logs, and `logs` follows the log group with the AWS CLI alone. `shell` opens a shell on an instance. `client_certificate` fetches the shared client certificate."
   value = {
     addresses = "aws ec2 describe-instances --region ${local.region} --filters Name=tag:aws:autoscaling:groupName,Values=${local.name} Name=instance-state-name,Values=running --query 'join(`,`, Reservations[].Instances[].join(`:`, [PrivateIpAddress, to_string(`${local.ports.client}`)]))' --output text"
     observers = (

@@ -14,7 +14,7 @@ variable "cluster" {
 # Network
 
 variable "subnet_ids" {
-  description = "The subnets of the instances: one in each of three availability zones, all in one VPC. From there the instances must reach S3, EC2, Auto Scaling, SSM and CloudWatch Logs, through a NAT gateway, `vpc_endpoints` or an `http_proxy`."
+  description = "The subnets of the instances: one in each of three availability zones, all in one VPC. The instances must reach S3, EC2, Auto Scaling, SSM and CloudWatch Logs from there, through a NAT gateway, `vpc_endpoints` or an `http_proxy`."
   type        = list(string)
   nullable    = false
 
@@ -37,14 +37,14 @@ variable "min_zones" {
 }
 
 variable "load_balancer" {
-  description = "Whether to create an internal Network Load Balancer. It gives clients one name whose addresses never change. It admits the same clients as the members."
+  description = "Whether to create an internal Network Load Balancer. It gives clients one stable name with fixed IP addresses. It admits the same clients as the members do."
   type        = bool
   default     = false
   nullable    = false
 }
 
 variable "load_balancer_addresses" {
-  description = "The load balancer's addresses, if you want to choose them: for each zone, a free address of its first subnet in `subnet_ids`, such as { eu-west-1a = \"10.0.0.10\", … }. The members' certificates get them too. You can add a zone later. Any other change replaces the load balancer, and its name."
+  description = "The IP addresses of the load balancer, if you want to choose them. For each zone, give a free address of that zone's first subnet in `subnet_ids`, such as { eu-west-1a = \"10.0.0.10\", … }. The members' certificates include these addresses. You can add a zone later. Any other change replaces the load balancer, which then has a new name."
   type        = map(string)
   default     = {}
   nullable    = false
@@ -68,7 +68,7 @@ variable "security_group_ids" {
 }
 
 variable "egress_cidrs" {
-  description = "The addresses to which instances may open HTTPS connections. They must include AWS's APIs. If all of these are VPC endpoints, the VPC's range is enough, with S3's public addresses for its gateway endpoint."
+  description = "The address ranges to which the instances may open HTTPS connections. They must include AWS's APIs. If you reach all APIs through VPC endpoints, give the VPC's range, and S3's public ranges for the gateway endpoint."
   type        = list(string)
   default     = ["0.0.0.0/0"]
   nullable    = false
@@ -80,7 +80,7 @@ variable "egress_cidrs" {
 }
 
 variable "dns_cidrs" {
-  description = "The DNS servers that instances may ask, on port 53: those that the VPC's DHCP options name. AWS's own resolver needs no rule."
+  description = "The address ranges of your own DNS servers, if the VPC's DHCP options name any. The instances may then reach them on port 53. AWS's own resolver needs no rule."
   type        = list(string)
   default     = []
   nullable    = false
@@ -178,14 +178,14 @@ variable "key_name" {
 }
 
 variable "session_manager" {
-  description = "Whether AWS's Systems Manager reaches the instances: for commands with `zkboot COMMAND --cluster`, and for a shell. Its agent must be in the image: `session_manager = true` in image.pkrvars.hcl."
+  description = "Whether AWS Systems Manager may reach the instances. You need it for `zkboot COMMAND --cluster` commands that run on a member, and for a shell. The image must have the SSM agent: set `session_manager = true` in image.pkrvars.hcl too."
   type        = bool
   default     = false
   nullable    = false
 }
 
 variable "spot" {
-  description = "Whether some members run on spot instances. These cost much less, and AWS can end them at any moment. The ensemble keeps its quorum without them, at any size up to `max_size`. So three instances have none, five with `max_size = 6` have one, and seven voters with `max_size = 8` have two."
+  description = "Whether some members run on spot instances, which cost much less, but which AWS can end at any moment. The module allows only so many that a quorum remains without them, at any size up to `max_size`. For example, a group of three can have no spot instance. A group of five with `max_size = 6` has one, and seven voters with `max_size = 8` have two."
   type        = bool
   default     = false
   nullable    = false
@@ -199,7 +199,7 @@ variable "spread" {
 }
 
 variable "settings" {
-  description = "Settings of zkboot by section and key, for example { zookeeper = { snap_count = 50000, extra = { globalOutstandingLimit = 2000 } } }. settings.json lists them. The module refuses those that it sets itself."
+  description = "The settings of zkboot, by section and key, for example { zookeeper = { snap_count = 50000, extra = { globalOutstandingLimit = 2000 } } }. docs/settings.md lists them. The module refuses the settings that it sets itself. Put no password here, because every user of an instance can read the settings."
   type        = any
   default     = {}
   nullable    = false
@@ -255,7 +255,7 @@ variable "settings" {
 # How the group launches, terminates and replaces instances
 
 variable "launch_timeout" {
-  description = "Seconds after which a new instance that does not serve yet is terminated and replaced."
+  description = "How many seconds a new instance has until it must serve. After this time, Auto Scaling terminates and replaces it."
   type        = number
   default     = 3600
   nullable    = false
@@ -272,7 +272,7 @@ variable "launch_timeout" {
 }
 
 variable "termination_timeout" {
-  description = "How many seconds an instance that Auto Scaling is terminating may be silent before AWS ends it. An instance that cannot leave yet asks for more time: up to 100 times this value, and 48 hours at most. A server that hangs keeps its place in the ensemble for this time."
+  description = "How many seconds Auto Scaling waits for a terminating instance that does not respond. A hung server stays in the ensemble for this time. An instance that responds, but cannot leave the ensemble yet, extends the wait: up to 100 times this value, and at most 48 hours."
   type        = number
   default     = 900
   nullable    = false
@@ -292,7 +292,7 @@ variable "termination_timeout" {
 # Storage, identity, logs
 
 variable "bucket_owners" {
-  description = "By a bucket's name: the account that must own it. The instances refuse to use it otherwise. Name each bucket that this module does not create."
+  description = "The account that must own each bucket, such as { orders-copies = \"222222222222\" }. The instances cannot use a bucket of that name if another account owns it. List each bucket that this module does not create."
   type        = map(string)
   default     = {}
   nullable    = false
@@ -304,7 +304,7 @@ variable "bucket_owners" {
 }
 
 variable "read_backups" {
-  description = "Backups that a restore may read with `--from`, such as `[\"s3://BUCKET/backups/orders/\"]`, with their stream and their older versions. Nothing can be written there."
+  description = "Other backup locations that a restore may read with `--from`, such as `[\"s3://BUCKET/backups/orders/\"]`. The instances may read the backups, their transaction logs and their older versions, but may write nothing there."
   type        = list(string)
   default     = []
   nullable    = false
@@ -316,7 +316,7 @@ variable "read_backups" {
 }
 
 variable "kms_key_arn" {
-  description = "A KMS key of your own for the volumes, the bucket and the log group. Its policy must let the account's IAM policies allow its use (the default policy does), and must allow CloudWatch Logs and the service-linked role of Auto Scaling to use it; otherwise no instance launches. null uses AWS's keys, the image's key for the root volume, and the account's default key for EBS if there is one: then that key must allow Auto Scaling too."
+  description = "Your own KMS key for the volumes, the bucket and the log group. The key's policy must let the account's IAM policies grant its use, as the default key policy does. It must also allow CloudWatch Logs and Auto Scaling's service-linked role, or no instance launches. With null, the root volume uses the image's key, and the rest uses AWS's keys or the account's default key for EBS. Such a default key must allow Auto Scaling too."
   type        = string
   default     = null
 
@@ -346,14 +346,14 @@ variable "dashboard" {
 }
 
 variable "advice" {
-  description = "Whether the plan warns of what production needs, such as a lasting name, alarms and a pinned image. Turn it off for a test ensemble."
+  description = "Whether the plan warns if something is missing that production needs, such as a stable name for clients, a receiver of alarms or a pinned image. Turn it off for a test ensemble."
   type        = bool
   default     = true
   nullable    = false
 }
 
 variable "preflight" {
-  description = "Whether the plan warns of too few vCPUs, a VPC whose DNS attributes are off, and a default EBS key of your own. A refused look-up is only a warning. Use it for the first apply: while it is on, no plan is empty."
+  description = "Whether the plan checks the account. It warns of too few vCPUs, of a VPC whose DNS attributes are off, and of a customer managed default key for EBS. If AWS refuses a look-up, that is only a warning too. Turn it off after the first apply, because Terraform lists these look-ups as pending in every plan."
   type        = bool
   default     = false
   nullable    = false
