@@ -45,6 +45,10 @@ def three_from_nothing(zk: Group) -> None:
         says(r"this node is the seed of generation 1 \(creating\): building its disk, then starting its server"),
         any_of(
             rf"waiting for an election: the only voter, server 1 {me}, does not lead yet",
+            # A starting server deletes `initialize` before it writes its first snapshot. A cycle that reads the disk between
+            # the two steps stops the server, finds the snapshot, and starts the server again.
+            r"the disk is no longer empty: checking again before it is reported",
+            r"no quorum seen; started server 1 with its own data, up to 0x0",
             r"nobody leads yet: this node reports that its disk holds data",
             *OVERTAKEN,
             r"waiting: server 1 runs but does not serve yet",
