@@ -15,7 +15,7 @@ HALTED = 4
 
 
 class ZkbootError(Exception):
-    """The base class of these errors. Its text is "problem; next step". A colon at the problem's end replaces ";"."""
+    """The base class of zkboot's errors. The text is "problem; next step". A colon at the problem's end replaces the ";"."""
 
     exit_code = FAILED
 
@@ -27,7 +27,7 @@ class ZkbootError(Exception):
 
     @property
     def facts(self) -> dict[str, object]:
-        """The error in the output of --json."""
+        """The fields by which the output of --json describes the error."""
         return {"error": str(self), "next_step": self.next_step or None, "exit_code": self.exit_code}
 
 
@@ -44,13 +44,13 @@ class UsageError(ZkbootError):
 
 
 class UnknownFact(ZkbootError):
-    """A fact could not be learned (timeout, throttling, access denied, connection refused). Unknown never means absent."""
+    """A fact could not be read (timeout, throttling, access denied, connection refused). Unknown never means absent."""
 
     exit_code = WAITING
 
     @property
     def lasts(self) -> bool:
-        """Whether asking again is of no use before an operator has acted."""
+        """Whether a retry is useless until an operator has acted."""
         return self.exit_code != WAITING
 
 
@@ -61,7 +61,7 @@ class Denied(UnknownFact):
 class Stale(ZkbootError):
     """The state changed after the decision, for example a compare-and-set failed.
 
-    Nothing was done; the next turn decides again.
+    Nothing was done; the next cycle decides again.
     """
 
     exit_code = WAITING
@@ -74,10 +74,10 @@ class Halted(ZkbootError):
 
 
 class Ended(BaseException):
-    """A signal asked this command to end.
+    """A signal has asked this command to end.
 
-    It is no Exception, so no code on the way treats it as a failure. `left` says what is left to do, if the command line alone
-    does not tell.
+    This class is no Exception, so no handler on the way treats the signal as a failure. `remaining_work` tells the operator what
+    is left to do, if the command line alone does not tell.
     """
 
     def __init__(self, number: int, left: str = "") -> None:
@@ -88,7 +88,7 @@ class Ended(BaseException):
 
 @contextmanager
 def if_ended(left: str) -> Iterator[None]:
-    """Say what is left to do if a signal ends the command in here."""
+    """Attach `remaining_work` to an EndedBySignal that is raised inside the block, unless the error has its own text."""
     try:
         yield
     except Ended as ended:
@@ -96,17 +96,17 @@ def if_ended(left: str) -> Iterator[None]:
 
 
 class NewerSchema(UnknownFact):
-    """A stored document has a newer schema than this zkboot understands. It waits until it is upgraded."""
+    """A stored document has a newer schema than this zkboot understands. The node waits until zkboot is upgraded."""
 
 
 class Unsupported(UnknownFact):
-    """zkboot cannot run this setup. Waiting does not help; an operator must change it."""
+    """zkboot cannot run this setup. Waiting does not help; an operator must change the setup."""
 
     exit_code = HALTED
 
 
 class NoRoom(ZkbootError):
-    """A disk has too little room. The message names the disk and how much is needed."""
+    """A disk has too little free space. The message names the disk and the space that is needed."""
 
     exit_code = WAITING
 

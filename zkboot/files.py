@@ -1,4 +1,4 @@
-"""Reads and writes small files. A file is written whole or not at all. An absent file and an unreadable file are not the same."""
+"""This module reads and writes small files. Writes are atomic, and an unreadable file is never taken for an absent file."""
 
 import fcntl
 import os
@@ -22,7 +22,7 @@ def unknown_on_error() -> Iterator[None]:
 
 
 def read_text(path: str) -> str | None:
-    """The text of a small file; None if there is no such file. Raises OSError.
+    """Return the text of a small file, or None if there is no such file. Raises OSError.
 
     Links are not followed, for security: the server's user can write in the server's folders, and root reads them.
     """
@@ -44,7 +44,7 @@ def exists(path: str) -> bool:
 
 
 def is_locked(path: str, flags: int = 0) -> bool:
-    """Whether a process holds a lock (`flock`) on this file or folder. `flags` are for `os.open`. Raises OSError."""
+    """Whether a process holds a lock (`flock`) on this file or folder. `open_flags` are passed to `os.open`. Raises OSError."""
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | flags)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -56,7 +56,7 @@ def is_locked(path: str, flags: int = 0) -> bool:
 
 
 def listing(folder: str) -> list[str]:
-    """The names in a folder, sorted; an empty list if there is no such folder. Raises OSError."""
+    """Return the sorted names in a folder, or an empty list if there is no such folder. Raises OSError."""
     try:
         return sorted(os.listdir(folder))
     except FileNotFoundError:
@@ -64,13 +64,13 @@ def listing(folder: str) -> list[str]:
 
 
 def room(folder: str) -> int:
-    """The free bytes on the disk of this folder. Raises OSError."""
+    """Return the free bytes on the disk of this folder. Raises OSError."""
     found = os.statvfs(folder)
     return found.f_bavail * found.f_frsize
 
 
 def write(path: str, text: str) -> None:
-    """Write a file. Even after a power cut, either the old or the new file is there. Raises OSError.
+    """Write a file so that even a power cut leaves either the old or the new content. Raises OSError.
 
     The file has the mode 0600 and the owner of its folder.
     """
@@ -80,7 +80,7 @@ def write(path: str, text: str) -> None:
 
 @contextmanager
 def replacing(path: str, new: str) -> Iterator[BinaryIO]:
-    """Replace the file at `path` by a new one, when all of it is written. Until then the new file is at `new`. Raises OSError."""
+    """Yield a new file at `temporary_path`, which replaces the file at `path` once it is completely written. Raises OSError."""
     remove(new)
     try:
         with os.fdopen(create(new), "wb") as file:
@@ -97,17 +97,14 @@ def replacing(path: str, new: str) -> Iterator[BinaryIO]:
 
 
 def create(path: str) -> int:
-    """Create a file with the mode 0600 and the owner of its folder. Returns a descriptor for writing. Raises OSError."""
+    """Create a file with the mode 0600 and the owner of its folder, and return a descriptor for writing. Raises OSError."""
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC, PRIVATE_FILE)
     _give_to_owner_of(os.path.dirname(path), descriptor)
     return descriptor
 
 
 def make_folder(path: str) -> None:
-    """Create a folder, and the folders above it if necessary, with the mode 0700 and the owner of the folder above.
-
-    Raises OSError.
-    """
+    """Create a folder and its missing parents, each with the mode 0700 and the owner of its parent. Raises OSError."""
     if os.path.isdir(path):
         return
     above = os.path.dirname(path)

@@ -1,4 +1,4 @@
-"""Does several things at the same time."""
+"""This module runs calls in daemon threads, so that Ctrl-C never waits for a call that hangs."""
 
 from collections import deque
 from collections.abc import Callable, Iterable
@@ -12,10 +12,10 @@ R = TypeVar("R")
 
 
 def read(function: Callable[[T], R], items: Iterable[T], at_once: int) -> list[R]:
-    """The results of the function for all items, in their order. It raises what the function raises.
+    """Call the function for all items in threads, and return the results in the items' order. The function's errors are raised.
 
-    Python waits for the threads of an executor before it ends. It does not wait for these, so Ctrl-C ends zkboot at once, also
-    if a store does not answer.
+    Python waits for the threads of an executor before it exits. It does not wait for daemon threads, so Ctrl-C ends zkboot at
+    once, even if a store does not answer.
     """
     waiting = deque((item, Future[R]()) for item in items)
     results = [result for _, result in waiting]
@@ -40,9 +40,9 @@ def read(function: Callable[[T], R], items: Iterable[T], at_once: int) -> list[R
 
 
 def beside(slow: Callable[[], R], meanwhile: Callable[[], object], every: float) -> R:
-    """The result of `slow`, or its error. While it runs, `meanwhile` is called after each `every` seconds.
+    """Run `task` in a thread, call `heartbeat` every `interval_seconds`, and return the task's result or raise its error.
 
-    As in `read`, Ctrl-C does not wait for the thread.
+    As in `map_in_threads`, Ctrl-C does not wait for the thread.
     """
     result = Future[R]()
 

@@ -1,11 +1,11 @@
-"""Named steps. Every external effect of an action runs in one, so that a test can interrupt zkboot right before or after it."""
+"""Every external effect of an action runs in a named step, so that a test can interrupt zkboot right before or after it."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 
 def _pass_on(when: str, name: str) -> None:
-    """Do nothing."""
+    """Do nothing. Only tests install another hook."""
 
 
 hook: Callable[[str, str], None] = _pass_on

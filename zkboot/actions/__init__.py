@@ -1,9 +1,9 @@
-"""Carries out one decision in named steps. It contains no policy.
+"""This package carries out one decision in named steps. It contains no policy.
 
-Every action is idempotent: if it is interrupted at any point, the next turn finishes or repeats it. Every function takes the same
-`ActionContext` and returns the sentence to print, or None for the decision's own sentence. `Stale` means that the world has
-changed and nothing was done. `UnknownFact` means that it is unknown whether the last step happened. Both end the turn, and the
-next turn observes again. `EFFECTS`, at the end, lists the function of each action.
+Every action is idempotent: if it is interrupted at any point, the next cycle finishes or repeats it. Every handler takes an
+`ActionContext` and returns the message to log, or None for the decision's own reason. `StaleState` means that the state has
+changed and nothing was done. `UnknownFact` means that it is unknown whether the last step happened. Both errors end the cycle,
+and the next cycle observes again. `ACTION_HANDLERS` maps each action to its handler.
 """
 
 from collections.abc import Callable
@@ -19,10 +19,7 @@ from zkboot.model import Action
 
 
 def act(a: ActionContext) -> str:
-    """Carry out `a.decision`. Returns the sentence that says what was done.
-
-    Raises Stale, UnknownFact.
-    """
+    """Carry out `context.decision`, and return the message that says what was done. Raises StaleState, UnknownFact."""
     effect = EFFECTS.get(a.decision.action)
     said = effect(a) if effect else None
     return said or a.decision.reason

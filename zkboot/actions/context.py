@@ -1,4 +1,4 @@
-"""The context that every action gets, and the ensemble's password."""
+"""This module has the context that every action gets, and reads the ensemble's super password."""
 
 from collections.abc import Callable
 from typing import NamedTuple
@@ -11,7 +11,7 @@ from zkboot.world import World
 
 
 class ActionContext(NamedTuple):
-    """The world, and this turn's observation and decision."""
+    """Everything that an action needs: the world, the settings, and this cycle's observation and decision."""
 
     world: World
     settings: Settings
@@ -19,7 +19,7 @@ class ActionContext(NamedTuple):
     view: ClusterView
     etag: str  # of the record as it was observed
     decision: Decision
-    tell: Callable[[str], None]  # prints a sentence now, before a step that takes long or ends this machine
+    tell: Callable[[str], None]  # logs a message now, before a step that takes long or ends this machine
     keep: Callable[[], None]  # called repeatedly during a long step, so that Auto Scaling and systemd keep waiting
 
     @property
@@ -33,7 +33,7 @@ class ActionContext(NamedTuple):
 
 
 def password(a: ActionContext) -> str:
-    """The super user's password from SSM. Raises Stale if it does not exist."""
+    """Return the super user's password from SSM. Raises StaleState if the parameter does not exist."""
     found = a.world.store.secret(a.settings.aws.secret)
     name = a.settings.aws.secret
     if found is None and a.view.record is not None and a.view.record.started:

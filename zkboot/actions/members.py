@@ -1,4 +1,4 @@
-"""Members join, change and leave."""
+"""These actions join, reconfigure and leave the ensemble, and end this instance's lifecycle hooks."""
 
 from collections.abc import Callable
 from contextlib import suppress
@@ -25,9 +25,10 @@ def join(a: ActionContext) -> str | None:
     quorum = a.view.quorum
     stop(a)
     secret = password(a)
-    # Read the disk again: data that the running server was still copying may have looked damaged.
+    # Read the disk again: data that the running server was still syncing may have looked damaged.
     disk = damaged_if_foreign(a.world.disk.read(), a.record, a.me.instance_id)
-    if archived := is_in_the_way(a.view, disk):
+    must_quarantine = is_in_the_way(a.view, disk)
+    if must_quarantine:
         archive(a)
     report_joining(a)
     record, server_id = claim(a)
@@ -36,14 +37,16 @@ def join(a: ActionContext) -> str | None:
     with step("set up"):
         a.world.disk.build_joiner(Identity(record.cluster_id, record.generation), server_id, configuration)
     kept = prepare_tls(a, record)
-    release(a)  # last: without the report that it stays stopped, an old volume could be started while AWS cannot be asked
+    # The promise is cleared last: without it, the server could start from an old volume while AWS cannot be reached.
+    release(a)
     start(a, secret)
-    lacks = f"; {disk.why}" if disk.state is DiskState.EMPTY and disk.why else ""
-    return f"{a.decision.reason}: server {server_id} started{' (old data archived)' if archived else ''}{lacks}{kept}"
+    quarantine_note = " (old data archived)" if must_quarantine else ""
+    disk_note = f"; {disk.why}" if disk.state is DiskState.EMPTY and disk.why else ""
+    return f"{a.decision.reason}: server {server_id} started{quarantine_note}{disk_note}{kept}"
 
 
 def rejoin(a: ActionContext) -> str | None:
-    """Join again, for a member that cannot use its disk.
+    """Join again as a member that cannot use its disk.
 
     First the leader must prove its quorum with a write. Otherwise an outdated leader and this emptied voter could be a majority.
     """
@@ -63,7 +66,7 @@ def reconfigure(a: ActionContext) -> str:
     if disk.data is not None:
         # Report the change at once. A power cut may undo it on the members' disks, and a former single voter would lead alone.
         known = a.seen._replace(disk=disk._replace(data=disk.data._replace(committed=after)))
-        with suppress(Stale, UnknownFact):  # the change is made; the next turn reports it
+        with suppress(Stale, UnknownFact):  # the change is made; the next cycle reports it
             report_membership(a.world, a.settings, known, a.view)
     return with_voters(a, after)
 
@@ -73,17 +76,18 @@ def with_voters(a: ActionContext, after: Configuration) -> str:
 
 
 def change_members(a: ActionContext, done: Callable[[], None] = lambda: None) -> Configuration:
-    """Ask the quorum for the change. Returns the configuration after it."""
+    """Ask the quorum for the decision's reconfiguration, and return the new configuration."""
     quorum, change = a.view.quorum, a.decision.change
     assert quorum is not None and change is not None
     if a.view.own_server is None:
-        look_again(a)  # a seed shows the former generation until it has proved its quorum, and a member of that must not join
+        # A seed shows the former generation until it has proved its quorum, and a node of the former generation must not join.
+        look_again(a)
     with step("reconfigure"):
         return a.world.server.reconfigure(server_to_ask(a), password(a), change, done)
 
 
 def server_to_ask(a: ActionContext) -> str:
-    """The address of the server that gets the request: this node's own server if possible, else the leader.
+    """Return the address of the server that gets the request: this node's own server if possible, else the leader.
 
     A server whose own role changes is avoided, because it closes its clients' connections even if the change succeeds.
     """
@@ -115,16 +119,16 @@ def let_in(a: ActionContext) -> str:
 
 
 def abandon(a: ActionContext) -> str:
-    """End the launch of this instance, so that Auto Scaling terminates it."""
+    """Abandon the launch hook, so that Auto Scaling terminates this instance."""
     hook = a.settings.aws.launch_hook
-    a.tell(a.decision.reason)  # the instance may end before this turn does
+    a.tell(a.decision.reason)  # the instance may end before this cycle does
     with step("abandon"):
         abandoned = a.world.group.abandon(hook)
     return a.decision.reason + ("" if abandoned else not_waiting(hook))
 
 
 def ask_for_replacement(a: ActionContext) -> str | None:
-    """The record comes first, so that two members never ask at once."""
+    """Ask Auto Scaling to replace this instance. The record is written first, so that two members never ask at once."""
     replace_record(a, a.record._replace(replacement=Replacement(a.me.instance_id, a.seen.date)), "note replacement")
     try:
         with step("set unhealthy"):
@@ -140,15 +144,16 @@ def not_waiting(hook: str) -> str:
 
 
 def leave(a: ActionContext) -> str:
-    """Leave the configuration and stop the server. The next turn lets the termination continue."""
-    # A leader that has left keeps its clients waiting until its next tick. It would not even close zkboot's session before.
+    """Leave the configuration and stop the server. The next cycle completes the termination hook."""
+    # A leader that has left keeps its clients waiting until its next tick. It would not even close zkboot's session
+    # before that tick, so the leader's server is stopped as soon as the change is committed.
     after = change_members(a, lambda: stop(a) if a.view.leads else None)
     stop(a)
     return with_voters(a, after)
 
 
 def expect_quorum_without_me(a: ActionContext) -> None:
-    """Raise Stale if the ensemble that this node has left lost its quorum: this node may then have the last copy of the data."""
+    """Raise StaleState if the ensemble that this node has left has no quorum: this node may have the last copy of the data."""
     quorum = a.view.quorum
     voters = frozenset(v.address for v in quorum.configuration.voters) if quorum else frozenset()
     if not voters or a.me.address in voters or a.seen.disk.state is DiskState.EMPTY:
@@ -159,9 +164,9 @@ def expect_quorum_without_me(a: ActionContext) -> None:
 
 
 def expect_no_new_data(a: ActionContext) -> None:
-    """Raise Stale if the disk has more data than this turn has seen.
+    """Raise StaleState if the disk has more data than this cycle has observed.
 
-    The server may have copied data since the disk was read. Or its torn log can be repaired now that the server has stopped.
+    The server may have synced since the disk was read. Or its torn log can be repaired now that the server has stopped.
     """
     state = a.seen.disk.state
     taken_over = state is DiskState.EMPTY and a.world.disk.read().state is not DiskState.EMPTY
@@ -170,7 +175,7 @@ def expect_no_new_data(a: ActionContext) -> None:
 
 
 def let_go(a: ActionContext) -> None:
-    """Stop the server, make the last backup if one is due, and let the termination of this instance continue."""
+    """Stop the server, make the final backup if it is due, and complete the hook so that the termination continues."""
     stop(a)
     expect_no_new_data(a)
     expect_quorum_without_me(a)

@@ -1,7 +1,7 @@
-"""Forgets terminated instances: lets the Auto Scaling group forget them, and deletes their reports.
+"""This module cleans up after terminated instances: it ends their lifecycle hooks, and deletes their reports.
 
-Otherwise one report would stay for each instance that ever existed. Without a quorum every turn reads all reports, and asks EC2
-about each instance.
+Otherwise one report would stay for each instance that ever existed. That would slow down a cycle without a quorum, which reads
+all reports and asks EC2 about each instance.
 """
 
 from zkboot.model import State
@@ -14,10 +14,10 @@ from zkboot.world import World
 
 
 def end_their_hooks(world: World, settings: Settings, view: ClusterView) -> None:
-    """Let Auto Scaling forget the instances that have ended without leaving, for example because their host failed.
+    """Complete the termination hooks of instances that were terminated without leaving, for example because their host failed.
 
-    It would wait for each until the termination hook's time is over, and `terraform apply` waits for that before it replaces a
-    rolling change by another. Only the leader does this. Raises UnknownFact.
+    Auto Scaling would wait for each such instance until the hook times out, and `terraform apply` waits for that before it
+    replaces one instance refresh by another. Only the leader does this. Raises UnknownFact.
     """
     if not view.leads or view.group is None:
         return
@@ -28,10 +28,10 @@ def end_their_hooks(world: World, settings: Settings, view: ClusterView) -> None
 
 
 def end_dead_launches(world: World, settings: Settings, view: ClusterView) -> None:
-    """Let Auto Scaling replace the instances that were terminated during their launch.
+    """Abandon the launch hooks of instances that were terminated during their launch, so that Auto Scaling replaces them.
 
-    It would count each until the launch hook's time is over. Every node does this for both groups, because nobody may lead, and
-    only an observer may be left. Raises UnknownFact.
+    Auto Scaling would count each such instance until the hook times out. Every node does this for both groups, because there may
+    be no leader, and only an observer may be left. Raises UnknownFact.
     """
     for i in view.group.instances.values() if view.group else ():
         if (i.state, i.lifecycle) == ("terminated", "Pending:Wait"):
@@ -50,10 +50,13 @@ def delete_old_reports(world: World, settings: Settings, view: ClusterView) -> N
     listed = records.list_reports(world.store, settings.cluster)
     # A new report may belong to an instance that EC2 does not list yet.
     old = {i for i, entry in listed.items() if group.date - entry.modified > settings.timing.consistency}
-    if not (unseen := frozenset(old - group.instances.keys())):
+    unlisted_ids = frozenset(old - group.instances.keys())
+    if not unlisted_ids:
         return
-    asked = world.group.describe(unseen)
-    for instance_id in sorted(unseen - asked.instances.keys()) if asked.lists_me else ():
+    asked = world.group.describe(unlisted_ids)
+    if not asked.lists_me:
+        return
+    for instance_id in sorted(unlisted_ids - asked.instances.keys()):
         report = records.read_report(world.store, settings.cluster, instance_id)
         if report is not None and is_of_no_use(report, view):
             with step("forget"):

@@ -1,7 +1,7 @@
-"""Corrects reports that are no longer true, and stops the server for an operator command.
+"""These actions correct reports that are no longer true, and stop the server for an operator's intent.
 
-A node that reports `empty` promises that its server stays stopped, so others decide without its data. Before the server may start
-again, the node ends this promise in its report and in the record.
+A node that reports `empty` promises that its server stays stopped, so other nodes decide without its data. Before the server may
+start again, the node withdraws this promise in its report and in the cluster record.
 """
 
 from zkboot.actions.context import ActionContext
@@ -20,7 +20,7 @@ def report_disk(a: ActionContext) -> None:
 
 
 def stop_as_seen(a: ActionContext) -> None:
-    """Stop the server. Raises Stale if the disk has changed by then: a running server may still copy data from a leader."""
+    """Stop the server. Raises StaleState if the disk has changed by then: a running server may still sync from a leader."""
     stop(a)
     state = a.seen.disk.state
     if state is not DiskState.DATA and a.world.disk.read().state is not state:
@@ -36,9 +36,10 @@ def withdraw(a: ActionContext) -> None:
 
 
 def obey(a: ActionContext) -> str | None:
-    """Follow an operator command: stop the server, promise that it stays stopped, and report.
+    """Follow an operator's intent: stop the server, promise that it stays stopped, and write the report.
 
-    The node where the command was typed stops last, because its server notifies the others. For a reseed it reports its data.
+    The node where the command was typed stops last, because its server notifies the other members. For a reseed, that node
+    reports its data.
 
     The data stays on the disk until the new generation's seed leads, so a canceled command loses nothing. The promise prevents a
     start meanwhile, even if AWS cannot be reached.
@@ -48,7 +49,7 @@ def obey(a: ActionContext) -> str | None:
     typed_here = intent.instance_id == a.me.instance_id
     keeps = typed_here and intent.command == "reseed"
     if typed_here and (serving := others_serving(a)):
-        # The others may acknowledge writes until they stop, and a reseed must contain these.
+        # The other members may acknowledge writes until they stop, and a reseed must contain those writes.
         return (
             f"waiting: operator command `{intent.command}` was typed here, so this server stops last; "
             f"{', '.join(map(str, serving))} still serve. `zkboot {intent.command} --abort` on any node cancels it"
@@ -61,7 +62,7 @@ def obey(a: ActionContext) -> str | None:
 
 
 def is_reported(a: ActionContext, holds: Holds) -> bool:
-    """Whether the report was written for this command, and still says rightly whether the stopped server has data."""
+    """Whether this node's report was written for the current intent, and is still right about whether the disk has data."""
     report = a.view.own_report
     if report is None or (report.holds, report.revision) != (holds, a.record.revision):
         return False

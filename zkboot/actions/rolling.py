@@ -1,4 +1,4 @@
-"""This node's part of a rolling restart."""
+"""This action is this node's part of a rolling restart."""
 
 from zkboot.actions.context import ActionContext, password
 from zkboot.actions.server import configure, stop
@@ -8,32 +8,37 @@ from zkboot.model import Record, Restart
 
 
 def roll(a: ActionContext) -> None:
-    """Stop the server; the next turn starts it. That start needs no AWS, because password and certificate are on the disk."""
+    """Stop the server, which the next cycle starts. That start needs no AWS, because password and certificate are on the disk."""
     if a.me.instance_id in a.record.restart.waiting:
         _expect_usable_secrets(a)
-    me, level, secret = a.me.instance_id, a.decision.tls, password(a)
-    # The claims of terminated instances follow. A new node reads from all claims whether it must connect with TLS.
-    members = {
-        i: claim._replace(tls=level) if claim.instance_id == me or i not in a.view.living_claims else claim
-        for i, claim in a.record.members.items()
-    }
-    begun = a.record._replace(members=members, restart=a.record.restart._replace(current=me))
-    a = replace_record(a, begun, "begin restart")
-    if news := a.world.tls.prepare(level):
+    own_instance_id = a.me.instance_id
+    stage = a.decision.tls
+    super_password = password(a)
+    # The claims of terminated instances get the new stage too: a new node reads from all claims whether to connect with TLS.
+    members = dict(a.record.members)
+    for server_id, claim in a.record.members.items():
+        if claim.instance_id == own_instance_id or server_id not in a.view.living_claims:
+            members[server_id] = claim._replace(tls=stage)
+    new_record = a.record._replace(members=members, restart=a.record.restart._replace(current=own_instance_id))
+    a = replace_record(a, new_record, "begin restart")
+    if news := a.world.tls.prepare(stage):
         a.tell(news.removeprefix("; "))
     stop(a)
-    configure(a, secret)
+    configure(a, super_password)
 
     def without_me(record: Record) -> Record:
         waiting, current = record.restart
-        left = tuple(i for i in waiting if i != me and not a.view.terminated(i))
-        return record._replace(restart=Restart(left)) if current == me else record
+        left = tuple(i for i in waiting if i != own_instance_id and not a.view.terminated(i))
+        return record._replace(restart=Restart(left)) if current == own_instance_id else record
 
     amend_record(a, without_me, "end restart")
 
 
 def _expect_usable_secrets(a: ActionContext) -> None:
-    """Operators restart to take access away. A restart with the former secrets would only seem to do that."""
+    """Raise StaleState if the server would restart with outdated secrets.
+
+    Operators restart servers to revoke access, and such a restart would only seem to revoke it.
+    """
     try:
         a.world.tls.check_secrets()
     except UnknownFact as error:

@@ -1,4 +1,4 @@
-"""Starts a generation: names the seed, builds its disk, proves its quorum, and marks the generation as created."""
+"""These actions start a generation: they name the seed, build its disk, prove its quorum, and mark the generation as created."""
 
 import secrets
 import uuid
@@ -35,7 +35,10 @@ LEAP = 64  # generations that an ensemble elsewhere may begin unseen; 31 bits of
 
 
 def create(a: ActionContext) -> str | None:
-    """Name this node as the seed of the first generation and start it, or name it that of the next one if the first was lost."""
+    """Name this node as the seed of the first generation, and start its server.
+
+    If the seed of an earlier attempt was lost, this only names this node as the seed of the next generation.
+    """
     old = a.view.record
     report = write_report(a, Holds.JOINING)
     new = Record(
@@ -60,9 +63,9 @@ def create(a: ActionContext) -> str | None:
 
 
 def seed_at_once(a: ActionContext, record: Record, etag: str, report: Report) -> str | None:
-    """Go on as the next turn would, with the record and the report that this turn has just written.
+    """Build and start the seed as the next cycle would, with the record and the report that this cycle has just written.
 
-    If that fails, the next turn tries again, and says why.
+    If that fails, the next cycle tries again, and logs the reason.
     """
     seen = with_report(a.seen._replace(record=record), report)
     view = ClusterView(seen)
@@ -75,7 +78,7 @@ def seed_at_once(a: ActionContext, record: Record, etag: str, report: Report) ->
 
 
 def reseed(a: ActionContext) -> None:
-    """Name this node, which has the newest data, as the seed of the next generation. The next turn builds its disk."""
+    """Name this node, which has the newest data, as the seed of the next generation. The next cycle builds its disk."""
     stop(a)  # a seed must acknowledge no write before its new disk is built
     (_, zxid), _, archive = a.view.holdings[0]
     write_report(a, Holds.JOINING)
@@ -95,10 +98,11 @@ def restore(a: ActionContext) -> None:
 
 
 def restoring(a: ActionContext, backup: Backup, source: str) -> Record:
-    """The record of the next generation, restored from that backup.
+    """Return the record of the next generation, which is restored from that backup.
 
-    Generation and epoch are also above those in the backup, which may come from another cluster. If it is in another place, or
-    the record is new, its ensemble may still exist. That must never reach these epochs, so the margin is larger.
+    Generation and epoch are also above those in the backup, which may come from another cluster. If the backup is in another
+    location, or the record is new, the backup's ensemble may still exist. That ensemble must never reach the new epochs, so the
+    margin is larger.
     """
     margin = EPOCH_MARGIN * (LEAP if source_of(source).place or not a.record.created else 1)
     new = next_generation(a, State.RESTORING, source, backup.zxid, backup.identity)
@@ -109,11 +113,12 @@ def restoring(a: ActionContext, backup: Backup, source: str) -> Record:
 
 
 def next_generation(a: ActionContext, state: State, source: str, zxid: int = 0, whose: Identity | None = None) -> Record:
-    """The record that names this node as the seed of the next generation, above every known epoch.
+    """Return the record that names this node as the seed of the next generation, above every known epoch.
 
-    It ends an operator command. `zxid` is the last transaction of the seed's data, and `whose` its identity.
+    The new record ends an operator's intent. `zxid` is the last transaction of the seed's data.
     """
     parent = whose.generation if whose and whose.cluster_id == a.record.cluster_id else 0
+    date = a.seen.date or (a.view.group.date if a.view.group else 0.0)
     return a.record._replace(
         generation=a.record.generation + 1,
         state=state,
@@ -122,26 +127,27 @@ def next_generation(a: ActionContext, state: State, source: str, zxid: int = 0, 
         zk_epoch=highest_epoch(a) + EPOCH_MARGIN,
         source=source,
         intent=None,
-        origin=Origin(a.seen.date or (a.view.group.date if a.view.group else 0.0), zxid, a.decision.whole, parent),
+        origin=Origin(date, zxid, a.decision.whole, parent),
         losses=earlier_losses(a.record),
     )
 
 
 def highest_epoch(a: ActionContext) -> int:
-    """The highest ZooKeeper epoch on any known disk, archive or record."""
-    found = [a.record.zk_epoch]
+    """Return the highest ZooKeeper epoch in the record, and on any known disk or in its quarantine."""
+    epochs = [a.record.zk_epoch]
     disks = [r.data for r in a.view.reports.values()] + [a.seen.disk.data]
     for data in disks:
         if data is not None:
             versions = [c.version >> 32 for c in (data.committed, data.pending) if c is not None]
-            found += [data.current_epoch, data.accepted_epoch, data.zxid >> 32, *versions]
-    archives = [x for r in a.view.reports.values() for x in r.archives] + list(a.seen.disk.archives)
-    found += [e for x in archives for e in (x.current_epoch, x.zxid >> 32)]
-    return max(found)
+            epochs += [data.current_epoch, data.accepted_epoch, data.zxid >> 32, *versions]
+    quarantined = [entry for report in a.view.reports.values() for entry in report.archives]
+    for entry in (*quarantined, *a.seen.disk.archives):
+        epochs += [entry.current_epoch, entry.zxid >> 32]
+    return max(epochs)
 
 
 def seed(a: ActionContext) -> str | None:
-    """Build the seed's disk, mark the record as started (the fence), and start the server, in this order."""
+    """Build the seed's disk, mark the record as started (the commit point), and start the server, in this order."""
     record = a.record
     stop(a)
     put_secrets(a.world, a.settings, record)
@@ -163,10 +169,11 @@ def seed(a: ActionContext) -> str | None:
             amend_record(a, lambda record: record._replace(source=""), "give up")
             why = f"the backup is damaged: {error}" if isinstance(error, Damaged) else f"it fails again and again: {error}"
             return f"{a.decision.reason}; the restore was given up and no data was changed, because {why}"
-    if record.state is not State.CREATING and (name := source_archive(record)):
+    name = source_archive(record)
+    if record.state is not State.CREATING and name:
         disk = a.world.disk.read()
         if disk.state is not DiskState.EMPTY and any(kept.name == name for kept in disk.archives):
-            archive(a)  # the generation uses the archived data instead
+            archive(a)  # the generation uses the quarantined data instead
         with step("bring back"):
             a.world.disk.bring_back(name)
     look_again(a)
@@ -179,14 +186,14 @@ def seed(a: ActionContext) -> str | None:
     if news := prepare_tls(a, record):
         a.tell(news.removeprefix("; "))
     amend_record(a, lambda record: record._replace(started=True, origin=origin), "fence")
-    release(a)  # before the fence on the disk, which means that earlier promises have ended
+    release(a)  # before the commit point is marked on the disk, which means that earlier promises have ended
     fence_on_disk(a)
     start(a, secret)
     return None
 
 
 def name_history(a: ActionContext, identity: Identity, record: Record) -> None:
-    """Say in the bucket what this generation begins from, before any disk has its identity."""
+    """Record in the bucket which data this generation begins from, before any disk has the generation's identity."""
     if record.origin is None:
         return
     try:
@@ -197,9 +204,10 @@ def name_history(a: ActionContext, identity: Identity, record: Record) -> None:
 
 
 def rewind(a: ActionContext, record: Record) -> Origin | None:
-    """End all sessions and skip sequence numbers in the seed's data, so that no client trusts what it saw in the lost time.
+    """End all sessions and skip sequence numbers in the seed's data, unless the recovery is lossless.
 
-    Returns the origin as it has turned out: the disk may have less than the proof was about.
+    Then no client trusts what it saw of the lost writes. Return the corrected origin: the disk may hold less data than the proof
+    of a lossless recovery assumed.
     """
     origin = record.origin
     data = a.world.disk.read().data if origin and origin.whole else None
@@ -215,7 +223,7 @@ def rewind(a: ActionContext, record: Record) -> Origin | None:
 
 
 def unpack(a: ActionContext, identity: Identity, server_id: int) -> None:
-    """Download the backup as an archive on this disk. The data on the disk does not change before the archive is complete."""
+    """Download the backup into this node's quarantine, unless it is there already. The live data does not change meanwhile."""
     name = source_archive(a.record)
     if all(archive.name != name for archive in a.seen.disk.archives):
         with step("unpack"):
@@ -223,12 +231,12 @@ def unpack(a: ActionContext, identity: Identity, server_id: int) -> None:
 
 
 def source_archive(record: Record) -> str:
-    """The archive that becomes the seed's disk; "" if the seed uses the data on its disk."""
+    """Return the name of the quarantine entry that becomes the seed's data, or "" if the seed uses its live data."""
     return f"restore-{record.generation}" if record.state is State.RESTORING else record.source
 
 
 def put_secrets(world: World, settings: Settings, record: Record) -> None:
-    """Write the cluster id and the super password into SSM, after the record, once, and never over existing values.
+    """Write the cluster id marker and the super password into SSM, after the record, once, and never over existing values.
 
     Raises Halted if SSM has the id of another cluster. Two nodes may both have created the record: S3 asks to wait 15 minutes
     after versioning is first enabled on a bucket, and does not guarantee `If-None-Match` before that. SSM keeps the first value.
@@ -257,7 +265,7 @@ def prove(a: ActionContext) -> None:
 
 
 def former(a: ActionContext) -> Identity | None:
-    """The identity znode that a restored backup contains, which may be another cluster's; None if nothing was restored."""
+    """Return the identity in the restored backup, which may be another cluster's, or None if nothing was restored."""
     if a.record.state is not State.RESTORING:
         return None
     try:
@@ -267,19 +275,19 @@ def former(a: ActionContext) -> Identity | None:
 
 
 def set_created(a: ActionContext) -> None:
-    """Mark the generation as created in the record. Several nodes may try; the first one does it.
+    """Mark the generation as created in the record. Several nodes may try, and the first node succeeds.
 
-    A restore is announced only now: until a majority serves, the former data may still continue in its place.
+    The move marker of a restore is written only now: until a majority serves, the former data may still continue instead.
     """
     announce_restore(a, Identity(a.record.cluster_id, a.record.generation))
     amend_record(a, created, "set created")
 
 
 def announce_restore(context: ActionContext, continuing: Identity | None) -> None:
-    """Mark the inactive cluster if the record is of a restore, and the data with the identity `continuing` is the restored data.
+    """Write the marker for the inactive cluster, if the record is of a restore and `continued_identity` is the restored data.
 
-    That is so when the generation is created, or when the next one continues it because its seed was lost before that. The
-    ensemble never waits for this: the operator's command tries again, and says if nobody could be marked.
+    That is the case when the generation is created, or when the next generation continues it because its seed was lost first.
+    The ensemble never waits for the marker: the operator's command tries again, and says so if no marker could be written.
     """
     record = context.record
     if record.state is State.RESTORING and continuing == Identity(record.cluster_id, record.generation):

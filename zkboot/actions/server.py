@@ -1,4 +1,4 @@
-"""Starts and stops this node's server, and archives its data."""
+"""These actions start and stop this node's server, and move its data into the quarantine."""
 
 from zkboot.actions.context import ActionContext
 from zkboot.actions.writing import look_again
@@ -40,12 +40,12 @@ def release(a: ActionContext) -> None:
 
 
 def prepare_tls(a: ActionContext, record: Record | None) -> str:
-    """Prepare this node for the TLS level of its claim in the record. Without the record it keeps its present level.
+    """Prepare this node for the TLS stage of its claim in the record. Without the record, the node keeps its present stage.
 
-    This comes before the last fence or promise that keeps a new disk's server stopped. After that, a turn that cannot read the
-    record may start it.
+    Call this before the commit point or the end of the promise, whichever is the last to keep a new disk's server stopped.
+    Afterwards, a cycle that cannot read the record may start the server.
 
-    Returns an addition to the turn's sentence, or "".
+    Return a suffix for the cycle's message, or "".
     """
     claims = record.members.values() if record else ()
     return a.world.tls.prepare(next((Level(claim.tls) for claim in claims if claim.instance_id == a.me.instance_id), None))
@@ -69,19 +69,22 @@ def start_own(a: ActionContext) -> str:
 
     If the password cannot be read from SSM, the digest that is already in the server's configuration is kept.
     """
-    secret, kept = None, ""
+    secret = None
+    message_suffix = ""
     if a.view.record is not None:
         look_again(a)
         try:
             secret = a.world.store.secret(a.settings.aws.secret)
         except UnknownFact as e:
-            kept = f"; the server keeps its former super digest, because {e}"
-    kept += prepare_tls(a, a.view.record)
-    data, disk = a.seen.disk.data, a.seen.disk
+            message_suffix = f"; the server keeps its former super digest, because {e}"
+    message_suffix += prepare_tls(a, a.view.record)
+    disk = a.seen.disk
+    data = disk.data
     if disk.promised:
         release(a)
     if disk.seeded and not disk.fenced and a.view.record is not None:
-        fence_on_disk(a)  # interrupted after the record was marked as started; otherwise the policy would not start this disk
+        # The seed was interrupted after the commit point in the record. Otherwise the policy would not start this disk.
+        fence_on_disk(a)
     if a.view.fenced_creation and a.view.record is not None and disk.identity and a.view.own_id:
         # The root disk, which has the configuration, may have been replaced before the first start.
         alone = Configuration(first_version(a.record), (a.view.line(a.view.own_id, a.me.address),))
@@ -94,11 +97,11 @@ def start_own(a: ActionContext) -> str:
             with step("set up"):
                 a.world.disk.build_joiner(disk.identity, a.view.own_id, known)
     start(a, secret)
-    return a.decision.reason + kept
+    return a.decision.reason + message_suffix
 
 
 def restart(a: ActionContext) -> str:
-    """Restart the server. Raises Stale if its data has changed since this turn observed it: then it was making progress."""
+    """Restart the server. Raises StaleState if its data has changed since the observation, which means that it made progress."""
     stop(a)
     if a.world.disk.read().data != a.seen.disk.data:
         raise Stale("the server made progress before it was stopped: checking again before it is started")
@@ -106,6 +109,6 @@ def restart(a: ActionContext) -> str:
 
 
 def stop(a: ActionContext) -> None:
-    """Stop the server. An operator may have started it since this turn observed it."""
+    """Stop the server, even if it was observed as stopped: an operator may have started it since."""
     with step("stop"):
         a.world.server.stop()

@@ -1,4 +1,4 @@
-"""Writes the cluster's record and this node's report, and claims a server id."""
+"""This module writes the cluster record and this node's report for the actions, and claims a server id."""
 
 from collections.abc import Callable, Mapping
 
@@ -18,7 +18,7 @@ from zkboot.world import World
 
 
 def replace_record(a: ActionContext, new: Record, name: str) -> ActionContext:
-    """Write the record, only if it is still the revision that this turn observed. Returns the context with the new record."""
+    """Write the record if it still has the revision that this cycle observed. Return the context with the new record."""
     with step(name):
         record, etag = records.replace(a.world.store, a.settings.cluster, new, a.etag)
     seen = a.seen._replace(record=record)
@@ -26,23 +26,27 @@ def replace_record(a: ActionContext, new: Record, name: str) -> ActionContext:
 
 
 def amend_record(a: ActionContext, change: Callable[[Record], Record], name: str) -> Record:
-    """Change the record by compare-and-set, and repeat the change if other nodes wrote the record meanwhile.
+    """Change the record by compare-and-set, and apply the change again if other nodes wrote the record meanwhile.
 
-    That is also safe if it is unknown whether the first write succeeded: a change that was made already changes nothing more.
-    Raises Stale or UnknownFact if the record is no longer at the same stage of the same generation.
+    The retry is also safe if the outcome of the first write is unknown, because the change is idempotent. Raises StaleState or
+    UnknownFact if the record is no longer in the same state of the same generation.
     """
-    record, etag = a.record, a.etag
+    record = a.record
+    etag = a.etag
     with step(name):
         while True:
             try:
                 return records.replace(a.world.store, a.settings.cluster, change(record), etag)[0]
             except (Stale, UnknownFact):
-                found = records.read(a.world.store, a.settings.cluster)
-                if found is not None and stage(found[0]) == stage(change(record)) != stage(record):
-                    return found[0]  # another node made the same change
-                if found is None or found[1] == etag or stage(found[0]) != stage(record):
+                stored = records.read(a.world.store, a.settings.cluster)
+                if stored is None:
                     raise
-                record, etag = found
+                stored_record, stored_etag = stored
+                if stage(stored_record) == stage(change(record)) != stage(record):
+                    return stored_record  # another node made the same change
+                if stored_etag == etag or stage(stored_record) != stage(record):
+                    raise
+                record, etag = stored
 
 
 def adopt(a: ActionContext) -> None:
@@ -56,9 +60,9 @@ def adopt(a: ActionContext) -> None:
 
 
 def stage(record: Record) -> Record:
-    """The part of the record that must not change during an action.
+    """Return the part of the record that must not change during an action.
 
-    Everything but the claims, the revision, what an older zkboot drops, and `started`, which only the seed itself changes.
+    Left out are the claims, the revision, the fields that an older zkboot drops, and `started`, which only the seed changes.
     """
     kept = record._replace(origin=None, replacement=None, restart=Restart(), losses=())
     return kept._replace(revision=0, nonce="", started=False, members={})
@@ -81,73 +85,87 @@ def put_report(
 
 
 def report_membership(world: World, settings: Settings, seen: Observation, view: ClusterView) -> None:
-    """Write a report while a quorum serves, if the members, the disk's generation, its archives or the TLS level have changed.
+    """Write a report while a quorum serves, if the members, the disk's generation, the quarantine or the TLS stage have changed.
 
-    After an upgrade too: an observer waits until every member's report is that of a zkboot that knows the observers' group.
+    The report is also written after an upgrade: an observer waits until every member's report comes from a zkboot that knows the
+    observers' group.
 
     A node that is left without a quorum learns from the reports which servers were voters.
     """
-    disk, report = seen.disk, view.own_report
+    disk = seen.disk
+    report = view.own_report
     if isinstance(seen.reports, Unknown) or disk.state is not DiskState.DATA or disk.data is None or view.promised:
         return
     now = disk.identity, disk.data.for_report.committed, disk.archives, world.tls.level(), True
-    told = report and report.data and (report.identity, report.data.committed, report.archives, report.tls, report.observers)
+    told = None
+    if report and report.data:
+        told = report.identity, report.data.committed, report.archives, report.tls, report.observers
     if told != now or (report and report.tls_wish != seen.tls_wish):
         with step("report membership"):
             put_report(world, settings, seen, view, Holds.DATA)
 
 
 def look_again(a: ActionContext) -> None:
-    """Read the record again before a destructive step. Raises Stale if it is no longer at the stage that was observed."""
+    """Read the record again before a destructive step. Raises StaleState if more than its volatile fields have changed."""
     found = records.read(a.world.store, a.settings.cluster)
     if found is None or stage(found[0]) != stage(a.record):
         raise Stale("the cluster's record has just changed; checking again")
 
 
 def claim(a: ActionContext) -> tuple[Record, int]:
-    """Claim a server id for this node: its former id, else the lowest free one. Returns the record and the id.
+    """Claim a server id for this node: its former id, else the lowest free id. Return the record and the id.
 
     If this node had promised to stay stopped, the record is written in any case, because a higher revision ends the promise.
     """
     record = a.record
-    if not a.view.promised and (held := id_of(a.me.instance_id, record)) is not None:
-        return record, held
+    former_id = id_of(a.me.instance_id, record)
+    if not a.view.promised and former_id is not None:
+        return record, former_id
     record = amend_record(a, lambda record: with_claim(a, record), "claim")
-    held = id_of(a.me.instance_id, record)
-    assert held is not None
-    return record, held
+    claimed_id = id_of(a.me.instance_id, record)
+    assert claimed_id is not None
+    return record, claimed_id
 
 
 def with_claim(a: ActionContext, record: Record) -> Record:
-    """The record with this node's claim, and without claims of terminated instances whose ids are in no configuration.
+    """Return the record with this node's claim, and without claims of terminated instances whose ids are in no configuration.
 
     Without a quorum all claims stay, because they tell which voters are terminated.
     """
-    taken, ends = ids_in_use(a), a.view.quorum is not None
-    members = {i: c for i, c in record.members.items() if not ends or i in taken or not a.view.terminated(c.instance_id)}
-    held, first = id_of(a.me.instance_id, record), a.settings.ensemble.id_offset + 1
-    free = (i for i in range(first, 256) if i not in members and i not in taken)
-    server_id = held if held is not None else next(free, None)
+    used_ids = ids_in_use(a)
+    has_quorum = a.view.quorum is not None
+    members = {
+        member_id: member_claim
+        for member_id, member_claim in record.members.items()
+        if not has_quorum or member_id in used_ids or not a.view.terminated(member_claim.instance_id)
+    }
+    former_id = id_of(a.me.instance_id, record)
+    first_id = a.settings.ensemble.id_offset + 1
+    free_ids = (i for i in range(first_id, 256) if i not in members and i not in used_ids)
+    server_id = former_id if former_id is not None else next(free_ids, None)
     if server_id is None:
-        raise Stale(f"waiting: no server id from {first} to 255 is free; lower ensemble.id_offset")
+        raise Stale(f"waiting: no server id from {first_id} to 255 is free; lower ensemble.id_offset")
     return record._replace(members={**members, server_id: own_claim(a, members, record.restart.current)})
 
 
 def own_claim(a: ActionContext, beside: Mapping[int, Claim], restarting: str = "") -> Claim:
-    """This node's claim. Its TLS level fits the other members, which must understand its server."""
+    """Return this node's claim, with a TLS stage at which the other members can talk to its server."""
     others = [Level(claim.tls) for claim in beside.values() if claim.instance_id != a.me.instance_id]
     level = for_new_member(of_newcomer(a.settings.zookeeper, beside.values(), restarting), others)
     return Claim(a.me.instance_id, a.me.address, a.me.zone, a.view.group.date if a.view.group else 0.0, level)
 
 
 def ids_in_use(a: ActionContext) -> set[int]:
-    """All server ids in the live configuration or in a reported one."""
+    """Return all server ids that are in the live configuration or in a reported configuration."""
     live = a.view.quorum.configuration.servers if a.view.quorum else ()
     return {server.id for server in live}.union(*(report.ids for report in a.view.reports.values()))
 
 
 def report_joining(a: ActionContext) -> None:
-    """Report `joining`. After a promise over data that is always written, so that a late last report is refused."""
+    """Report `joining`, unless the report says so already.
+
+    After a promise on a disk with data, the report is written in any case, so that S3 refuses a late shutdown report.
+    """
     promised = a.seen.disk.promised and a.seen.disk.state is DiskState.DATA
     if promised or a.view.own_report is None or a.view.own_report.holds is not Holds.JOINING:
         write_report(a, Holds.JOINING)

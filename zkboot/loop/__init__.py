@@ -1,1 +1,1 @@
-"""The loop: each turn observes, decides and acts. The first boot, the timer and a reboot run the same code."""
+"""The reconciliation loop: each cycle observes, decides and acts. The first boot, the timer and a reboot run the same code."""

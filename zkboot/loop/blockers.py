@@ -1,7 +1,7 @@
-"""Finds out why this node cannot go on, so that its log, `plan` and its metrics all name the same cause.
+"""This module finds out why this node makes no progress, so that its log, `zkboot plan` and its metrics name the same cause.
 
-A node is blocked if its turns fail, if a fact that it needs stays unknown, or if its server cannot join. The metrics carry the
-cause to the operator's machine (`zkboot.remote.holdups`). They need neither S3 nor SSM.
+A node is blocked if its cycles fail, if a fact that it needs stays unknown, or if its server cannot join. The metrics carry the
+cause to the operator's machine (`zkboot.remote.holdups`), because they need neither S3 nor SSM.
 """
 
 from contextlib import suppress
@@ -23,14 +23,14 @@ FIREWALLS = "check the security groups (ingress and egress), network ACLs and fi
 
 
 class Blocker(NamedTuple):
-    """`cause` is empty if nothing blocks the node. `addition` is the part of it that the decision's reason does not have."""
+    """What blocks a node. `cause` is empty if nothing does. `message_suffix` is the part that the decision's reason lacks."""
 
     cause: str = ""
     addition: str = ""
 
 
 def find_blocker(world: World, notes: Notes, seen: Observation, decision: Decision) -> Blocker:
-    """What keeps this node from serving, although its turn has not failed. This does not save the notes."""
+    """Return what keeps this node from serving, although its cycle has not failed. The node state is not saved."""
     view = ClusterView(seen)
     if decision.action not in TRYING or seen.pause or seen.terminating is True:
         return Blocker()
@@ -48,7 +48,7 @@ def find_blocker(world: World, notes: Notes, seen: Observation, decision: Decisi
 
 
 def probe_leader(probes: Probes, notes: Notes, view: ClusterView, leader: Server) -> str:
-    """Name the leader's ports for other servers that this node cannot connect to; "" if there are none."""
+    """Describe the leader's quorum and election ports to which this node cannot connect. Return "" if both can be reached."""
     if notes.since("reached_leader") < view.seen.limits.start:  # the leader logs an error for each probe that arrives
         return ""
     ports = (leader.quorum_port, leader.election_port)
@@ -61,7 +61,7 @@ def probe_leader(probes: Probes, notes: Notes, view: ClusterView, leader: Server
 
 
 def explain_restarts(probes: Probes, view: ClusterView, leader: Server) -> str:
-    """Say what is known of a server that does not follow although the leader can be reached; "" if it may still do so."""
+    """Describe a server that does not follow the leader although the leader can be reached. Return "" if it may still follow."""
     if not blockers.restarts_did_not_help(view):
         return ""
     return (
@@ -71,8 +71,12 @@ def explain_restarts(probes: Probes, view: ClusterView, leader: Server) -> str:
 
 
 def probe_members(probes: Probes, view: ClusterView) -> str:
-    """Say so if no packet comes back from any member; else "". A refusal only shows that a member's server is stopped."""
-    addresses, port = blockers.unseen_members(view), view.seen.limits.ports.client
+    """Describe the problem if no packet comes back from any member's client port, else return "".
+
+    A refused connection is no network problem: it only shows that the member's server is stopped.
+    """
+    addresses = blockers.unseen_members(view)
+    port = view.seen.limits.ports.client
     if not addresses:
         return ""
     errors = parallel.read(lambda address: probes.connect(address, port), addresses, len(addresses))
@@ -87,10 +91,10 @@ def quote_server_output(probes: Probes) -> str:
 
 
 def note_blocker(world: World, notes: Notes, cause: str, failed: bool, patience: float) -> str:
-    """Save what blocks this node. Returns the cause once the node has been blocked for `patience` seconds; until then "".
+    """Save what blocks this node. Return the cause once the node has been blocked for `grace_seconds`, and "" until then.
 
-    A single lost race or slow answer is part of a normal boot. `failed` says that the cause is the error of this turn: `plan`
-    does not act, so it can learn that only from the notes.
+    A single lost race or slow answer is part of a normal boot. `cycle_failed` says that the cause is the error of this cycle:
+    `zkboot plan` does not act, so it can learn of that error only from the node state.
     """
     notes.state.pop("failure", None)
     if failed:
@@ -100,13 +104,13 @@ def note_blocker(world: World, notes: Notes, cause: str, failed: bool, patience:
         notes.state.pop("blocked", None)
     elif "blocked" not in notes.state:
         notes.mark("blocked")
-    with suppress(UnknownFact):  # the turn's own result matters more
+    with suppress(UnknownFact):  # the cycle's own result matters more
         notes.save()
     return cause if cause and notes.since("blocked") >= patience else ""
 
 
 def note_identity(world: World, notes: Notes) -> None:
-    """Note this node's instance id, without which it writes no metrics. A turn that fails early has not saved it."""
+    """Store this node's instance id, without which it writes no metrics. A cycle that fails early has not saved the id."""
     if notes.me() is None:
         with suppress(UnknownFact):
             own_identity(world, notes)

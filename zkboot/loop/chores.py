@@ -1,4 +1,7 @@
-"""What a turn does after its action. No chore changes the ensemble or its data. docs/policy.md prints the table."""
+"""Housekeeping is the work of a cycle after its action. No task changes the ensemble or its data.
+
+docs/policy.md prints the table of tasks.
+"""
 
 from collections.abc import Callable
 from typing import NamedTuple
@@ -17,13 +20,13 @@ NAMES = "update the DNS records"
 
 
 class Chore(NamedTuple):
-    """`do` may return an addition to the turn's message, and may raise UnknownFact."""
+    """One housekeeping task. `run` may return a suffix for the cycle's message, and may raise UnknownFact."""
 
     does: str
     do: Callable[[ActionContext], str | None]
-    always: bool = False  # else only if the node is healthy
-    urgent: bool = False  # after a failure the next check is a full turn
-    warns: bool = False  # its addition is printed although the node is healthy
+    always: bool = False
+    urgent: bool = False  # after a failure of the task, the next check is a full check
+    warns: bool = False  # the task's suffix is logged although the node is healthy
 
 
 CHORES = {
@@ -68,27 +71,32 @@ CHORES = {
 
 
 class Done(NamedTuple):
-    """How the chores of a turn went."""
+    """The outcome of a cycle's housekeeping."""
 
-    said: str  # an addition to the turn's message
-    warns: bool  # a chore has failed, or has something to tell that an operator must know
+    said: str
+    warns: bool  # a task has failed, or has something to tell that an operator must know
     all_urgent: bool
 
 
 def do_chores(a: ActionContext, notes: Notes) -> Done:
-    """Do the chores that are due."""
-    said, warns, failures = "", False, dict[str, str]()
-    for name, chore in CHORES.items():
+    """Run the tasks that are due. A failed task does not stop the other tasks."""
+    message_suffix = ""
+    warns = False
+    failures: dict[str, str] = {}
+    for name, task in CHORES.items():
+        if not task.always and a.decision.action is not Action.HEALTHY:
+            continue
         try:
-            if (chore.always or a.decision.action is Action.HEALTHY) and (addition := chore.do(a)):
-                said += addition
-                warns = warns or chore.warns
+            if task_suffix := task.do(a):
+                message_suffix += task_suffix
+                warns = warns or task.warns
         except UnknownFact as error:
             failures[name] = str(error)
-            said += f"; could not {name}: {error}"
+            message_suffix += f"; could not {name}: {error}"
     if a.settings.dns.name and not a.decision.change:
         note_names(notes, a.view, failures.get(NAMES, ""))
-    return Done(said, warns or bool(failures), not any(CHORES[name].urgent for name in failures))
+    has_urgent_failure = any(CHORES[name].urgent for name in failures)
+    return Done(message_suffix, warns or bool(failures), not has_urgent_failure)
 
 
 def may_lack_new_cas(a: ActionContext) -> bool:
@@ -101,7 +109,7 @@ def may_lack_new_cas(a: ActionContext) -> bool:
 
 
 def note_names(notes: Notes, view: ClusterView, failure: str) -> None:
-    """Note for the metrics and for `status` why the leader cannot update the DNS records, and since when."""
+    """Store for the metrics and for `status` why the leader cannot update the DNS records, and since when."""
     if view.quorum is None or not view.leads:
         notes.state.pop("dns_failure", None)
     else:
@@ -112,7 +120,10 @@ def note_names(notes: Notes, view: ClusterView, failure: str) -> None:
 
 
 def keep_names(world: World, view: ClusterView) -> str:
-    """Let the DNS records point to the members that serve, if this node leads them or must leave them. Raises UnknownFact."""
+    """Point the DNS records at the members that serve. Raises UnknownFact.
+
+    Only the leader does this, and a terminating member to which a record still resolves.
+    """
     quorum = view.quorum
     if quorum is None or not (view.leads or view.seen.named is True):
         return ""

@@ -1,4 +1,4 @@
-"""Keeps Auto Scaling and systemd waiting for this node, and says how long Auto Scaling waits."""
+"""This module keeps Auto Scaling and systemd waiting for this node, and tells how long Auto Scaling waits."""
 
 import time
 from collections.abc import Callable
@@ -9,15 +9,15 @@ from zkboot.model import Observation, Unknown
 from zkboot.steps import step
 from zkboot.world import World
 
-KEEP = 10.0  # seconds between two signs of life to systemd and Auto Scaling during a long action
-SELDOM = 100.0  # seconds: the longest such time if AWS answers late or not at all. Lifecycle hooks wait longer
-PATIENCE = 600.0  # seconds without a sign of life until systemd ends zkboot; the unit allows a whole turn the same
+KEEP = 10.0  # between two heartbeats to systemd and Auto Scaling during a long action
+SELDOM = 100.0  # applies if AWS answers late or not at all; lifecycle hooks wait longer
+PATIENCE = 600.0  # systemd ends zkboot this long after a heartbeat; the unit gives a whole cycle the same time
 
 
 def keeper(world: World, hook: str) -> Callable[[], None]:
-    """A function that a long action calls often, so that systemd and Auto Scaling keep waiting for this node.
+    """Return a function that a long action calls often, so that systemd and Auto Scaling keep waiting for this node.
 
-    If AWS answers late or not at all, it is asked less often: the action itself must go on.
+    If AWS answers late or not at all, the heartbeats are sent less often, because the action itself must go on.
     """
     due = world.clock.monotonic() + KEEP
 
@@ -35,7 +35,7 @@ def keeper(world: World, hook: str) -> Callable[[], None]:
 
 
 def keep_waiting(world: World, hook: str) -> None | Unknown:
-    """Extend the lifecycle hook, if there is one."""
+    """Send a heartbeat for the lifecycle hook, unless `hook` is "". Return an `Unknown` if the heartbeat has failed."""
     if not hook:
         return None
     with step("heartbeat"):
@@ -43,7 +43,10 @@ def keep_waiting(world: World, hook: str) -> None | Unknown:
 
 
 def deadline(world: World, hook: str, seen: Observation) -> str:
-    """When AWS terminates this instance at the latest, as the end of a sentence. `hook` is the one that AWS waits for, or ""."""
+    """Return a message suffix that says when AWS terminates this instance at the latest.
+
+    `hook` is the lifecycle hook that holds the instance, or "" for none.
+    """
     found = learn(lambda: world.group.wait(hook)) if hook else None
     if isinstance(found, Unknown):
         return f"; it is unknown when AWS terminates this instance: {found.why}"

@@ -1,8 +1,8 @@
-"""The node lock: one turn at a time on a node.
+"""The node lock admits one cycle at a time on a node.
 
-It is a `flock` on `<state_dir>/lock`. The kernel releases it when its holder ends, and close-on-exec keeps a started server from
-inheriting it. A command that waits for the lock holds `<state_dir>/next` meanwhile. On an unhealthy node the timer's turns follow
-each other without a gap, so they check `next` and let an operator's command go first.
+The lock is a `flock` on `<state_dir>/lock`. The kernel releases it when its holder ends, and close-on-exec keeps a started server
+from inheriting it. A command that waits for the lock holds `<state_dir>/next` meanwhile. On an unhealthy node the timer's cycles
+follow each other without a gap, so they check `next` and let an operator's command go first.
 """
 
 import errno
@@ -15,7 +15,7 @@ from zkboot import files
 from zkboot.errors import WAITING, ZkbootError
 from zkboot.world import Clock
 
-PAUSE = 0.2  # seconds from one attempt to the next
+PAUSE = 0.2
 
 
 class Busy(ZkbootError):
@@ -26,15 +26,15 @@ class Busy(ZkbootError):
 
 @contextmanager
 def node_lock(state_dir: str, patience: float, say: Callable[[str], None], clock: Clock) -> Iterator[None]:
-    """Hold the lock, after waiting for it for `patience` seconds at most.
+    """Hold the node lock, after waiting at most `timeout_seconds` for it.
 
-    Raises Busy, which names the holder, if the lock is still held then, and ZkbootError if the lock file cannot be opened.
+    Raises NodeLockBusy, which names the holder, after the timeout, and ZkbootError if the lock file cannot be opened.
     """
     lock = _open(os.path.join(state_dir, "lock"))
     try:
         if not _taken(lock):
             _wait(lock, os.path.join(state_dir, "next"), patience, say, clock)
-        with suppress(OSError):  # the disk is full: then others cannot name the holder
+        with suppress(OSError):  # on a full disk, the only loss is that other processes cannot name the holder
             os.ftruncate(lock, 0)
             os.pwrite(lock, f"{os.getpid()}\n".encode(), 0)
         yield
@@ -69,7 +69,7 @@ def _open(path: str) -> int:
         os.makedirs(os.path.dirname(path), mode=0o700, exist_ok=True)
         return os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     except OSError as error:
-        if error.errno == errno.EROFS:  # turns must go on, to ask for a replacement. A lock needs no writing
+        if error.errno == errno.EROFS:  # cycles must go on, to ask for a replacement; `flock` needs no write access
             with suppress(OSError):
                 return os.open(_or_folder(path), os.O_RDONLY | os.O_CLOEXEC)
         advice = "run zkboot as root, and put node.state_dir on a writable disk"
@@ -77,7 +77,7 @@ def _open(path: str) -> int:
 
 
 def _or_folder(path: str) -> str:
-    """On a read-only disk, the folder stands in for a file that cannot be created."""
+    """Return the path if it exists, else its folder. On a read-only disk, the folder is locked instead of a missing file."""
     return path if os.path.exists(path) else os.path.dirname(path)
 
 

@@ -1,6 +1,6 @@
-"""What one turn stores on the root disk for the next: how long conditions have held, and the facts for the quick check.
+"""The node state is what a cycle stores on the root disk for the next cycle: timers, and the facts for the quick check.
 
-Durations are measured by the clock since boot. So a new boot forgets them and keeps only the facts in `KEPT_OVER_BOOTS`.
+Durations are measured by the clock since boot. So a new boot forgets them, and keeps only `KEYS_KEPT_ACROSS_BOOTS`.
 """
 
 from typing import Any, Literal, TypedDict, cast
@@ -19,42 +19,48 @@ class Noted(TypedDict, total=False):
 
     boot: str
     me: list[Any]  # the fields of `Me`
-    copied: str  # the instance of whose disk this one is a copy
+    copied: str  # the instance from which this disk was cloned
     held: dict[str, list[float]]  # when each condition was first found: seconds since boot, and S3's date
     reporters: list[str]  # instances to ask EC2 about
     paused: list[Any]  # the last pause that was read: its end in seconds since boot, `until` and `by`
     went_back: float  # when the last generation began that may lack writes, by S3's clock; for a metric
     halted: list[str]  # the reason of the last decision, and why its action has halted
-    failure: str  # the error of the last turn, if it has failed
-    restarts: int
-    starts: int
-    pulse: dict[str, Any]  # the fields of the last `Pulse`; {} if there was none
-    cures: int  # this and the next: see `Vitals`
-    tries: int
-    moved: int  # `Process.moved` at the last progress
-    impaired: str  # what is wrong with this server. This and the next three are for metrics
+    failure: str  # the error of the last cycle, if it has failed
+    restarts: int  # how often zkboot has restarted the running server since it last served in a quorum
+    starts: int  # how many starts have followed each other within `timing.start_limit`
+    pulse: dict[str, Any]  # the fields of the last health probe; {} if there was none
+    cures: int  # how often the server was restarted for a recent symptom
+    tries: int  # the attempts to start the server since it last served
+    moved: int  # the bytes that the server had read and written at its last progress
+
+    # For the metrics:
+    impaired: str  # what is wrong with this server
     stalled: bool  # no write came back, and the zxid stands still
     mute: int  # other voters that say that they serve, and answer no write
     crowded: bool  # the quorum depends on one zone, although the subnets allow better
     dns_failure: str  # why this leader could not update the DNS records; "" if they are right
-    started: float  # each `Moment` is in seconds since boot
-    reported: float
-    deleted: float
-    stuck: float
-    progressed: float
-    out_of_memory: float
+
+    # The `TimestampKey` fields, in seconds since boot:
+    started: float  # when zkboot last started the server
+    reported: float  # when a decision last had this node write its report
+    deleted: float  # when files were first found deleted beneath the running server
+    stuck: float  # when the server was last found stuck
+    progressed: float  # when the server last made progress with loading or syncing
+    out_of_memory: float  # when the server was last found to have run out of memory
     dns_failed: float  # when `dns_failure` began
-    blocked: float  # since when each turn has found a blocker
+    blocked: float  # since when each cycle has found a blocker
     reached_leader: float  # when the leader's ports last accepted a probe
-    audited: float  # this and what follows is for the quick check
-    healthy: bool
+    audited: float  # when the last full check has found this node healthy
+
+    # For the quick check:
+    healthy: bool  # the last cycle has left nothing to do
     restart_due: bool  # this member has a rolling restart ahead
     let_in: bool  # the launch hook is completed
     created: int  # the generation
     server_id: int
     address: str
-    met_version: int  # of the configuration, in the last healthy turn
-    version: int  # in the last two
+    met_version: int  # the configuration's version in the last healthy cycle
+    version: int  # the configuration's version, once two healthy cycles in a row have seen it
 
 
 def last_pulse(state: Noted) -> Pulse | None:
@@ -63,12 +69,15 @@ def last_pulse(state: Noted) -> Pulse | None:
 
 
 class Notes:
-    """The state file. It is read once per turn, and written if something changed."""
+    """The node state file. It is read once per cycle, and written only if a field has changed."""
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._read, boot = world.disk.load(), world.clock.boot_id()
-        kept = self._read if self._read.get("boot") == boot else {k: v for k, v in self._read.items() if k in KEPT_OVER_BOOTS}
+        self._read = world.disk.load()
+        boot = world.clock.boot_id()
+        kept = self._read
+        if kept.get("boot") != boot:
+            kept = {key: value for key, value in kept.items() if key in KEPT_OVER_BOOTS}
         self.state = cast(Noted, kept | {"boot": boot})
 
     def condition_ages(self) -> dict[str, ConditionAge]:
@@ -76,22 +85,23 @@ class Notes:
         return {name: ConditionAge(now - since, at) for name, (since, at) in self.state.get("held", {}).items()}
 
     def note(self, conditions: tuple[str, ...], store_date: float) -> None:
-        """Start the time of new conditions, keep the time of those that still hold, and forget the others."""
-        old, now = self.state.get("held", {}), self._world.clock.monotonic()
-        self.state["held"] = {name: old.get(name, [now, store_date]) for name in conditions}
+        """Start the timers of new conditions, keep the timers of conditions that still hold, and drop all other timers."""
+        timers = self.state.get("held", {})
+        now = self._world.clock.monotonic()
+        self.state["held"] = {name: timers.get(name, [now, store_date]) for name in conditions}
 
     def is_new(self, conditions: tuple[str, ...]) -> bool:
         return any(name not in self.state.get("held", {}) for name in conditions)
 
     def me(self) -> Me | None:
-        """This node's identity when the instance metadata last answered."""
+        """Return this instance's identity as the instance metadata last gave it."""
         kept = self.state.get("me")
         return Me(kept[0], kept[1], kept[2], Scope(*kept[3])) if kept else None
 
     def keep_me(self, me: Me) -> None:
-        """Store this node's identity.
+        """Store this instance's identity.
 
-        If the notes are another instance's, this disk is a copy of that one's, server id included.
+        If the node state belongs to another instance, this disk is a clone of that instance's disk, server id included.
         """
         known = self.me()
         if known is not None and known.instance_id != me.instance_id:
@@ -99,7 +109,7 @@ class Notes:
         self.state["me"] = [me.instance_id, me.address, me.zone, list(me.scope)]
 
     def since(self, name: Moment) -> float:
-        """Seconds since `mark(name)`; infinite if that was not called since boot."""
+        """Return the seconds since `set_timestamp(key)`, or infinity if that was not called since boot."""
         at = self.state.get(name)
         return float("inf") if at is None else self._world.clock.monotonic() - at
 

@@ -1,7 +1,8 @@
-"""`zkboot pause`: for a limited time, no node of the cluster changes the ensemble by itself.
+"""During a pause (`zkboot pause`), which lasts a limited time, no node of the cluster changes the ensemble by itself.
 
-The pause is an object in the bucket beside the record. A turn reads it only when it wants to change something, so a healthy node
-asks nothing more. If it cannot be read, a member still starts and restarts its own server, unless it has read a pause before.
+The pause is an object in the bucket beside the cluster record. A cycle reads it only before it changes something, so a healthy
+node makes no extra request. If the object cannot be read, a member still starts and restarts its own server, unless the member
+has read a pause before.
 """
 
 import json
@@ -23,8 +24,8 @@ class Pause(NamedTuple):
     """A pause that has not ended yet."""
 
     until: float  # seconds since 1970, by the store's clock
-    left: float  # seconds
-    by: str  # where it was typed: by default this instance
+    left: float
+    by: str  # where the command was typed: by default this instance
 
     def __str__(self) -> str:
         return f"paused until {instant(self.until)} (typed on {self.by})"
@@ -39,32 +40,37 @@ def key_of(cluster: str) -> str:
 
 
 def read(store: Store, cluster: str) -> Pause | None:
-    """The pause of the cluster; None if there is none, or if it has ended. Raises UnknownFact."""
-    if not store.list(key_of(cluster)):  # usually so; `get` would ask S3 twice
+    """Return the cluster's pause, or None if there is no pause or it has ended. Raises UnknownFact."""
+    if not store.list(key_of(cluster)):  # the object is usually missing, and then `get` would ask S3 twice
         return None
     stored = store.get(key_of(cluster))
     if stored is None:
         return None
     try:
         found = json.loads(stored.body)
-        until, by = float(found["until"]), str(found["by"])
+        until = float(found["until"])
+        by = str(found["by"])
     except (ValueError, KeyError, TypeError) as error:
         raise UnknownFact(f"{key_of(cluster)} cannot be read ({error}):", "type `zkboot resume` to write it again") from error
     return Pause(until, until - stored.date, by) if until > stored.date else None
 
 
 def begin(world: World, cluster: str, seconds: float, by: str = "") -> Pause:
-    """Pause the cluster from now on, or change how long it is paused. Raises Stale, UnknownFact, NotPaused without a record."""
-    found = records.read_dated(world.store, cluster)
-    if found is None:
+    """Pause the cluster for `seconds` from now, which replaces a running pause.
+
+    Raises StaleState, UnknownFact, and NotPaused if the cluster has no record.
+    """
+    dated_record = records.read_dated(world.store, cluster)
+    if dated_record is None:
         raise NotPaused(f"cluster {cluster} has no record yet: there is nothing to pause")
-    pause = Pause(found[2] + seconds, seconds, by or world.metadata.me().instance_id)
+    _, _, store_date = dated_record
+    pause = Pause(store_date + seconds, seconds, by or world.metadata.me().instance_id)
     _write(world.store, cluster, pause.until, pause.by, world.store.get(key_of(cluster)))
     return pause
 
 
 def end(world: World, cluster: str, by: str = "") -> None:
-    """End the pause. Raises NotPaused, Stale, UnknownFact."""
+    """End the pause. Raises NotPaused, StaleState, UnknownFact."""
     stored = world.store.get(key_of(cluster))
     if stored is None:
         raise NotPaused(f"cluster {cluster} is not paused: there is nothing to resume")
@@ -72,7 +78,7 @@ def end(world: World, cluster: str, by: str = "") -> None:
 
 
 def _write(store: Store, cluster: str, until: float, by: str, stored: Stored | None) -> None:
-    """Write the pause in place of the one that is `stored`."""
+    """Write the pause by compare-and-set, in place of the object `stored`."""
     body = json.dumps({"schema": SCHEMA, "until": until, "by": by}, sort_keys=True).encode()
     with step("write pause"):
         try:
@@ -82,7 +88,10 @@ def _write(store: Store, cluster: str, until: float, by: str, stored: Stored | N
 
 
 def current(world: World, cluster: str, notes: Notes, certain: bool = False) -> Pause | None:
-    """The pause of the cluster, as far as this node knows; None if there is none. If it must be `certain`: raises UnknownFact."""
+    """Return the cluster's pause, or None if there is no pause.
+
+    If the bucket cannot be read, return the pause that the node state remembers. With `must_be_fresh`, raise UnknownFact instead.
+    """
     found = learn(lambda: read(world.store, cluster))
     now = world.clock.monotonic()
     if isinstance(found, Unknown):

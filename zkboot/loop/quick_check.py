@@ -1,8 +1,8 @@
-"""The quick check: `recover` ends at once if this node is healthy, without asking AWS.
+"""The quick check lets `zkboot recover` end at once if this node is healthy, without asking AWS.
 
-It asks the local server and the instance metadata, and reads the configuration and the notes of earlier turns. Any doubt and any
-error leads to a full turn. It also writes the metrics, notes the pulse, purges a disk that fills up, and verifies a
-large snapshot, so that no repair has to wait for that.
+The check asks the local server and the instance metadata, and reads the configuration and the node state. Any doubt and any error
+leads to a full check. The quick check also writes the metrics, stores the health probe, purges a disk that fills up, and verifies
+a large snapshot, so that no repair has to wait for that verification.
 
 A healthy node runs this every minute, so no slow module may be imported here.
 """
@@ -33,24 +33,24 @@ from zkboot.zookeeper import configuration, fourletter, own_load, pulse, silence
 from zkboot.zookeeper.walks import Walks
 
 TIMER = ["recover", "--quiet"]
-OTHERS_AUDIT = 6  # the other members do a full turn this many times less often than the leader
-ELECTION = 0.6  # seconds; the voters usually elect a leader in less, and then there is nothing to repair
-ASK_AGAIN = 0.05  # seconds
+OTHERS_AUDIT = 6  # the other members run a full check this many times less often than the leader
+ELECTION = 0.6  # the voters usually elect a leader in less time, and then there is nothing to repair
+ASK_AGAIN = 0.05
 
 
 class Facts(NamedTuple):
-    """The facts of a quick check. `uptime` and `audit_interval` are in seconds."""
+    """The facts of a quick check. `uptime` and `full_check_interval` are in seconds."""
 
     terminating: bool
     state: Noted
-    generation: Mapping[str, Any]  # the generation file
-    configuration: Configuration | None  # beside zoo.cfg
-    answer: Peer | None  # of the own server
+    generation: Mapping[str, Any]
+    configuration: Configuration | None  # the committed configuration beside zoo.cfg
+    answer: Peer | None  # the answer of this node's server
     boot_id: str
     uptime: float
     audit_interval: float
-    stored: bool = True  # the disk has a snapshot and a transaction log
-    certificate_days: float | None = None  # until this node's certificate or the CAs must be renewed; None without TLS
+    stored: bool = True
+    certificate_days: float | None = None  # of this node's certificate or the CAs; None without TLS
     mismatch: int = 0  # see `Disk`
     secret_failure: str = ""  # why this member could not use a secret when it last tried
 
@@ -64,13 +64,14 @@ def ends_here(argv: list[str]) -> bool:
 
 
 def healthy(settings: Settings) -> str:
-    """The message of a healthy node, after its metrics are written; "" if a full turn is needed."""
+    """Write the metrics and return the message of a healthy node, or return "" if a full check is needed."""
     try:
-        with suppress(OSError):  # here, because a full disk must be purged also if no turn gets as far as its chores
+        # The purge runs here because a full disk must be purged even if no cycle gets as far as its housekeeping.
+        with suppress(OSError):
             if purged := purge(settings):
                 print(purged, file=sys.stderr)
         facts = _gather(settings)
-        with suppress(ZkbootError):  # the next full turn reports it
+        with suppress(ZkbootError):  # the next full check reports the error
             silence.watch(settings)
         if doubt(facts) or facts.answer is None or not _writes_come_back(settings, facts):
             return ""
@@ -78,13 +79,14 @@ def healthy(settings: Settings) -> str:
         with suppress(OSError):
             Walks(sizing.longest_record(settings.zookeeper.jute_maxbuffer), settings.node.run_dir).ahead(settings.node.data_dir)
     except Exception:
-        return ""  # the full turn meets the same error and reports it
+        return ""  # the full check meets the same error and reports it
     return f"healthy: server {facts.state['server_id']} serves as {facts.answer.mode} in generation {facts.state['created']}"
 
 
 def doubt(facts: Facts) -> str:
-    """Why a full turn is needed; "" if the node is healthy."""
-    state, answer = facts.state, facts.answer
+    """Return why a full check is needed, or "" if the node is healthy."""
+    state = facts.state
+    answer = facts.answer
     if facts.terminating:
         return "Auto Scaling is terminating this instance"
     if answer is None or answer.mode not in SERVING:
@@ -109,13 +111,17 @@ def doubt(facts: Facts) -> str:
 
 
 def _not_member(facts: Facts, mode: Mode) -> str:
-    """Why this node may not be a member. A server that is none also says `follower`, so its configuration is checked."""
-    configuration, state = facts.configuration, facts.state
+    """Return why this node may not be a member, or "".
+
+    A server that was removed from the configuration still says `follower`, so the configuration is checked.
+    """
+    configuration = facts.configuration
+    state = facts.state
     own = configuration.server(state.get("server_id", 0)) if configuration else None
     if configuration is None or own is None or own.address != state.get("address") or own.id != facts.generation.get("server_id"):
         return "the configuration does not name this node"
     if configuration.version != state.get("version"):
-        # An operator command writes the configuration again, so that the members read the record.
+        # An operator's command writes the configuration again, so that the members read the record.
         return "the configuration has changed since the last full turn"
     if (own.role is Role.OBSERVER) != (mode is Mode.OBSERVER):
         return f"the configuration has this node as {own.role}, the server says {mode}"
@@ -123,7 +129,7 @@ def _not_member(facts: Facts, mode: Mode) -> str:
 
 
 def _not_in_step(answer: Peer, configuration: Configuration | None) -> str:
-    """How many members are in step, if some are not. Only the leader knows that."""
+    """Describe how many members are synced if some are not, else return "". Only the leader knows these numbers."""
     if answer.mode is Mode.LEADER and answer.synced_followers + 1 != answer.quorum_size:
         return f"{answer.synced_followers + 1} of {answer.quorum_size} voters are in step"
     if configuration and answer.synced_observers is not None and answer.synced_observers < len(configuration.observers):
@@ -132,13 +138,16 @@ def _not_in_step(answer: Peer, configuration: Configuration | None) -> str:
 
 
 def _unaudited(facts: Facts, mode: Mode) -> str:
-    """Whether a full turn is due. The leader checks the ensemble; the others check only their own disk, and less often."""
+    """Return a reason if the periodic full check is due, else "".
+
+    The leader checks the ensemble. The other members check only their own disk, and less often.
+    """
     due = until_audit(facts.state, facts.boot_id, facts.uptime, facts.audit_interval, mode) == 0
     return "a full check is due" if due else ""
 
 
 def until_audit(state: Noted, boot_id: str, uptime: float, audit_interval: float, mode: Mode) -> float:
-    """Seconds until a full turn is due, although all seems well; 0 if it is due now. `mode` is that of the own server."""
+    """Return the seconds until the periodic full check is due, or 0 if it is due now. `mode` is that of this node's server."""
     interval = audit_interval * (1 if mode is Mode.LEADER else OTHERS_AUDIT)
     audited = state.get("audited") if state.get("boot") == boot_id else None
     if audited is None or uptime < audited:
@@ -147,8 +156,7 @@ def until_audit(state: Noted, boot_id: str, uptime: float, audit_interval: float
 
 
 def _gather(settings: Settings) -> Facts:
-    """The facts, cheapest first. Raises any exception if a fact cannot be learned."""
-
+    """Gather the facts, cheapest first. A fact that cannot be read may raise any exception."""
     node = settings.node
     state = cast(Noted, state_file.read(node))
     server = (state["address"], settings.zookeeper.client_port)
@@ -171,11 +179,11 @@ def _gather(settings: Settings) -> Facts:
 
 
 def pulses(facts: Facts, take: Callable[[str], Pulse | None]) -> Noted:
-    """What to note for the next check, after this server's pulse is taken. The leader also tries the other members."""
+    """Probe this node's server, and return the fields to store in the node state. The leader also probes the other members."""
     address = facts.state["address"]
     own = take(address)
     if own is None or facts.configuration is None:
-        return {}  # it refuses this client, and a full turn would learn no more
+        return {}  # the server refuses this client, and a full check would learn no more
     members = facts.configuration.servers if own.mode is Mode.LEADER else ()
     others = (take(member.address) for member in members if member.address != address)
     ailing = own.symptom(last_pulse(facts.state)) or any(other and other.symptom(None) for other in others)
@@ -183,6 +191,7 @@ def pulses(facts: Facts, take: Callable[[str], Pulse | None]) -> Noted:
 
 
 def _writes_come_back(settings: Settings, facts: Facts) -> bool:
+    """Run the health probes, save their result if the node lock is free, and return whether no server has a symptom."""
     if found := pulses(facts, lambda address: pulse.take(settings, address)):
         with suppress(Busy, OSError), node_lock(settings.node.state_dir, 0.0, print, NodeClock()):
             state_file.write(settings.node, state_file.read(settings.node) | found)
@@ -190,10 +199,12 @@ def _writes_come_back(settings: Settings, facts: Facts) -> bool:
 
 
 def _settled(ask: Callable[[], Peer | None]) -> Peer | None:
-    """The server's answer. While it looks for a leader it serves nobody, so it is asked until an election should be over."""
+    """Return the server's answer. While the server looks for a leader, it is polled until the election should be over."""
     end = time.monotonic() + ELECTION
-    while (answer := ask()) is not None and answer.mode is Mode.NONE and time.monotonic() < end:
+    answer = ask()
+    while answer is not None and answer.mode is Mode.NONE and time.monotonic() < end:
         time.sleep(ASK_AGAIN)
+        answer = ask()
     return answer
 
 

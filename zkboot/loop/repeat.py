@@ -1,4 +1,4 @@
-"""The commands that repeat turns: `wait`, `bootstrap`, `recover` and `leave`."""
+"""This module has the loops of the commands that run cycle after cycle: `wait`, `bootstrap`, `recover` and `leave`."""
 
 from collections import Counter
 from collections.abc import Callable
@@ -13,32 +13,38 @@ from zkboot.policy.table import Awaits, awaiting
 from zkboot.settings.loading import Settings
 from zkboot.world import World
 
-ASK_GROUP = 30.0  # seconds until the group's activity log is read again
+ASK_GROUP = 30.0  # how often the Auto Scaling group's activity log is read
 BEFORE_ALL = (0, *awaiting(Awaits.DISK, Awaits.FACTS, Awaits.INSTANCES))  # these rows create nothing; 0 is an error
 
 
 def repeat(world: World, settings: Settings, say: Say, seconds: float, done: Callable[[Turn], bool]) -> Turn:
-    """Repeat turns until one is `done` or the time is over. After a change the next turn follows at once, else after a pause."""
-    end, before, times = world.clock.monotonic() + seconds, None, Counter[tuple[int, Action]]()
+    """Run cycles until `is_done` accepts a result or the time is over, and return the last result.
+
+    After a cycle that has changed something, the next cycle follows at once. Otherwise the loop backs off.
+    """
+    deadline = world.clock.monotonic() + seconds
+    previous = None
+    repeat_counts = Counter[tuple[int, Action]]()
     while True:
         latest = turn(world, settings, say)
         say(latest)
-        if done(latest) or world.clock.monotonic() >= end:
+        if done(latest) or world.clock.monotonic() >= deadline:
             return latest
         decided = (latest.decision.row, latest.decision.action)
-        times[decided] += 1
-        if latest.nothing_done and decided != before:
+        repeat_counts[decided] += 1
+        if latest.nothing_done and decided != previous:
             world.clock.sleep(GLANCE)
-        elif decided == before or latest.observation is None or waits(latest):
-            rest(world, settings, latest, times[decided])
-        before = decided
-        if world.clock.monotonic() >= end:
+        elif decided == previous or latest.observation is None or waits(latest):
+            rest(world, settings, latest, repeat_counts[decided])
+        previous = decided
+        if world.clock.monotonic() >= deadline:
             return latest
 
 
 def wait(world: World, settings: Settings, say: Say) -> int:
-    """Wait until the group's desired number of instances is registered, or a record or a quorum exists."""
-    begun, tell = world.clock.monotonic(), naming_the_missing(world, say)
+    """Wait until the group's desired number of instances has reported, or a record or a quorum exists. Return the exit code."""
+    started_at = world.clock.monotonic()
+    log_with_reason = naming_the_missing(world, say)
     while True:
         latest = turn(world, settings, only=(Action.MEND, Action.ARCHIVE))  # a damaged disk is reported only after these
         if latest.decision.action is Action.HALT:
@@ -46,15 +52,18 @@ def wait(world: World, settings: Settings, say: Say) -> int:
             return HALTED
         if latest.decision.row not in BEFORE_ALL:
             return DONE
-        if world.clock.monotonic() - begun >= settings.timing.bootstrap_timeout:
+        if world.clock.monotonic() - started_at >= settings.timing.bootstrap_timeout:
             say(gave_up(settings, with_reason(world, latest), nothing_created(latest)))
             return FAILED
-        tell(latest)
+        log_with_reason(latest)
         world.clock.sleep(settings.timing.turn_pause)
 
 
 def of_the_missing(world: World, latest: Turn) -> str:
-    """Why instances are missing: the reason in the group's activity log if it has not launched them, else which log to read."""
+    """Return a message suffix that says why instances are missing, or "" if the cycle does not wait for instances.
+
+    If the group has not launched them, the suffix quotes its activity log. Otherwise it names the log to read on the instances.
+    """
     group = ClusterView(latest.observation).group if latest.observation is not None else None
     if latest.decision.row != WAITS_FOR_INSTANCES or group is None:
         return ""
@@ -67,29 +76,33 @@ def of_the_missing(world: World, latest: Turn) -> str:
 
 
 def gave_up(settings: Settings, latest: Turn, result: str = "") -> Turn:
-    """The last sentence after the time is over."""
+    """Return the result with the command's last message, which says that the time is over."""
     why = latest.sentence.removeprefix("waiting: ")
     return latest._replace(sentence=f"gave up after {settings.timing.bootstrap_timeout:.0f} s{result}: {why}")
 
 
 def nothing_created(latest: Turn) -> str:
-    """Say that no cluster was created, but only if it is known that there is none. This node may be joining one that serves."""
+    """Return a suffix that says that no cluster was created, but only if the record is known to be absent.
+
+    Otherwise this node may be joining a cluster that serves.
+    """
     return " and created nothing" if latest.observation is not None and latest.observation.record is None else ""
 
 
 def bootstrap(world: World, settings: Settings, say: Say) -> int:
-    """Wait until the group is complete, then repeat turns until this node serves as a member and its launch hook is completed."""
-    timeout, begun = settings.timing.bootstrap_timeout, False
+    """Wait until the group is complete, then run cycles until this node serves as a member and its launch hook is completed."""
+    timeout = settings.timing.bootstrap_timeout
+    may_have_created = False
 
     def done(latest: Turn) -> bool:
-        nonlocal begun
-        begun = begun or latest.decision.row not in BEFORE_ALL
+        nonlocal may_have_created
+        may_have_created = may_have_created or latest.decision.row not in BEFORE_ALL
         return is_healthy(latest) or latest.decision.action is Action.HALT
 
     latest = repeat(world, settings, naming_the_missing(world, without_repeats(say)), timeout, done)
     if latest.exit_code != WAITING:
         return latest.exit_code
-    say(gave_up(settings, with_reason(world, latest), "" if begun else nothing_created(latest)))
+    say(gave_up(settings, with_reason(world, latest), "" if may_have_created else nothing_created(latest)))
     return FAILED
 
 
@@ -98,21 +111,25 @@ def with_reason(world: World, latest: Turn) -> Turn:
 
 
 def naming_the_missing(world: World, say: Say) -> Say:
-    """`say`, which adds why instances are missing, from the first half minute on. The reason is read again each half minute."""
-    asked, reason = world.clock.monotonic(), ""
+    """Wrap `log` so that it adds why instances are missing. The reason is read every half minute, and not before the first."""
+    asked = world.clock.monotonic()
+    reason = ""
 
     def tell(latest: Turn) -> None:
         nonlocal asked, reason
         if world.clock.monotonic() - asked >= ASK_GROUP:
-            asked, reason = world.clock.monotonic(), of_the_missing(world, latest)
+            asked = world.clock.monotonic()
+            reason = of_the_missing(world, latest)
         say(latest._replace(sentence=latest.sentence + (reason if latest.decision.row == WAITS_FOR_INSTANCES else "")))
 
     return tell
 
 
 def without_repeats(say: Say) -> Say:
-    """`say`, without a `healthy` right after a change: that change was already reported, and `timers` prints a boot's last
-    line."""
+    """Wrap `log` so that it drops a `healthy` result right after a change.
+
+    The change was logged already, and `zkboot timers` prints the last line of a boot.
+    """
     before = Action.WAIT
 
     def tell(latest: Turn) -> None:
@@ -125,7 +142,7 @@ def without_repeats(say: Say) -> Say:
 
 
 def recover(world: World, settings: Settings, say: Say, wanted: Callable[[], bool]) -> int:
-    """Repeat turns until this node is healthy, another command waits for the lock, or the timer's interval is over."""
+    """Run cycles until this node is healthy, another command waits for the lock, or the timer's interval is over."""
     return repeat(world, settings, say, settings.timing.recover_interval, lambda t: is_healthy(t) or wanted()).exit_code
 
 
@@ -143,5 +160,5 @@ def has_left(latest: Turn) -> bool:
 
 
 def is_healthy(latest: Turn) -> bool:
-    """Whether the node is healthy, and the turn had nothing to change."""
+    """Whether the node is healthy, and the cycle had nothing to change."""
     return latest.decision.action is Action.HEALTHY

@@ -1,4 +1,4 @@
-"""The rest between two turns. It ends early if what the turn waited for has changed."""
+"""This module sleeps between two cycles. The sleep ends early if what the last cycle waited for has changed."""
 
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -14,31 +14,37 @@ from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.world import Peer, World
 
-WATCHED_ROWS = awaiting(Awaits.SERVERS, Awaits.SEED)  # the servers are watched during the pause
+WATCHED_ROWS = awaiting(Awaits.SERVERS, Awaits.SEED)  # after these rows, the servers are polled during the sleep
 (WAITS_FOR_SEED,) = awaiting(Awaits.SEED)
 (WAITS_FOR_INSTANCES,) = awaiting(Awaits.INSTANCES)
 (WAITS_FOR_REPORTS,) = awaiting(Awaits.REPORTS)
-STARTS = (Action.START, Action.RESTART, Action.JOIN, Action.REJOIN, Action.SEED)  # after these too
-GLANCE, LONGEST_GLANCE = 0.05, 0.2  # seconds until they are looked at again; grows with each time
-LISTING = 0.15  # the same for what is in the bucket: a listing costs ten times as much
-OFTEN = 3  # after so many times the same decision, a change no longer ends the pause at once: clients may write all the time
+STARTS = (Action.START, Action.RESTART, Action.JOIN, Action.REJOIN, Action.SEED)  # the servers are polled after these too
+GLANCE = 0.05  # the first interval between two polls of the servers; it grows with each poll
+LONGEST_GLANCE = 0.2
+LISTING = 0.15  # the first interval for the bucket, where a listing costs ten times as much
+# After the same decision was made this often, a change no longer ends the sleep at once: clients may write all the time.
+OFTEN = 3
 
 
 def pause_of(settings: Settings, times: int) -> float:
-    """The pause after a decision that was made so many times. What a node waits for often happens soon, so the first is short."""
+    """Return the sleep after a decision that was made `repeat_count` times.
+
+    What a node waits for often happens soon, so the first sleep is short.
+    """
     return settings.timing.turn_pause * 2.0 ** min(times, 4) / 16
 
 
 def grace(latest: Turn) -> float:
-    """Seconds until the time has passed for which too few voters must be found; infinite if the turn did not wait for that."""
+    """Return the seconds for which too few voters must still be observed, or infinity if the cycle did not wait for that."""
     if latest.observation is None or latest.decision.row != WAITS_FOR_REPORTS:
         return float("inf")
     return majority_lost.grace(ClusterView(latest.observation)) or float("inf")
 
 
 def waits(latest: Turn) -> bool:
-    """Whether the next turn can do something only after something else has changed."""
-    seen, action = latest.observation, latest.decision.action
+    """Whether the next cycle can act only after something outside this node has changed."""
+    seen = latest.observation
+    action = latest.decision.action
     if seen is not None and action is Action.PROVE:  # a seed that leads alone waits for the others
         view = ClusterView(seen)
         return view.group is not None and len(view.voters_serving) < majority(view.target)
@@ -46,13 +52,14 @@ def waits(latest: Turn) -> bool:
 
 
 def started(latest: Turn) -> bool:
-    """Whether the turn has started this node's server. The node that creates the cluster does that in the same turn."""
-    seen, action = latest.observation, latest.decision.action
+    """Whether the cycle has started this node's server. The node that creates the cluster starts it in the same cycle."""
+    seen = latest.observation
+    action = latest.decision.action
     return action in STARTS or (action is Action.CREATE and seen is not None and seen.record is None)
 
 
 def rest(world: World, settings: Settings, latest: Turn, times: int) -> None:
-    """Pause between two turns. The pause ends early if what the turn waited for has changed."""
+    """Sleep between two cycles. The sleep ends early if what the last cycle waited for has changed."""
     changed = watch(world, settings, latest)
     if changed is None:
         world.clock.sleep(min(pause_of(settings, times), grace(latest)))
@@ -65,7 +72,7 @@ def rest(world: World, settings: Settings, latest: Turn, times: int) -> None:
 
 
 def wait_until(world: World, changed: Callable[[], bool], seconds: float, pause: float) -> None:
-    """Wait until `changed`, but no longer than so many seconds. `pause` is the first pause between two looks."""
+    """Poll until `has_changed` is true or the time is over. `interval_seconds` is the first interval, which then grows."""
     end = world.clock.monotonic() + seconds
     while world.clock.monotonic() < end and not changed():
         world.clock.sleep(pause)
@@ -73,11 +80,13 @@ def wait_until(world: World, changed: Callable[[], bool], seconds: float, pause:
 
 
 def watch(world: World, settings: Settings, latest: Turn) -> Callable[[], bool] | None:
-    """A function that tells whether the servers or the reports that a turn waited for have changed. It asks less than a turn.
+    """Return a function that tells whether the servers, the record or the reports that a cycle waited for have changed.
 
-    None if the turn waited for something else.
+    That function is cheaper than a cycle. Return None if the cycle waited for something else.
     """
-    seen, row, action = latest.observation, latest.decision.row, latest.decision.action
+    seen = latest.observation
+    row = latest.decision.row
+    action = latest.decision.action
     if seen is None or latest.nothing_done:
         return None
     if action is Action.OBEY:
@@ -100,9 +109,9 @@ def is_rewritten(world: World, settings: Settings, etag: str) -> bool:
 def may_go_on(world: World, settings: Settings, seen: Observation, known: Mapping[str, Report]) -> bool:
     """Whether the cluster can be created, or is created by now, as far as a node without a record can tell.
 
-    Several nodes could create it at the same moment, and all but one in vain. So only the group's first instance looks for new
-    reports, until as many have reported as the group wants. The others look for the record. If there is none after the longest
-    pause, they try too.
+    Several nodes could create the cluster at the same moment, all but one in vain. So only the group's first instance polls for
+    new reports, until the desired number of instances has reported. The other instances poll for the record. If there is no
+    record after the longest sleep, they try to create it too.
     """
     assert isinstance(seen.group, Group)
     there = (i for i, instance in seen.group.instances.items() if instance.lifecycle and i not in seen.group.observers)
@@ -113,9 +122,9 @@ def may_go_on(world: World, settings: Settings, seen: Observation, known: Mappin
 
 
 def watch_addresses(seen: Observation, action: Action) -> frozenset[str]:
-    """This node, and the members that may still answer.
+    """Return the addresses of this node and of the members that may still answer.
 
-    If its server joins or leads alone, this node's address is enough: the server's own role tells when the next turn can go on.
+    If this node's server joins or leads alone, its own address is enough: the server's mode tells when the next cycle can act.
     """
     view = ClusterView(seen)
     claims = view.record.members.values() if view.record and action not in (Action.JOIN, Action.PROVE) else ()
@@ -123,15 +132,17 @@ def watch_addresses(seen: Observation, action: Action) -> frozenset[str]:
 
 
 def glance(latest: Turn, answers: Mapping[str, Peer | None]) -> dict[str, tuple[Mode, int, int]]:
-    """Each serving server's mode, and of a leader the number of voters: a server that becomes a voter keeps its mode.
+    """Return each serving server's mode, number of voters and zxid, so that two polls can be compared.
 
-    Until the quorum is proved, each server's last transaction too, because the proof is a write. A node that waits for the seed's
-    proof ignores servers without a write since the election.
+    A leader's number of voters counts because a server that becomes a voter keeps its mode. The zxid counts only until the quorum
+    is proved, because the proof is a write. A node that waits for the seed's proof ignores servers without a write since the
+    election.
     """
     assert latest.observation is not None
-    proved, of_seed = isinstance(latest.observation.quorum, Quorum), latest.decision.row == WAITS_FOR_SEED
+    proved = isinstance(latest.observation.quorum, Quorum)
+    awaits_seed = latest.decision.row == WAITS_FOR_SEED
     return {
         address: (peer.mode, peer.quorum_size, 0 if proved else peer.zxid)
         for address, peer in answers.items()
-        if peer is not None and peer.mode is not Mode.NONE and (peer.has_written or not of_seed)
+        if peer is not None and peer.mode is not Mode.NONE and (peer.has_written or not awaits_seed)
     }

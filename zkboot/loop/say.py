@@ -1,4 +1,4 @@
-"""Prints the sentence of each turn. A sentence that stays the same is printed again every 30 seconds at most."""
+"""This module logs the message of each cycle. A message that stays the same is logged again every 30 seconds at most."""
 
 import json
 import os
@@ -8,11 +8,14 @@ from typing import TextIO
 
 from zkboot.text import instant
 
-REPEAT = 30.0  # seconds
+REPEAT = 30.0
 
 
 class Say:
-    """Called with the sentence of each turn, and facts for the JSON output. A repeated sentence gets its duration."""
+    """A logger that is called with each cycle's message, and with fields for the JSON output.
+
+    A message that is logged again gets the time for which it has lasted.
+    """
 
     def __init__(
         self,
@@ -25,12 +28,13 @@ class Say:
         self._monotonic = monotonic
         self._sentence = ""
         self._since = 0.0
-        self._said: dict[str, float] = {}  # when each sentence of the last half minute was said
+        self._said: dict[str, float] = {}  # the time of each message of the last half minute
 
     def __call__(self, sentence: str, **facts: object) -> None:
         now = self._monotonic()
         if sentence != self._sentence:
-            self._sentence, self._since = sentence, now
+            self._sentence = sentence
+            self._since = now
         self._said = {said: at for said, at in self._said.items() if now - at < REPEAT}
         if sentence in self._said:
             return
@@ -41,7 +45,8 @@ class Say:
             self._stream.write(self._write(time.time(), sentence, facts) + "\n")
             self._stream.flush()
         except OSError:
-            mute(self._stream)  # continue without output, as other members may already have stopped for this command
+            # The command continues without output, because other members may already have stopped for it.
+            mute(self._stream)
 
 
 def mute(stream: TextIO) -> None:
@@ -50,11 +55,10 @@ def mute(stream: TextIO) -> None:
 
 
 def as_text(now: float, sentence: str, facts: dict[str, object]) -> str:
-    """A line of text."""
     lasting = f" (for {facts['seconds']} s)" if "seconds" in facts else ""
     return f"{instant(now)} {sentence}{lasting}"
 
 
 def as_json(now: float, sentence: str, facts: dict[str, object]) -> str:
-    """A line of JSON: `time`, `message` and the facts."""
+    """Return a line of JSON with `time`, `message` and the fields."""
     return json.dumps({"time": instant(now), "message": sentence, **facts}, default=str)

@@ -1,6 +1,6 @@
-"""`zkboot shutdown`: a voter's last report and the rest of its log, before EC2 stops or terminates its instance.
+"""`zkboot shutdown` writes a voter's shutdown report and uploads its log tail, before EC2 stops or terminates the instance.
 
-`zkboot.policy.losses` says what they prove. Time is short, so this looks at less than a turn does.
+`zkboot.policy.losses` says what the report and the log tail prove. Time is short, so this reads fewer facts than a cycle does.
 """
 
 from zkboot.actions.writing import put_report
@@ -15,16 +15,20 @@ from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.world import World
 
-LAG = 20.0  # seconds for which EC2 may still say `running`, but no longer than timing.consistency
-PATIENCE = 40.0  # seconds in which a failure is tried again; zkboot-shutdown.service has 60
+LAG = 20.0  # EC2 may still say `running` for this long; timing.consistency caps the wait
+PATIENCE = 40.0  # zkboot-shutdown.service allows 60 seconds
 
 
 def shut_down(world: World, settings: Settings) -> str:
-    """Returns the log message. No turn follows, so a failure is tried again here. Raises UnknownFact, Stale."""
-    deadline, caught_up = (world.clock.monotonic() + seconds for seconds in (PATIENCE, min(LAG, settings.timing.consistency)))
+    """Write the shutdown report, upload the log tail, and return the log message.
+
+    No cycle follows, so a failure is retried here. Raises UnknownFact, StaleState.
+    """
+    deadline = world.clock.monotonic() + PATIENCE
+    ec2_lag_deadline = world.clock.monotonic() + min(LAG, settings.timing.consistency)
     while True:
         try:
-            return report_and_send(world, settings, caught_up)
+            return report_and_send(world, settings, ec2_lag_deadline)
         except (UnknownFact, Stale) as error:
             if isinstance(error, Denied) or world.clock.monotonic() >= deadline:
                 raise
@@ -32,22 +36,28 @@ def shut_down(world: World, settings: Settings) -> str:
 
 
 def report_and_send(world: World, settings: Settings, caught_up: float = 0.0) -> str:
-    """Until `caught_up`, in seconds since boot, it waits for AWS to say that this instance goes."""
-    while not losses.is_going(view := look(world, settings)) and world.clock.monotonic() < caught_up:
+    """Make one attempt to write the shutdown report and upload the log tail, and return the log message.
+
+    Until `ec2_lag_deadline` (in seconds since boot), this waits for AWS to confirm that the instance stops or terminates.
+    """
+    view = look(world, settings)
+    while not losses.is_going(view) and world.clock.monotonic() < caught_up:
         world.clock.sleep(1.0)
+        view = look(world, settings)
     if losses.is_going(view):
         with step("stop"):
             world.server.stop()
         disk = damaged_if_foreign(world.disk.read(), view.record, view.seen.me.instance_id)
         view = ClusterView(view.seen._replace(disk=disk))
-    if (end := losses.owed(view)) is not None:
+    end = losses.owed(view)
+    if end is not None:
         assert view.seen.disk.identity is not None
         with step("send rest"):
             world.backups.send_rest(view.seen.disk.identity, view.seen.disk.server_id or 0, end)
         return f"this seed has not started: its log is sent up to transaction {end:#x}, for the next one"
     if why := losses.why_no_last_report(view):
         return f"no last report is written: {why}"
-    with step("report last"):  # first, because it helps even if no time is left for the log
+    with step("report last"):  # the report comes first, because it helps even if no time is left for the log tail
         report = put_report(world, settings, view.seen, view, Holds.STOPPED, last=True)
     assert report.identity is not None and report.server_id is not None and report.data is not None
     with step("send rest"):
@@ -58,12 +68,24 @@ def report_and_send(world: World, settings: Settings, caught_up: float = 0.0) ->
 
 
 def look(world: World, settings: Settings) -> ClusterView:
-    """The record, the group and this node's report. The disk is read when the server has stopped."""
-    me, unasked = world.metadata.me(), Unknown("not asked")
+    """Read the record, the group and this node's report. The disk is read later, when the server has stopped."""
+    me = world.metadata.me()
     record, _, date = records.read_dated(world.store, settings.cluster) or (None, "", 0.0)
-    own = records.read_report(world.store, settings.cluster, me.instance_id)
-    reports, group = {me.instance_id: own} if own else {}, world.group.describe(frozenset({me.instance_id}))
-    disk, limits, going = Disk(DiskState.UNKNOWN), settings.limits(), learn(world.metadata.terminating)
-    return ClusterView(
-        Observation(me, limits, settings.cluster, going, record, reports, group, (), None, disk, Process(), unasked, date=date)
+    own_report = records.read_report(world.store, settings.cluster, me.instance_id)
+    group = world.group.describe(frozenset({me.instance_id}))
+    observation = Observation(
+        me=me,
+        limits=settings.limits(),
+        cluster=settings.cluster,
+        terminating=learn(world.metadata.terminating),
+        record=record,
+        reports={me.instance_id: own_report} if own_report else {},
+        group=group,
+        witnesses=(),
+        backup=None,
+        disk=Disk(DiskState.UNKNOWN),
+        server=Process(),
+        quorum=Unknown("not asked"),
+        date=date,
     )
+    return ClusterView(observation)

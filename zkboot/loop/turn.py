@@ -1,4 +1,4 @@
-"""One turn of the loop: look, decide, do, say. `plan` is the same turn without the doing."""
+"""One cycle of the reconciliation loop observes, decides, acts and logs. `plan_cycle` is the same cycle without the action."""
 
 from collections.abc import Callable, Container, Mapping
 from typing import NamedTuple
@@ -32,7 +32,7 @@ IDLE = (Action.WAIT, Action.HALT, Action.HEALTHY)
 
 
 class Turn(NamedTuple):
-    """The result of one turn: the observation (None if that failed), the decision, and the sentence to print."""
+    """The result of one cycle: the observation (None if the cycle has failed), the decision, and the message to log."""
 
     observation: Observation | None
     decision: Decision
@@ -40,7 +40,7 @@ class Turn(NamedTuple):
     nothing_done: bool = False  # because another node was first, or because the ensemble refused for now
     peers: Mapping[str, Peer | None] = NOBODY  # the servers' answers before the decision
     etag: str = ""  # of the record before the decision
-    warns: bool = False  # the sentence is printed although the node is healthy
+    warns: bool = False  # the message is logged although the node is healthy
     blocker: str = ""  # why this node has been unable to go on for a while (`zkboot.loop.blockers`)
 
     @property
@@ -51,18 +51,20 @@ class Turn(NamedTuple):
 
 
 def say_nothing(latest: Turn) -> None:
-    """Print nothing."""
+    """Discard the result. This is the default logger of a cycle."""
 
 
 def turn(world: World, settings: Settings, say: Say = say_nothing, only: Container[Action] = frozenset(Action)) -> Turn:
-    """Look, decide and do. The caller says the result, which may be an error. Actions that are not in `only` are left undone.
+    """Observe, decide and act once. An action that is not in `allowed_actions` is left undone.
 
-    `say` is called only before a step that takes long or ends this machine. Raises SettingsError, because waiting does not help.
+    The caller logs the result, which may be an error. `log` is called only before a step that takes long or ends this machine.
+    Raises SettingsError, because waiting does not help against wrong settings.
     """
     return with_blocker(world, settings, attempt_turn(world, settings, say, only))
 
 
 def attempt_turn(world: World, settings: Settings, say: Say, only: Container[Action]) -> Turn:
+    """Run the cycle, and turn every ZkbootError except SettingsError into a result."""
     try:
         notes = Notes(world)
         found, decision = observe_and_decide(world, settings, notes)
@@ -73,7 +75,10 @@ def attempt_turn(world: World, settings: Settings, say: Say, only: Container[Act
         return failed(e)
     wanted = decision.action in only
     try:
-        sentence, warns = carry_out(world, settings, notes, found, decision, say) if wanted else (decision.reason, False)
+        if wanted:
+            sentence, warns = carry_out(world, settings, notes, found, decision, say)
+        else:
+            sentence, warns = decision.reason, False
         return Turn(found.observation, decision, sentence, peers=found.peers, etag=found.etag, warns=warns or decision.warns)
     except Stale as e:
         return Turn(found.observation, decision, str(e), nothing_done=True)
@@ -84,19 +89,27 @@ def attempt_turn(world: World, settings: Settings, say: Say, only: Container[Act
 
 
 def with_blocker(world: World, settings: Settings, latest: Turn) -> Turn:
-    """The turn with what keeps this node from going on. The notes are read again, because a failed turn must not save its own."""
-    notes, has_failed = Notes(world), latest.observation is None or latest.nothing_done
+    """Add to the result what keeps this node from making progress.
+
+    The node state is read again, because the changes that a failed cycle has made to it must not be saved.
+    """
+    notes = Notes(world)
+    has_failed = latest.observation is None or latest.nothing_done
     if latest.observation is None or has_failed:
         blocker = Blocker(latest.sentence)
     else:
         blocker = find_blocker(world, notes, latest.observation, latest.decision)
-    patience = 0.0 if latest.decision.code is Code.CRASH_LOOP else settings.timing.start_limit / 4  # that has lasted already
+    # A crash loop has lasted for a while by the time it is recognized, so it is reported at once.
+    patience = 0.0 if latest.decision.code is Code.CRASH_LOOP else settings.timing.start_limit / 4
     lasting = note_blocker(world, notes, blocker.cause.removeprefix("waiting: "), has_failed, patience)
     return latest._replace(sentence=latest.sentence + blocker.addition, blocker=lasting)
 
 
 def plan(world: World, settings: Settings) -> Turn:
-    """Look and decide, and say what a turn would do. Only the last turn can tell that the action fails or halts."""
+    """Observe and decide, and return what a cycle would do.
+
+    No action runs, so only the node state of the last cycle can tell that the action fails or halts.
+    """
     notes = Notes(world)
     (seen, *_), decision = observe_and_decide(world, settings, notes)
     if why := last_halt(notes, decision):
@@ -104,34 +117,42 @@ def plan(world: World, settings: Settings) -> Turn:
     elif decision.action not in (Action.HEALTHY, Action.HALT):
         failure = f"; the last turn has failed: {notes.state['failure']}" if "failure" in notes.state else ""
         decision = decision._replace(reason=decision.reason + find_blocker(world, notes, seen, decision).addition + failure)
-    return Turn(seen, decision, in_lines(decision, deadline(world, decision.hook, seen) if decision.action in IDLE else ""))
+    deadline_note = deadline(world, decision.hook, seen) if decision.action in IDLE else ""
+    return Turn(seen, decision, in_lines(decision, deadline_note))
 
 
-# --- look and decide
+# --- observe and decide
 
 
 def observe_and_decide(world: World, settings: Settings, notes: Notes) -> tuple[Seen, Decision]:
-    """This writes nothing."""
+    """Gather the facts and apply the decision table, with the pause if the decision can be paused. Nothing is written."""
     found = observe(world, settings, notes)
     decision = policy.plan(found.observation)
-    if decision.pausable and (paused := pause.current(world, settings.cluster, notes, decision.action not in WITHOUT_AWS)):
+    if not decision.pausable:
+        return found, decision
+    paused = pause.current(world, settings.cluster, notes, decision.action not in WITHOUT_AWS)
+    if paused:
         found = found._replace(observation=found.observation._replace(pause=str(paused)))
         decision = policy.plan(found.observation)
     return found, decision
 
 
 def last_halt(notes: Notes, decision: Decision) -> str:
-    """Why the action of the same decision has halted in the last turn; "" if it has not."""
+    """Return why the action of the same decision has halted in the last cycle, or "" if it has not halted."""
     reason, why = notes.state.get("halted", ("", ""))
     return why if reason == decision.reason else ""
 
 
-# --- do
+# --- act
 
 
 def prepare(world: World, settings: Settings, notes: Notes, found: Seen, decision: Decision) -> Seen:
-    """Write what comes before the action: the mark, the report and the notes. Returns the facts after that."""
-    seen, view = found.observation, ClusterView(found.observation)
+    """Write what must precede the action: the disk's flag for a replaced generation, the report and the node state.
+
+    Return the observed state with the new report.
+    """
+    seen = found.observation
+    view = ClusterView(seen)
     if decision.marks:
         with step("mark over"):
             world.disk.mark_over()
@@ -147,15 +168,18 @@ def prepare(world: World, settings: Settings, notes: Notes, found: Seen, decisio
         notes.state["healthy"] = False
     if view.serves and view.quorum is not None:
         notes.state["restarts"] = 0
-    if view.record is not None and (lost := all_losses(view.record)):
+    lost = all_losses(view.record) if view.record is not None else ()
+    if lost:
         notes.state["went_back"] = lost[-1].at
     notes.save()
     return found._replace(observation=seen)
 
 
 def carry_out(world: World, settings: Settings, notes: Notes, found: Seen, decision: Decision, say: Say) -> tuple[str, bool]:
-    """Do the action, extend the lifecycle hook, and do the chores. Returns what to say, and whether a chore warns."""
-    seen, view, hook = found.observation, ClusterView(found.observation), decision.hook
+    """Run the action, extend the lifecycle hook, and do the housekeeping. Return the message, and whether housekeeping warns."""
+    seen = found.observation
+    view = ClusterView(seen)
+    hook = decision.hook
     keep = keeper(world, settings.aws.termination_hook if decision.back_up else hook)
 
     def tell(text: str) -> None:
@@ -170,7 +194,7 @@ def carry_out(world: World, settings: Settings, notes: Notes, found: Seen, decis
     try:
         sentence = act(context)
     except ZkbootError as error:
-        keep_waiting(world, hook)  # the next turn tries again
+        keep_waiting(world, hook)  # the next cycle tries again
         if isinstance(error, Halted):
             notes.state["halted"] = [decision.reason, str(error)]
             notes.save()
@@ -179,8 +203,9 @@ def carry_out(world: World, settings: Settings, notes: Notes, found: Seen, decis
         notes.state["starts"] = 1 + (seen.starts if notes.since("started") < seen.limits.start else 0)
         notes.mark("started")
         notes.save()
-    if isinstance(kept := keep_waiting(world, hook), Unknown):
-        sentence += f"; the lifecycle hook {hook} could not be extended: {kept.why}"
+    heartbeat_failure = keep_waiting(world, hook)
+    if isinstance(heartbeat_failure, Unknown):
+        sentence += f"; the lifecycle hook {hook} could not be extended: {heartbeat_failure.why}"
     elif seen.terminating is True and decision.action in IDLE:
         sentence += deadline(world, hook, seen)
     chores = do_chores(context, notes)
@@ -192,9 +217,10 @@ def carry_out(world: World, settings: Settings, notes: Notes, found: Seen, decis
 
 
 def note(world: World, settings: Settings, notes: Notes, decision: Decision) -> None:
-    """Note how long conditions have held.
+    """Update the timers that tell how long the decision's conditions have held.
 
-    The condition that too few voters remain needs a date by S3's clock. If S3 does not answer, it starts with the next turn.
+    The condition that too few voters remain needs a date by S3's clock. If S3 does not answer, the timer of that condition starts
+    in the next cycle.
     """
     if not notes.is_new(tuple(c for c in decision.conditions if c.startswith(TOO_FEW))):
         notes.note(decision.conditions, 0.0)
@@ -208,17 +234,19 @@ def note(world: World, settings: Settings, notes: Notes, decision: Decision) -> 
 
 
 def allow_quick_checks(notes: Notes, view: ClusterView) -> None:
-    """Note the facts that let the next quick checks end without asking AWS."""
+    """Store the facts that let the next quick checks end without asking AWS."""
     notes.state["healthy"] = True
-    record, own, group = view.record, view.own_server, view.group
+    record = view.record
+    own = view.own_server
+    group = view.group
     if record is None or own is None or record.state is not State.CREATED:
         return
     instance = group.instances.get(view.seen.me.instance_id) if group else None
     assert view.quorum is not None
     notes.state.pop("copied", None)  # the server id on the disk is this node's own by now
     notes.state |= {"created": record.generation, "server_id": own.id, "address": own.address}
-    # An operator command first writes the record, then the configuration again. The first turn that sees the new version may have
-    # read the record before the command was in it. So the version counts only once a second turn has seen it.
+    # An operator's command first writes its intent to the record, then rewrites the configuration. The first cycle that sees the
+    # new version may have read the record before the intent was there. So the version counts only when a second cycle sees it.
     version = view.quorum.configuration.version
     if notes.state.get("met_version") == version:
         notes.state["version"] = version
@@ -228,7 +256,7 @@ def allow_quick_checks(notes: Notes, view: ClusterView) -> None:
         notes.mark("audited")
 
 
-# --- say
+# --- log
 
 
 def failed(error: ZkbootError) -> Turn:
@@ -237,9 +265,11 @@ def failed(error: ZkbootError) -> Turn:
 
 
 def in_lines(decision: Decision, more: str = "") -> str:
-    """The decision for an operator's terminal, with one choice a line. A log message is always one line."""
+    """Format the decision for an operator's terminal, with one choice a line. A log message is always one line."""
     lines = [decision.reason.removesuffix("; ".join(decision.choices)).rstrip(), *(f"- {way}" for way in decision.choices)]
     lines[-1] += more
-    lines += [f"first, this node writes its report ({decision.report})"] if decision.report else []
-    lines += ["first, this disk is marked: its generation was replaced"] if decision.marks else []
+    if decision.report:
+        lines.append(f"first, this node writes its report ({decision.report})")
+    if decision.marks:
+        lines.append("first, this disk is marked: its generation was replaced")
     return "\n  ".join(lines)

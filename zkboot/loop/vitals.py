@@ -1,4 +1,7 @@
-"""Finds out whether servers work, by comparing them with the notes of the last check. `zkboot.policy.health` decides."""
+"""This module gathers the evidence of whether servers work, by comparing them with the node state of the last check.
+
+`zkboot.policy.health` decides what follows from the evidence.
+"""
 
 from collections.abc import Mapping
 from contextlib import suppress
@@ -12,18 +15,22 @@ from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terms import STUCK, UNWELL
 from zkboot.world import Peer, World
 
-PROGRESS = 8 << 20  # bytes that a server must read or write: more than its log messages and votes
+PROGRESS = 8 << 20  # a server that reads or writes this much does more than log messages and vote
 TRIES = (Action.START, Action.RESTART, Action.JOIN, Action.REJOIN, Action.MEND)
 
 
 def pulse_of(world: World, address: str) -> Pulse | None:
+    """Return the health probe of that server, or None if the probe could not be made."""
     with suppress(UnknownFact):
         return world.server.pulse(address)
     return None
 
 
 def own_vitals(notes: Notes, server: Process, pulse: Pulse | None, start_limit: float) -> Vitals:
-    state, earlier, lately = notes.state, last_pulse(notes.state), 10 * start_limit
+    """Compare this node's server with the last check, update the node state, and return the evidence of the server's health."""
+    state = notes.state
+    earlier = last_pulse(state)
+    recent_seconds = 10 * start_limit
     state["pulse"] = pulse._asdict() if pulse else {}
     state["stalled"] = pulse is not None and earlier is not None and pulse.seconds is None and pulse.zxid == earlier.zxid
     loading = server.running and server.mode not in SERVING
@@ -36,17 +43,18 @@ def own_vitals(notes: Notes, server: Process, pulse: Pulse | None, start_limit: 
         notes.mark("out_of_memory")
     return Vitals(
         symptom=pulse.symptom(earlier) if pulse else Symptom.NONE,
-        cures=state.get("cures", 0) if notes.since("stuck") < lately else 0,
+        cures=state.get("cures", 0) if notes.since("stuck") < recent_seconds else 0,
         tries=state.get("tries", 0),
         idle=notes.since("progressed") if loading else float("inf"),
-        out_of_memory=notes.since("out_of_memory") < lately,
+        out_of_memory=notes.since("out_of_memory") < recent_seconds,
         names=pulse.names if pulse else 0,
     )
 
 
 def with_others(world: World, view: ClusterView, peers: Mapping[str, Peer | None]) -> Observation:
-    """The observation with the pulses of the other members that say that they serve, if these matter."""
-    members = [one for one in health.members_to_try(view) if (peer := peers.get(one.address)) and peer.mode in SERVING]
+    """Return the observation with health probes of the other members that claim to serve, if the decision needs such probes."""
+    serving_addresses = {address for address, peer in peers.items() if peer and peer.mode in SERVING}
+    members = [one for one in health.members_to_try(view) if one.address in serving_addresses]
     if not members:
         return view.seen
     taken = parallel.read(lambda one: pulse_of(world, one.address), members, len(members))
@@ -56,12 +64,16 @@ def with_others(world: World, view: ClusterView, peers: Mapping[str, Peer | None
 
 
 def note_vitals(notes: Notes, view: ClusterView, decision: Decision) -> None:
-    """Note what later turns and the metrics need to know."""
-    state, vitals = notes.state, view.seen.vitals
+    """Store in the node state what later cycles and the metrics need to know about the servers' health."""
+    state = notes.state
+    vitals = view.seen.vitals
     if STUCK in decision.conditions:
-        state["cures"] = vitals.cures + (decision.action is Action.STOP_STUCK)
+        state["cures"] = vitals.cures + 1 if decision.action is Action.STOP_STUCK else vitals.cures
         notes.mark("stuck")
-    state["tries"] = vitals.tries + (decision.action in TRIES) if UNWELL in decision.conditions else 0
+    if UNWELL in decision.conditions:
+        state["tries"] = vitals.tries + 1 if decision.action in TRIES else vitals.tries
+    else:
+        state["tries"] = 0
     state["impaired"] = health.impaired(view)
     tried = {voter.id for voter in health.known_voters(view)} & vitals.others.keys()
     state["mute"] = len(tried - view.quorum.serving) if view.quorum else 0

@@ -1,1 +1,1 @@
-"""The cluster's record and the nodes' reports in S3."""
+"""This package reads and writes the cluster record and the nodes' reports in S3."""

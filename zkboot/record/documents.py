@@ -1,4 +1,4 @@
-"""The record and the reports as JSON.
+"""This module converts the cluster record and the reports to and from JSON.
 
 The schema is 1, or 2 for a record with members that use TLS. Ids, counts and times are numbers. Transaction ids (zxid) and the
 versions of configurations are hexadecimal text. A server is its line in ZooKeeper's format. An absent value is null. A missing
@@ -37,38 +37,44 @@ from zkboot.record.fields import HIGHEST_COUNT, Field, T, Wrong
 from zkboot.zookeeper.configuration import parse, server_line
 
 SCHEMA = 1
-WITH_TLS = 2  # an older zkboot would drop the members' TLS levels, and could not join them anyway
+WITH_TLS = 2  # an older zkboot would drop the members' TLS stages, and could not join them anyway
 
 OPTIONAL = ("origin", "replacement", "restart", "losses")  # fields of the record that are left out if they have no value
-COMMANDS = ("reseed", "restore", "create")  # of an intent
+COMMANDS = ("reseed", "restore", "create")  # the operator's commands that an intent can hold
 
 Json = dict[str, Any]
 
 
 def record_to_json(record: Record) -> bytes:
-    return _dump(
-        {name: value for name, value in record._asdict().items() if name not in OPTIONAL}
-        | ({"origin": _with_zxid(record.origin)} if record.origin else {})
-        | ({"losses": [_with_zxid(loss) for loss in record.losses]} if record.losses else {})
-        | ({"replacement": record.replacement._asdict()} if record.replacement else {})
-        | ({"restart": record.restart._asdict()} if any(record.restart) else {})
-        | {
-            "scope": record.scope._asdict(),
-            "created": list(record.created),
-            "members": {str(server_id): _claim_to_json(claim) for server_id, claim in record.members.items()},
-            "intent": record.intent._asdict() if record.intent else None,
-        },
-        max(SCHEMA, WITH_TLS) if any(claim.tls for claim in record.members.values()) else SCHEMA,
-    )
+    document = {name: value for name, value in record._asdict().items() if name not in OPTIONAL}
+    if record.origin:
+        document["origin"] = _with_zxid(record.origin)
+    if record.losses:
+        document["losses"] = [_with_zxid(loss) for loss in record.losses]
+    if record.replacement:
+        document["replacement"] = record.replacement._asdict()
+    if any(record.restart):
+        document["restart"] = record.restart._asdict()
+    document |= {
+        "scope": record.scope._asdict(),
+        "created": list(record.created),
+        "members": {str(server_id): _claim_to_json(claim) for server_id, claim in record.members.items()},
+        "intent": record.intent._asdict() if record.intent else None,
+    }
+    uses_tls = any(claim.tls for claim in record.members.values())
+    return _dump(document, max(SCHEMA, WITH_TLS) if uses_tls else SCHEMA)
 
 
 def record_of_json(body: bytes, key: str) -> Record:
-    """Read a record. Raises UnknownFact, which names `key` and the wrong field, and NewerSchema if a newer zkboot wrote it."""
+    """Parse a cluster record.
+
+    Raises UnknownFact, which names `key` and the invalid field, and NewerSchema if a newer zkboot wrote the record.
+    """
     return _load(body, key, _record, max(SCHEMA, WITH_TLS))
 
 
 def report_to_json(report: Report) -> bytes:
-    """Write a report. The same report always gives the same bytes, so its ETag stays the same."""
+    """Serialize a report. The same report always gives the same bytes, so its ETag stays the same."""
     return _dump(
         {
             "instance_id": report.instance_id,
@@ -91,7 +97,7 @@ def report_to_json(report: Report) -> bytes:
 
 
 def report_of_json(body: bytes, key: str) -> Report:
-    """Read a report, as `record_of_json` reads a record. The caller adds the ETag and the time of modification."""
+    """Parse a report, with the errors of `record_from_json`. The caller adds the ETag and the time of modification."""
     return _load(body, key, _report, SCHEMA)
 
 
@@ -129,7 +135,7 @@ def _configuration_to_json(configuration: Configuration | None) -> Json | None:
 
 
 def _ranges(ids: tuple[int, ...]) -> str:
-    """Server ids as short text, such as `1-3,7`."""
+    """Format server ids as ranges, such as `1-3,7`."""
     runs: list[list[int]] = []
     for server_id in sorted(set(ids)):
         if runs and server_id == runs[-1][-1] + 1:
@@ -217,7 +223,7 @@ def _scope(scope: Field) -> Scope:
 
 
 def _id_of(name: str, claim: Field) -> int:
-    """A member's server id. It is the name of the member's field."""
+    """Parse a member's server id, which is the name of the member's field."""
     server_id = int(name) if name.isdecimal() and name.isascii() else 0
     if str(server_id) != name:
         raise claim.wrong(f"must be named by a server id from 1 to {HIGHEST_ID}")
@@ -230,7 +236,7 @@ def _claim(claim: Field) -> Claim:
 
 
 def _tls(f: dict[str, Field]) -> int:
-    """The server's TLS level. Plain text is not written, so that an older zkboot finds what it knows."""
+    """Parse the server's TLS stage. The stage for plain text is not written, so that an older zkboot finds only known fields."""
     return f["tls"].number(1, max(Level)) if "tls" in f else 0
 
 
@@ -265,7 +271,7 @@ def _report(document: Field) -> Report:
 
 
 def _ids(ids: Field) -> tuple[int, ...]:
-    """Server ids, as `_ranges` writes them."""
+    """Parse server ids as `_format_id_ranges` writes them."""
     found: list[int] = []
     for run in filter(None, ids.text_or_empty().split(",")):
         first, _, last = run.partition("-")

@@ -1,4 +1,4 @@
-"""The fields of a JSON document. Each is checked when it is read, and an error names the field and the wrong value."""
+"""This module validates the fields of a JSON document while they are read. An error names the field and the invalid value."""
 
 import json
 from collections.abc import Callable
@@ -13,17 +13,17 @@ T = TypeVar("T")
 
 
 class Wrong(Exception):
-    """A field has a wrong value; the message says what it must be."""
+    """A field has an invalid value. The message says what the value must be."""
 
 
 class Field(NamedTuple):
-    """A value of the document, and its full name."""
+    """A value in a JSON document, with its full name. Each `as_` method raises InvalidField if the value has another type."""
 
     name: str
     value: Any
 
     def fields(self, *names: str) -> dict[str, "Field"]:
-        """The values of an object that has at least these names."""
+        """Return all fields of an object, which must have at least these names."""
         found = self.entries()
         if missing := ", ".join(sorted(set(names) - found.keys())):
             raise self.wrong(f"must have the fields {', '.join(names)}; missing: {missing}")
@@ -52,7 +52,7 @@ class Field(NamedTuple):
         return "" if self.value == "" else self.text()
 
     def number(self, least: int, most: int) -> int:
-        # JSON's true would count as 1.
+        # `isinstance` would accept JSON's true as 1, because bool is a subclass of int.
         if type(self.value) is not int or not least <= self.value <= most:
             raise self.wrong(f"must be a whole number from {least} to {most}")
         return self.value
@@ -77,7 +77,7 @@ class Field(NamedTuple):
         return self.value
 
     def zxid(self) -> int:
-        """Hexadecimal text as `hex` writes it."""
+        """Parse hexadecimal text, exactly as `hex` writes it."""
         try:
             number = int(self.text(), 16)
         except ValueError:

@@ -1,7 +1,8 @@
-"""The cluster's record and the nodes' reports in the bucket, changed only by compare-and-set.
+"""This module reads the cluster record and the nodes' reports from the bucket, and changes them only by compare-and-set.
 
-A refused write may have succeeded: if its answer was lost, it is sent again, and then finds its own first attempt. So the object
-is read again. A record has a nonce that tells who wrote it. A report or a pause names its own node, so its body is compared.
+A refused write may have succeeded: if its answer was lost, the request is sent again, and then conflicts with its own first
+attempt. So the object is read again after a refusal. A record has a nonce that identifies the write. A report or a pause names
+the node that wrote it, so its body is compared.
 """
 
 import secrets
@@ -13,8 +14,8 @@ from zkboot.model import Record, Report
 from zkboot.record import documents
 from zkboot.world import Listed, Store, Stored
 
-READERS = 8  # reports read at once
-COPIED = 900.0  # seconds between the making of a report and its time in S3: no upload takes that long
+READERS = 8
+COPIED = 900.0  # a report that reached S3 later than this after it was made is a copy: no upload takes that long
 
 
 def record_key(cluster: str) -> str:
@@ -26,38 +27,38 @@ def report_key(cluster: str, instance_id: str) -> str:
 
 
 def read(store: Store, cluster: str) -> tuple[Record, str] | None:
-    """The record and its ETag; None if it does not exist. Raises UnknownFact, NewerSchema."""
+    """Return the record and its ETag, or None if there is no record. Raises UnknownFact, NewerSchema."""
     found = read_dated(store, cluster)
     return found[:2] if found else None
 
 
 def read_dated(store: Store, cluster: str) -> tuple[Record, str, float] | None:
-    """The record, its ETag, and the time of the answer by the store's clock."""
+    """Return the record, its ETag and the time of the answer by the store's clock, or None if there is no record."""
     key = record_key(cluster)
     stored = store.get(key)
     return None if stored is None else (documents.record_of_json(stored.body, key), stored.etag, stored.date)
 
 
 def exists(store: Store, cluster: str) -> bool:
-    """Whether there is a record. Raises UnknownFact."""
+    """Whether the cluster has a record. Raises UnknownFact."""
     return etag_of(store, cluster) is not None
 
 
 def etag_of(store: Store, cluster: str) -> str | None:
-    """The record's present ETag, from a listing; None if there is no record. Raises UnknownFact."""
+    """Return the record's present ETag from a listing, or None if there is no record. Raises UnknownFact."""
     key = record_key(cluster)
     return next((entry.etag for entry in store.list(key) if entry.key == key), None)
 
 
 def create(store: Store, cluster: str, record: Record) -> tuple[Record, str]:
-    """Write the first record. It fails as `replace` does if there is one."""
+    """Write the first record. If a record exists already, this fails as `replace_record` does."""
     return _write(store, cluster, record, None)
 
 
 def replace(store: Store, cluster: str, record: Record, etag: str) -> tuple[Record, str]:
-    """Replace the record with that ETag by a new revision. Returns the stored record and its ETag.
+    """Replace the record with that ETag by a new revision, and return the stored record and its ETag.
 
-    Raises Stale if another node wrote the record first, and UnknownFact if it is unknown whether this write succeeds.
+    Raises StaleState if another node wrote the record first, and UnknownFact if the outcome of the write is unknown.
     """
     return _write(store, cluster, record, etag)
 
@@ -79,7 +80,7 @@ def _resolve(
     """Find out from the stored record whether a refused or unanswered write has succeeded."""
     if found is None:
         if isinstance(error, UnknownFact) and etag is None:
-            raise error  # it may still be under way
+            raise error  # the unanswered write may still be under way
         raise Stale(f"{key} has disappeared; checking again") from error
     record, found_etag = found
     if record.nonce == new.nonce:
@@ -93,14 +94,14 @@ def _resolve(
 
 
 def read_report(store: Store, cluster: str, instance_id: str, listed: Listed | None = None) -> Report | None:
-    """The report of one instance; None if it does not exist. Raises UnknownFact, NewerSchema."""
+    """Return the report of one instance, or None if the instance has no report. Raises UnknownFact, NewerSchema."""
     key = report_key(cluster, instance_id)
     stored = store.get(key, listed)
     return None if stored is None else _report(stored, key)
 
 
 def read_reports(store: Store, cluster: str, listed: Mapping[str, Listed] | None = None) -> dict[str, Report]:
-    """All reports by instance id, or those in a listing. Raises UnknownFact or NewerSchema if one of them cannot be read."""
+    """Return all reports, or those in `listing`, by instance id. Raises UnknownFact or NewerSchema if a report is unreadable."""
     if listed is None:
         listed = list_reports(store, cluster)
     reports = parallel.read(lambda instance_id: read_report(store, cluster, instance_id, listed[instance_id]), listed, READERS)
@@ -108,20 +109,21 @@ def read_reports(store: Store, cluster: str, listed: Mapping[str, Listed] | None
 
 
 def report_etags(store: Store, cluster: str) -> dict[str, str]:
-    """The ETags of all reports by instance id, from one listing."""
+    """Return the ETags of all reports by instance id, from one listing."""
     return {instance_id: entry.etag for instance_id, entry in list_reports(store, cluster).items()}
 
 
 def list_reports(store: Store, cluster: str) -> dict[str, Listed]:
-    """The listing's entries of all reports, by instance id."""
+    """Return the listing entries of all reports by instance id."""
     prefix = report_key(cluster, "").removesuffix(".json")
     return {entry.key[len(prefix) : -len(".json")]: entry for entry in store.list(prefix) if entry.key.endswith(".json")}
 
 
 def write_report(store: Store, cluster: str, report: Report) -> Report:
-    """Replace the report with its ETag ("" if there is none yet). Returns the report with its new ETag, and `modified` as 0.
+    """Replace the stored report that has `report.etag` ("" for the first report).
 
-    Raises Stale if the stored report has changed, and UnknownFact if it is unknown whether this write succeeds.
+    Return the report with its new ETag, and with `modified` as 0. Raises StaleState if the stored report has changed, and
+    UnknownFact if the outcome of the write is unknown.
     """
     key = report_key(cluster, report.instance_id)
     body = documents.report_to_json(report)
@@ -130,9 +132,10 @@ def write_report(store: Store, cluster: str, report: Report) -> Report:
 
 
 def put_own(store: Store, key: str, body: bytes, etag: str) -> str:
-    """Replace the object with that ETag ("" if there is none yet). Only this node writes such a body. Returns the new ETag.
+    """Replace the object with that ETag ("" for a new object), and return the new ETag.
 
-    Raises Stale if the object has changed, and UnknownFact if it is unknown whether this write succeeds.
+    After a refusal or a lost answer, the object is read back: the same body proves that the write succeeded. So no other node
+    may ever write this body. Raises StaleState if the object has changed, and UnknownFact if the outcome is unknown.
     """
     try:
         return store.put(key, body, etag or None)
@@ -148,6 +151,6 @@ def _report(stored: Stored, key: str) -> Report:
     report = documents.report_of_json(stored.body, key)
     if not key.endswith(f"/{report.instance_id}.json"):
         raise UnknownFact(f"{key} is the report of another instance, {report.instance_id}:", "delete the object")
-    # A bucket that was brought back may be from before a later start. So a last report with a new time proves nothing.
+    # A bucket that was copied back may be older than the server's last start. So a copied shutdown report proves nothing.
     copied = 0 < report.read < stored.modified - COPIED
     return report._replace(etag=stored.etag, modified=stored.modified, last=report.last and not copied)

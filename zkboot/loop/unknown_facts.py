@@ -1,0 +1,19 @@
+"""This module turns a failed read into the value `Unknown`, so that a cycle can decide with the facts that it has."""
+
+from collections.abc import Callable
+from typing import TypeVar
+
+from zkboot.errors import UnknownFact
+from zkboot.model import (
+    Unknown,
+)
+
+T = TypeVar("T")
+
+
+def learn(ask: Callable[[], T]) -> T | Unknown:
+    """Return the result of `read`. If it raises UnknownFact, return an `Unknown` with the reason."""
+    try:
+        return ask()
+    except UnknownFact as e:
+        return Unknown(str(e))

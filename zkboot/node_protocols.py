@@ -1,0 +1,245 @@
+"""The protocols through which the loop uses this machine and the ZooKeeper servers. `zkboot.world` has the protocols for AWS.
+
+The tests' simulation implements the same protocols. Every method may raise `UnknownFact`: a fact could not be read, or it is
+unknown whether a change took effect.
+"""
+
+from collections.abc import Callable, Mapping
+from typing import Any, NamedTuple, Protocol
+
+from zkboot.model import (
+    Archive,
+    Change,
+    Comparison,
+    Configuration,
+    Disk,
+    Identity,
+    Level,
+    Mode,
+    Process,
+    Pulse,
+)
+
+
+class Peer(NamedTuple):
+    """A server's answer to `srvr`, and for a leader also its answer to `mntr`."""
+
+    mode: Mode
+    zxid: int
+    synced_followers: int = 0  # from a leader: the voters that follow it with all data
+    quorum_size: int = 0  # from a leader: the number of voters in its configuration
+    synced_observers: int | None = None  # from a leader
+    late: bool = False  # a leader did not answer `mntr` in time, so its figures are unknown
+    znodes: int = 0  # the number of znodes in the server's tree
+    snapshot_seconds: float | None = None  # from a leader: how long it needs to write a snapshot
+
+    @property
+    def epoch(self) -> int:
+        """The upper half of the last zxid. A new leader shows its new epoch there even before the first transaction."""
+        return self.zxid >> 32
+
+    @property
+    def has_written(self) -> bool:
+        """Whether the server has a transaction of its current epoch."""
+        return self.zxid & 0xFFFFFFFF != 0
+
+    def behind(self, leader: "Peer") -> int | None:
+        """Return the number of transactions by which this server lags the leader.
+
+        Return None if the lag is unknown, because the server does not serve or is in another epoch.
+        """
+        if self.mode is Mode.NONE or self.epoch != leader.epoch:
+            return None
+        return max(leader.zxid - self.zxid, 0)
+
+
+class View(NamedTuple):
+    """What a client reads from a server: the configuration, and the identity znode (None if that znode does not exist)."""
+
+    configuration: Configuration
+    identity: Identity | None
+
+
+class ServerApi(Protocol):
+    """The control of this node's server process, and the requests to the ensemble's servers."""
+
+    def process(self, patient: bool = False) -> Process:
+        """Return the state of this node's server. With `wait_longer`, the server gets some more seconds to answer."""
+
+    def start(self) -> None: ...
+
+    def stop(self) -> None: ...
+
+    def ask(self, addresses: frozenset[str]) -> dict[str, Peer | None]:
+        """Send `srvr` to all addresses at once. The value is None for a server that does not answer in time."""
+
+    def pulse(self, address: str) -> Pulse | None:
+        """Send a health probe through that server, which changes no znode. Return None if the server does not claim to serve."""
+
+    def watch_connections(self) -> None:
+        """Let the kernel close the server's connections to other members if their hosts become unresponsive."""
+
+    def view(self, address: str) -> View:
+        """Read the configuration and the identity znode through that server."""
+
+    def compare(self, address: str, leader: str) -> Comparison:
+        """Compare the server at `address` with the leader. A client reads from the server first."""
+
+    def reconfigure(self, address: str, password: str, change: Change, done: Callable[[], None] = ...) -> Configuration:
+        """Change the members through that server, by compare-and-set, and return the new configuration.
+
+        Raises StaleState if the version is no longer `change.version`, or if the ensemble refuses for now (the message says why).
+        `on_committed` is called if the change is seen committed before the session is closed.
+        """
+
+    def prove(self, address: str, password: str, identity: Identity, former: Identity | None = None) -> None:
+        """Write the identity znode through that server, within a time limit. A quorum has acknowledged the write on return.
+
+        The znode of another cluster is not overwritten, except that of `restored_identity`, whose backup was restored here.
+        """
+
+    def confirm(self, address: str, identity: Identity) -> None:
+        """Prove the quorum without a password: send a write that the ensemble refuses.
+
+        A quorum has acknowledged the refusal when this returns. Raises StaleState if the ensemble has another identity.
+        """
+
+
+class DiskApi(Protocol):
+    """This node's data and configuration folders, and the small state files on its root disk."""
+
+    def read(self) -> Disk:
+        """Return what the disk holds now."""
+
+    def mend(self) -> bool:
+        """Repair logs that a full disk has torn, and return whether a log was repaired. The server must be stopped."""
+
+    def archive(self) -> Archive | None:
+        """Move the data, the generation file and the configuration into the quarantine.
+
+        Return the new quarantine entry, or None if there was nothing to move. The next call completes an interrupted move.
+        """
+
+    def bring_back(self, name: str) -> None:
+        """Move the quarantine entry `name` back to the empty disk. Nothing happens if the entry was moved back already."""
+
+    def adopt(self, identity: Identity, server_id: int, configuration: Configuration) -> None:
+        """Take over data that was made without zkboot: write the ensemble's configuration, then the generation file."""
+
+    def build_empty(self, identity: Identity, server_id: int, configuration: Configuration, epoch: int) -> None:
+        """Build the disk of a new, empty cluster. The configuration has this node alone. The generation file is written last.
+
+        If `epoch` is above 0, it is written to both epoch files. It is higher than the epoch of every leader of an earlier
+        generation.
+        """
+
+    def build_from_own(self, identity: Identity, server_id: int, configuration: Configuration, epoch: int) -> None:
+        """Build a seed's disk from this node's own data.
+
+        Both epoch files get `epoch`, and a pending configuration is removed. The generation file is written last.
+        """
+
+    def build_joiner(self, identity: Identity, server_id: int, configuration: Configuration) -> None:
+        """Build the disk of a joining server: the generation file, and a configuration of the members with this node as observer.
+
+        The version of that configuration is below the members' own version.
+        """
+
+    def rewind(self, epoch: int) -> str:
+        """Add transactions of that epoch to a seed's data, which end all sessions and skip sequence numbers.
+
+        The transactions are added atomically, and only once. Return a log message, or "".
+        """
+
+    def fence(self) -> None:
+        """Note in the generation file that the record says `started`, so that the seed may start without reading the record."""
+
+    def mark_over(self) -> None:
+        """Write into the generation file that the generation was replaced, so that its server does not start without the record.
+
+        Building a new disk removes this flag.
+        """
+
+    def prepare_start(self, digest: str | None, aside: bool, znodes: int = 0) -> None:
+        """Write zoo.cfg from the settings, right before a start. The dynamic configuration file stays.
+
+        A pending configuration is put back, unless `set_pending_aside` is true. If `super_digest` is None, the present digest
+        stays. `znode_count` is the size of the leader's tree; with 0, the size of this node's own snapshot counts.
+        """
+
+    def promise(self) -> None:
+        """Record on the root disk that this node has promised to keep its server stopped (an `empty` report)."""
+
+    def release(self) -> None:
+        """Remove the flag that `record_promise` has written."""
+
+    def load(self) -> dict[str, object]:
+        """Return the node state (`zkboot.loop.node_state`), or {} if the file is missing or damaged."""
+
+    def save(self, state: dict[str, object]) -> None:
+        """Store the node state. If the disk is full or read-only, the state lasts only until the next boot."""
+
+
+class Clock(Protocol):
+    """The node's own clocks. No decision depends on whether they agree with other clocks."""
+
+    def now(self) -> float:
+        """Return the seconds since 1970, for log lines."""
+
+    def monotonic(self) -> float:
+        """Return the seconds since boot, including suspended time."""
+
+    def boot_id(self) -> str: ...
+
+    def sleep(self, seconds: float) -> None: ...
+
+
+class Tls:
+    """This node's certificates and TLS settings. This base class serves a node without TLS."""
+
+    def level(self) -> Level:
+        """Return the TLS stage for which this node's server was last prepared."""
+        return Level.PLAIN
+
+    def prepare(self, level: Level | None) -> str:
+        """Prepare the certificate and the settings for a server at that TLS stage. None means the present stage.
+
+        If no new certificate can be made, the present certificate is kept, and the returned text says so. Raises UnknownFact if
+        the node has no certificate to keep.
+        """
+        return ""
+
+    def refresh_secrets(self) -> str:
+        """Bring a serving member's certificates and SASL users up to date, and return a suffix for the cycle's message.
+
+        A secret that cannot be used is named in that text, and is remembered for `status` and the metrics.
+        """
+        return self.prepare(None)
+
+    def check_secrets(self) -> None:
+        """Raise UnknownFact if a server that starts now would keep outdated certificates or passwords. No server file changes."""
+
+    def to_connect(self) -> Mapping[str, Any]:
+        """Return the TLS options of a client that connects to a member as this node. They are empty without TLS."""
+        return {}
+
+
+PLAIN = Tls()
+
+
+class Probes:
+    """The sources of evidence for why this node's server cannot join.
+
+    No decision depends on this evidence. This base class finds no evidence.
+    """
+
+    def connect(self, address: str, port: int) -> OSError | None:
+        """Open a TCP connection and close it. Return the error, or None if the connection was accepted."""
+        return None
+
+    def read_server_errors(self) -> list[str]:
+        """Return the last few warnings and errors in the log of this node's server, or [] if the log cannot be read."""
+        return []
+
+
+NO_PROBES = Probes()
