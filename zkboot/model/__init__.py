@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 else:
 
     def __getattr__(name: str) -> object:
-        """The quick check of each minute makes no turn, so the types of a turn are loaded only when they are asked for."""
+        """Load the types of a cycle on first use. The quick check of each minute runs no cycle, and does not need them."""
         return getattr(import_module("zkboot.model.turn"), name) if name in __all__ else old_names(__name__)(name)
 
 

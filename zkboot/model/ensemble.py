@@ -1,4 +1,4 @@
-"""What ZooKeeper knows of: servers and their configuration, the data on a disk, and whose data it is."""
+"""The types of ZooKeeper's own concepts: servers, their configuration, the data on a disk, and the cluster that owns it."""
 
 from enum import IntEnum, StrEnum
 from typing import NamedTuple
@@ -7,7 +7,7 @@ HIGHEST_ID = 255  # the highest server id in ZooKeeper
 
 
 class Role(StrEnum):
-    """What a server is in a configuration, in ZooKeeper's words."""
+    """A server's role in a configuration, in ZooKeeper's words. A participant is a voter."""
 
     PARTICIPANT = "participant"
     OBSERVER = "observer"
@@ -22,7 +22,7 @@ class Ports(NamedTuple):
 
 
 class Server(NamedTuple):
-    """One `server.N=` line of a configuration. `ClusterView.line` makes the line of a new server."""
+    """One `server.N=` entry of a configuration. `ClusterView.make_voter_entry` makes the entry of a new server."""
 
     id: int
     address: str
@@ -33,7 +33,7 @@ class Server(NamedTuple):
 
 
 class Configuration(NamedTuple):
-    """The members of an ensemble at one version, which is the zxid of the change (0 for a file without a version)."""
+    """The members of an ensemble at one version: the zxid of the reconfiguration, or 0 for a file without a version."""
 
     version: int
     servers: tuple[Server, ...]
@@ -51,12 +51,12 @@ class Configuration(NamedTuple):
 
 
 def voters_alone(configuration: Configuration | None) -> Configuration | None:
-    """The configuration without observers; None if it has no voters."""
+    """Return the configuration without its observers, or None if it has no voters."""
     return configuration._replace(servers=configuration.voters) if configuration and configuration.voters else None
 
 
 class Change(NamedTuple):
-    """One change of the members. It applies only to the configuration with that version."""
+    """One change of the members. ZooKeeper applies it only to the configuration that has `version`."""
 
     joining: tuple[Server, ...]
     leaving: tuple[int, ...]
@@ -64,7 +64,7 @@ class Change(NamedTuple):
 
 
 class Mode(StrEnum):
-    """A server's mode in its answer to `srvr`; NONE if it runs but does not serve."""
+    """A server's mode in its answer to `srvr`. The mode is NONE if the server runs but does not serve."""
 
     LEADER = "leader"
     FOLLOWER = "follower"
@@ -77,7 +77,7 @@ SERVING = (Mode.LEADER, Mode.FOLLOWER, Mode.OBSERVER)
 
 
 class Level(IntEnum):
-    """TLS: the connections that a member's server accepts, and those that it makes to other members."""
+    """The connections that a member's server accepts, and those that it makes to other members, while TLS is switched on."""
 
     PLAIN = 0  # accepts and makes plain-text connections
     TAKES = 1  # accepts both, makes plain-text connections
@@ -86,7 +86,7 @@ class Level(IntEnum):
 
 
 class Identity(NamedTuple):
-    """The cluster and generation that data belongs to. It is in the generation file, in the identity znode and in reports."""
+    """The cluster and generation that data belongs to. The generation file, the identity znode and the reports state it."""
 
     cluster_id: str
     generation: int
@@ -112,10 +112,10 @@ class Data(NamedTuple):
 
     @property
     def for_report(self) -> "Data":
-        """The data as it is reported.
+        """The data in the form that a report stores.
 
-        Configurations then have only the voters, so that reports of large ensembles stay small. And a number that is below 0 on a
-        damaged disk without one whole transaction is 0.
+        The configurations have only the voters, so that the reports of large ensembles stay small. On a damaged disk without a
+        complete transaction, an epoch or the zxid can be negative. It is reported as 0.
         """
         return Data(
             current_epoch=max(self.current_epoch, 0),

@@ -1,4 +1,4 @@
-"""What a node finds out: about itself, its server, the ensemble, the group and the backups. And the limits that it keeps."""
+"""The facts that a node observes about itself, its server, the ensemble, the group and the backups, and the policy's limits."""
 
 from collections.abc import Mapping
 from enum import StrEnum
@@ -9,13 +9,13 @@ from zkboot.model.stored import Archive, Scope
 
 
 class Unknown(NamedTuple):
-    """A fact that could not be learned, with the reason. zkboot then waits."""
+    """A fact that could not be read, with the reason. zkboot waits if a decision needs that fact."""
 
     why: str
 
 
 class Me(NamedTuple):
-    """This node, by its instance metadata."""
+    """This node, as its instance metadata describes it."""
 
     instance_id: str
     address: str
@@ -24,7 +24,10 @@ class Me(NamedTuple):
 
 
 class DiskState(StrEnum):
-    """`unknown`: the disk is not mounted, is full or has an I/O error. `damaged`: its content failed verification."""
+    """The state of the data disk.
+
+    A disk is `unknown` if it is not mounted, is full or has an I/O error. It is `damaged` if its content failed verification.
+    """
 
     UNKNOWN = "unknown"
     EMPTY = "empty"
@@ -36,19 +39,19 @@ class Disk(NamedTuple):
     """This node's data disk, and what the root disk stores about it."""
 
     state: DiskState
-    why: str = ""  # the reason for unknown and damaged; for empty, if a first copy had no room
+    why: str = ""  # why the disk is unknown or damaged; an empty disk has a reason if the first sync ran out of space
     identity: Identity | None = None  # from the generation file
     server_id: int | None = None  # from the generation file
     myid: int | None = None  # from ZooKeeper's own file, if there is no generation file
     seeded: bool = False  # this node built the disk as the seed of its generation
-    fenced: bool = False  # the record was marked as started before this seed's server started
+    fenced: bool = False  # this seed has passed the commit point: the record said `started` before its server started
     over: bool = False  # the generation was replaced, so a start needs a record that allows it
     marked: bool = False  # ZooKeeper's `initialize` marker exists
     data: Data | None = None  # for a damaged disk, the readable part
-    promised: bool = False  # the root disk's copy of an `empty` report: the server stays stopped
-    archives: tuple[Archive, ...] = ()
+    promised: bool = False  # the root disk's copy of the promise to keep the server stopped (an `empty` report)
+    archives: tuple[Archive, ...] = ()  # the data in quarantine
     logged: bool = True  # there is a transaction log; a server creates the first one with its first transaction
-    torn: bool = False  # the damage is a torn log, which can be mended
+    torn: bool = False  # the damage is a torn log, which can be repaired
     mismatch: int = 0  # from this transaction on, the tree of the last load did not match the digests in the log
 
 
@@ -58,13 +61,13 @@ class Process(NamedTuple):
     running: bool = False
     age: float = 0.0
     mode: Mode = Mode.NONE
-    moved: int = 0  # bytes that it has read and written
-    out_of_memory: bool = False  # that is why it has ended
-    unanswered: bool = False  # it runs, and gave no answer to `srvr` in time; the mode is then NONE
+    moved: int = 0  # how many bytes the process has read and written
+    out_of_memory: bool = False  # the process has ended because it ran out of memory
+    unanswered: bool = False  # the process runs, but did not answer `srvr` in time; the mode is then NONE
 
 
 class Symptom(StrEnum):
-    """What two pulses of a server show, as the end of a message about it."""
+    """The diagnosis from two successive health probes of a server. Each value ends a sentence that begins with the server."""
 
     NONE = ""
     LATE = "did not answer a test write in time"
@@ -79,21 +82,28 @@ class Symptom(StrEnum):
 
 
 class Pulse(NamedTuple):
-    """A test write through a server that says that it serves, and its counters afterwards (None if it does not tell them)."""
+    """The result of a health probe through a server that says that it serves, and the server's counters after the probe.
 
-    seconds: float | None  # None if the write did not come back
+    A counter is None if the server does not publish it. The node state stores the fields by their names.
+    """
+
+    seconds: float | None  # the latency of the write; None if the write timed out
     mode: Mode
     zxid: int
-    answered: int | None = None  # writes of its clients
-    flushed: int | None = None  # flushes of its transaction log
+    answered: int | None = None  # how many writes of clients the server has answered
+    flushed: int | None = None  # how often the server has flushed its transaction log
     mismatches: int | None = 0  # transactions after which the digest of its tree was not the leader's
     deaf: bool = False  # its election port is closed
-    names: int = 0  # about how many top-level names it keeps metrics for, if they are many
+    names: int = 0  # for about how many top-level znodes the server keeps metrics, if they are many
     differs: bool = False  # it counts digest mismatches that the leader does not count, so the two trees differ
-    skips_reads: bool = False  # it answered a later request of the session, but not the test read
+    skips_reads: bool = False  # it answered a later request of the session, but not the probe's read
 
     def symptom(self, earlier: "Pulse | None") -> Symptom:
-        """Overload and a stuck thread both lose the test write. Only the counters tell them apart."""
+        """Return the symptom that this probe and the previous probe show.
+
+        The probe's write times out both on an overloaded server and on a server with a stuck thread. Only the counters tell the
+        two cases apart.
+        """
         votes = self.mode is not Mode.OBSERVER
         answers = Symptom.DIFFERS if self.differs else Symptom.NONE
         if self.deaf and votes:
@@ -112,15 +122,15 @@ class Pulse(NamedTuple):
 
 
 class Vitals(NamedTuple):
-    """Whether servers work, whatever they say. "Lately" is within ten times `Limits.start`."""
+    """Whether servers really work, whatever mode they state. "Recently" means within ten times `Limits.start`."""
 
     symptom: Symptom = Symptom.NONE  # of this node's server
-    others: Mapping[int, bool] = {}  # whether a test write came back, by the id of each other member that was tried
-    cures: int = 0  # how often this node's server was restarted for a symptom, if it had one lately
-    tries: int = 0  # attempts to start it since it last served
-    idle: float = float("inf")  # seconds since it last loaded or copied data
-    out_of_memory: bool = False  # it has ended for that lately
-    names: int = 0  # see `Pulse`
+    others: Mapping[int, bool] = {}  # by the server id of each other member that was probed
+    cures: int = 0  # how often this node's server was restarted for a symptom, if it had a symptom recently
+    tries: int = 0  # since the server last served
+    idle: float = float("inf")  # progress is loading data, or syncing with the leader
+    out_of_memory: bool = False  # the server has recently ended because it ran out of memory
+    names: int = 0  # see `ProbeResult.names`
 
 
 class Quorum(NamedTuple):
@@ -136,7 +146,7 @@ class Quorum(NamedTuple):
 
 
 class Comparison(NamedTuple):
-    """This node's server beside the leader's, after a client has read from it."""
+    """The comparison of the canary's server with the leader's, after a client has read from the canary."""
 
     version: str  # of ZooKeeper
     leaders_version: str
@@ -167,9 +177,9 @@ class Group(NamedTuple):
 
     desired: int
     instances: Mapping[str, Instance]
-    lists_me: bool  # the answer contains this node's own instance
+    lists_me: bool  # EC2's answer contains this node's own instance
     date: float  # EC2's clock at the answer
-    template: str = ""  # from which this node's group launches now; "" if that is unknown
+    template: str = ""  # the launch template from which this node's group launches now; "" if that is unknown
     observers: frozenset[str] = frozenset()  # the instances of the observers' group, which `desired` does not count
     zones: int = 0  # in how many zones the voters' group has subnets
 
@@ -188,16 +198,16 @@ class Backup(NamedTuple):
 
     @property
     def source(self) -> str:
-        """How a record names it, behind the prefix: see `zkboot.backup.source`."""
+        """The name of this backup in the cluster record, after the prefix. See `zkboot.backup.source`."""
         adopter = f"+{self.identity.cluster_id}" if self.adopted else ""
         return f"{self.name}@{self.zxid:#x}{adopter}" if self.streamed else self.name
 
 
 class ConditionAge(NamedTuple):
-    """How long this node has found a condition true, without a break."""
+    """How long this node has seen a condition hold without interruption."""
 
     seconds: float
-    since: float  # S3's clock when it was first found
+    since: float  # S3's clock when the condition was first seen
 
 
 class Limits(NamedTuple):

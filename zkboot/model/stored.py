@@ -1,4 +1,7 @@
-"""What the bucket stores of a cluster: its record, and the report of each instance. `zkboot.record` reads and writes them."""
+"""The shared state in the bucket: the cluster record and each instance's report. `zkboot.record` reads and writes them.
+
+Most field names are also the keys of the stored JSON.
+"""
 
 from collections.abc import Mapping
 from enum import StrEnum
@@ -8,7 +11,7 @@ from zkboot.model.ensemble import Data, Identity
 
 
 class Scope(NamedTuple):
-    """Where a cluster runs. A record with another scope belongs to another cluster."""
+    """The account, region, VPC and group in which a cluster runs. A record with another scope belongs to another cluster."""
 
     account: str
     region: str
@@ -17,7 +20,7 @@ class Scope(NamedTuple):
 
     @property
     def region_of_account(self) -> tuple[str, str]:
-        """EC2 lists instances only within one region of one account."""
+        """The account and the region. EC2 lists instances only within one region of one account."""
         return self.account, self.region
 
 
@@ -31,17 +34,17 @@ class State(StrEnum):
 
 
 class Claim(NamedTuple):
-    """The instance that has a server id, in the record. `claimed` is the time by S3's clock."""
+    """An instance's reservation of a server id in the cluster record. `claimed` is the time by S3's clock."""
 
     instance_id: str
     address: str
     zone: str
     claimed: float
-    tls: int = 0  # how far its server uses TLS (`zkboot.tls.levels`)
+    tls: int = 0  # the `TlsStage` of its server
 
 
 class Intent(NamedTuple):
-    """An operator command that is in progress, in the record."""
+    """An operator's command that stands in the cluster record until the command has ended."""
 
     command: str  # reseed, restore, create
     instance_id: str  # the node where it was typed, which carries it out
@@ -54,12 +57,12 @@ class Origin(NamedTuple):
 
     at: float
     zxid: int  # its last transaction; 0 for an empty tree
-    whole: bool = False  # it is proved to hold every acknowledged write
+    whole: bool = False  # the data is lossless: it provably has every acknowledged write
     parent: int | None = None  # the generation of that data; 0 for an empty tree or another cluster's; an older zkboot drops it
 
 
 class Loss(NamedTuple):
-    """A generation that began without the writes after `zxid`, or may have. `at` is the time by S3's clock."""
+    """A generation that lacks, or may lack, the writes after `zxid`. `at` is the time by S3's clock."""
 
     generation: int
     at: float
@@ -67,17 +70,17 @@ class Loss(NamedTuple):
 
 
 class Replacement(NamedTuple):
-    """An instance has asked for its own replacement. `at` is the time by S3's clock."""
+    """An instance's request for its own replacement. `at` is the time by S3's clock."""
 
     instance_id: str
     at: float
 
 
 class Restart(NamedTuple):
-    """A rolling restart, by instance ids. Instances that are no living members do not count."""
+    """The progress of a rolling restart, by instance ids. Instances that are not living members are ignored."""
 
-    waiting: tuple[str, ...] = ()  # `zkboot restart` has asked for these
-    current: str = ""  # only this one may stop its server now
+    waiting: tuple[str, ...] = ()  # the instances whose restart `zkboot restart` has requested
+    current: str = ""  # the only instance that may stop its server now
 
 
 class Record(NamedTuple):
@@ -90,23 +93,25 @@ class Record(NamedTuple):
     generation: int
     state: State
     seed: str  # instance id
-    started: bool  # the seed's fence: set after its disk is built and before its server starts
+    started: bool  # the commit point: set after the seed's disk is built and before its server starts
     created: tuple[int, ...]  # the generations that were created
     zk_epoch: int  # the next seed's ZooKeeper epoch is higher
     members: Mapping[int, Claim]
-    source: str = ""  # of the seed's data: a backup (`zkboot.backup.source`; "" once it was given up), or the seed's archive
+    # The source of the seed's data: a backup (`zkboot.backup.source`; "" once the restore was abandoned), or a folder in the
+    # seed's quarantine.
+    source: str = ""
     intent: Intent | None = None
     origin: Origin | None = None  # an older zkboot drops it; writes may then have been lost
-    replacement: Replacement | None = None  # the last one; an older zkboot drops it
+    replacement: Replacement | None = None  # the last request; an older zkboot drops it
     restart: Restart = Restart()  # an older zkboot drops it, which ends the restart
-    losses: tuple[Loss, ...] = ()  # of the last earlier generations that had one; an older zkboot drops them
+    losses: tuple[Loss, ...] = ()  # the last losses of earlier generations; an older zkboot drops them
 
 
 class Holds(StrEnum):
-    """What a report says of its node's disk.
+    """The state that a report gives for its node's disk.
 
-    STOPPED is a promise: the server stays stopped until the report is replaced. The disk is empty; or it holds data, which the
-    report then names, and an operator command or a shutdown has stopped the server. (In JSON it is "empty".)
+    STOPPED is a promise: the server stays stopped until the report is replaced. Either the disk is empty, or an operator's
+    command or a shutdown has stopped the server, and the report describes the data on the disk. In JSON the value is "empty".
     """
 
     DATA = "data"
@@ -116,7 +121,7 @@ class Holds(StrEnum):
 
 
 class Archive(NamedTuple):
-    """Former data that is kept on a node: the folder's name, its identity, and its last complete transaction."""
+    """Former data in a node's quarantine: the folder's name, the data's identity, and its last complete transaction."""
 
     name: str
     identity: Identity | None
@@ -135,12 +140,12 @@ class Report(NamedTuple):
     server_id: int | None
     revision: int  # the record's revision when this was written; 0 without a record
     data: Data | None
-    archives: tuple[Archive, ...]
+    archives: tuple[Archive, ...]  # the data in quarantine
     read: float = 0.0  # S3's clock before the disk was read; the report may arrive much later
     ids: tuple[int, ...] = ()  # all servers in the disk's configurations; `data` has only the voters
     etag: str = ""
     modified: float = 0.0
-    tls: int = 0  # how far its server uses TLS (`zkboot.tls.levels`)
+    tls: int = 0  # the `TlsStage` of its server
     observers: bool = False  # its zkboot knows the observers' group
-    last: bool = False  # written at a shutdown: `data` is whole, and all that its server has ever logged
-    tls_wish: int | None = None  # the level that its settings ask for; None if its zkboot knows no rolling restarts
+    last: bool = False  # if so, `data` is undamaged, and is all that the server has ever logged
+    tls_wish: int | None = None  # by its settings; None if its zkboot knows no rolling restarts

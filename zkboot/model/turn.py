@@ -1,4 +1,4 @@
-"""What goes into the policy and what comes out of it: the observation of one turn, and the decision."""
+"""The input and the output of the policy: the observation of one cycle, and the decision."""
 
 from collections.abc import Mapping
 from enum import StrEnum
@@ -23,16 +23,16 @@ from zkboot.model.stored import Holds, Record, Report
 
 
 class Places(NamedTuple):
-    """What a decision may have to name."""
+    """The names of the lifecycle hooks, folders and logs that a decision may refer to."""
 
     launch_hook: str = ""
     termination_hook: str = ""
-    archives: str = ""  # the folder
+    archives: str = ""
     logs: str = ""  # which log to read, in words
 
 
 class Observation(NamedTuple):
-    """All facts of one turn."""
+    """All facts that one cycle has observed."""
 
     me: Me
     limits: Limits
@@ -41,8 +41,8 @@ class Observation(NamedTuple):
     record: Record | None | Unknown
     reports: Mapping[str, Report] | Unknown
     group: Group | Unknown
-    witnesses: tuple[str, ...] | Unknown  # traces of a cluster outside its record ("SSM parameter /zkboot/a/cluster-id")
-    backup: Backup | None | Unknown  # the newest one; read only if the decision needs it
+    witnesses: tuple[str, ...] | Unknown  # the cluster id markers that exist ("SSM parameter /zkboot/a/cluster-id")
+    backup: Backup | None | Unknown  # the newest backup; read only if the decision needs it
     disk: Disk
     server: Process
     quorum: Quorum | None | Unknown
@@ -51,39 +51,39 @@ class Observation(NamedTuple):
     condition_ages: Mapping[str, ConditionAge] = {}
     restarts: int = 0  # restarts of this node's server since it last served in a quorum
     comparison: Comparison | None | Unknown = None  # read only if this node is the canary
-    bucket: str = ""  # which has the record, for messages
+    bucket: str = ""  # the bucket of the cluster record, for messages
     places: Places = Places()
     vitals: Vitals = Vitals()
-    pause: str = ""  # until when the cluster is paused, in words; read only if a pause would hold the decision back
+    pause: str = ""  # until when the cluster is paused, in words; read only if a pause would block the decision
     starts: int = 0  # starts of this node's server that followed each other within `Limits.start`
-    since_start: float = float("inf")  # seconds since the last of them
-    since_report: float = float("inf")  # seconds since this node last wrote a report that was due
-    tls_wish: Level = Level.PLAIN  # the level that this node's settings ask for
-    moved: str = ""  # that the cluster's data goes on elsewhere, in words; read together with the backup
+    since_start: float = float("inf")  # since the last of those starts
+    since_report: float = float("inf")  # since this node last wrote a report that was due
+    tls_wish: Level = Level.PLAIN  # by this node's settings
+    moved: str = ""  # says that the cluster's data continues elsewhere; read together with the backup
     named: bool | Unknown = False  # a DNS record leads to this node; read only while it is terminating
-    parameter: str = ""  # that one of the witnesses which is in SSM
-    asked_to_leave: bool = False  # it counts as terminating because of `zkboot leave`
-    copy: str = ""  # how to restore the second bucket, if that has the newest data; read only for a halt
-    # The newest state in the second bucket, if only that has some writes. It is read only if a new generation may lose writes.
+    parameter: str = ""  # the entry of `witnesses` that is in SSM
+    asked_to_leave: bool = False  # this instance counts as terminating because of `zkboot leave`
+    copy: str = ""  # how to restore from the copy bucket, if it has the newest data; read only for a halt
+    # The newest state in the copy bucket, if only that bucket has some writes. Read only if a new generation may lose writes.
     copy_ahead: Backup | None | Unknown = None
 
 
 class Action(StrEnum):
-    """What a turn does. Each action except `halt`, `wait` and `healthy` is one function in `actions`."""
+    """What a cycle does. Each action except `halt`, `wait` and `healthy` is one function in `actions`."""
 
     HALT = "halt"
-    OBEY = "obey"  # an operator command: stop the server, keep it stopped, and report
+    OBEY = "obey"  # for an operator's command: stop the server, keep it stopped, and report
     WAIT = "wait"
     LEAVE = "leave"
     LET_GO = "let go"  # let the termination of this instance continue
     ADOPT = "adopt"
     START = "start"
-    REJOIN = "rejoin"  # archive a disk that cannot be used, and join again
+    REJOIN = "rejoin"  # quarantine data that cannot be used, and join again
     RESTART = "restart"
     HEALTHY = "healthy"
     PROVE = "prove"  # prove the quorum with a write of the identity znode
     SET_CREATED = "set created"
-    LET_IN = "let in"  # complete the launch hook
+    LET_IN = "let in"  # let Auto Scaling put this instance into service
     ABANDON = "abandon"  # end the launch: Auto Scaling terminates this instance
     RECONFIGURE = "reconfigure"
     JOIN = "join"
@@ -96,43 +96,46 @@ class Action(StrEnum):
     RESTORE = "restore"
     STOP_STUCK = "stop stuck"  # stop a server that says that it serves, and does not work
     REPLACE = "replace"  # ask Auto Scaling to replace this instance
-    ROLL = "rolling restart"  # stop a healthy server in its turn
-    MEND = "mend"  # a torn log
-    ARCHIVE = "archive"  # a damaged disk
+    ROLL = "rolling restart"  # stop a healthy server, as the next of a rolling restart
+    MEND = "mend"  # repair a torn transaction log
+    ARCHIVE = "archive"  # move the data of a damaged disk into quarantine
 
 
 class Code(StrEnum):
-    """The reason of a decision for programs, if the name of its row does not tell enough. No program may search the words.
+    """The machine-readable reason of a decision, if the name of its row is not precise enough. No program may parse the message.
 
-    The metrics have it, and other versions of zkboot read them. So a value never changes.
+    The metrics contain the code, and other versions of zkboot read the metrics. So a value never changes.
     """
 
     NONE = ""
     BAD_CANARY = "bad_canary"  # `Decision.detail` says what is worse on it
     BLOCKED = "blocked"  # the node cannot go on; the detail is the cause (`zkboot.loop.blockers`)
     CRASH_LOOP = "crash_loop"
-    OTHER_TREE = "other_tree"  # than the leader's
+    OTHER_TREE = "other_tree"  # this server's tree differs from the leader's
 
 
 class Decision(NamedTuple):
-    """What this turn does and why. `conditions` hold now; the loop notes how long (`Observation.condition_ages`)."""
+    """What this cycle does, and why.
+
+    `conditions` are the timed conditions that hold now. The loop records how long they hold (`Observation.condition_ages`).
+    """
 
     row: int
     action: Action
     reason: str
     change: Change | None = None
     aside: bool = False  # set a pending configuration aside before the start
-    back_up: bool = False  # make a last backup before the termination continues
+    back_up: bool = False  # make a final backup before the termination continues
     conditions: tuple[str, ...] = ()
     name: str = ""  # of the row
     choices: tuple[str, ...] = ()  # for the operator after a halt; the reason ends with them
     marks: bool = False  # first mark the disk as replaced
     report: Holds | None = None  # first write this report
-    hook: str = ""  # the lifecycle hook to extend
+    hook: str = ""  # the name of a lifecycle hook
     whole: bool = False  # the next generation begins with every acknowledged write
-    pausable: bool = False  # a pause holds it back
+    pausable: bool = False  # a pause blocks this decision
     tls: Level = Level.PLAIN  # of this server after a rolling restart
     code: Code = Code.NONE
-    detail: str = ""  # belongs to the code
+    detail: str = ""  # more about `code`
     warns: bool = False  # the reason has a warning, so it is printed although the node is healthy
     advises: bool = False  # the reason of this wait names a command already

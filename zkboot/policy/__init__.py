@@ -1,6 +1,6 @@
-"""The policy: `plan` turns one observation into one decision. It does no I/O, waits for nothing and reads no clock.
+"""The policy: `plan_cycle` turns one observation into one decision. It does no I/O, waits for nothing and reads no clock.
 
-table.py is the whole policy on one page. cluster_view.py has the terms that its conditions use.
+table.py is the whole policy on one page. `ClusterView` derives the facts that the table's conditions use.
 """
 
 from zkboot.model import Decision, DiskState, Holds, Observation, Unknown
@@ -26,29 +26,32 @@ from zkboot.policy.terms import (
 
 
 def plan(seen: Observation) -> Decision:
-    """Everything that a turn does with these facts."""
+    """Return everything that a cycle does: the report that is due, and the table's decision after the common rules."""
     report, after = reported(seen)
-    decision, view = decide(after)._replace(report=report), ClusterView(after)
+    decision = decide(after)._replace(report=report)
+    view = ClusterView(after)
     for rule in RULES:
         decision = rule(view, decision)
     return decision
 
 
 def explain(seen: Observation) -> list[tuple[Row, str]]:
-    """Each row above the one that matches, and its first condition that does not hold."""
+    """Return each row above the matching row, together with its first condition that does not hold."""
     after = reported(seen)[1]
     return [(BY_NUMBER[number], text) for number, text in why_not(ClusterView(after), decide(after).row)]
 
 
 def reported(seen: Observation) -> tuple[Holds | None, Observation]:
-    """The report that a turn writes first, and the facts after that, on which the table decides."""
+    """Return the state that a cycle reports first, if any, and the observation after that report, on which the table decides."""
     view = ClusterView(seen)
-    holds = None if seen.disk.state is DiskState.DAMAGED else due_report(view)  # a damaged disk is archived before
-    return holds, seen if holds is None else with_report(seen, report_of(seen, view, holds))
+    holds = None if seen.disk.state is DiskState.DAMAGED else due_report(view)  # damaged data is quarantined first
+    if holds is None:
+        return None, seen
+    return holds, with_report(seen, report_of(seen, view, holds))
 
 
 def decide(seen: Observation, rows: tuple[Row, ...] | None = None) -> Decision:
-    """The decision of the first row whose conditions hold. `rows` is another table to read, for tests."""
+    """Return the decision of the first row whose conditions all hold. Tests pass another table as `rows`."""
     view = ClusterView(seen)
     for row in rows or ROWS:
         if row.when(view):
@@ -57,7 +60,10 @@ def decide(seen: Observation, rows: tuple[Row, ...] | None = None) -> Decision:
 
 
 def conditions(w: ClusterView) -> tuple[str, ...]:
-    """The conditions whose duration matters later: those that hold now, and earlier ones whose state is unknown now."""
+    """Return the names of the conditions whose duration later cycles need.
+
+    These are the conditions that hold now, and those that held before and whose state is unknown now.
+    """
     if isinstance(w.seen.quorum, Unknown):
         judged = (STUCK, DIFFERS, UNWELL, NO_QUORUM, SILENT, UNSEEN)
         earlier = (name for name in w.seen.condition_ages if name not in judged and not name.startswith(TOO_FEW))
@@ -66,10 +72,14 @@ def conditions(w: ClusterView) -> tuple[str, ...]:
 
 
 def _of_this_node(w: ClusterView) -> list[str]:
+    """Return the timed conditions that hold for this node and its server."""
     found = [SILENT] if w.seen.server.running and not w.serves else []
     found += health.ailments(w)
-    found += [LEFT] if w.seen.limits.named and terminating.has_left(w) else []
-    return found + ([UNSEEN] if w.quorum is None else [])
+    if w.seen.limits.named and terminating.has_left(w):
+        found.append(LEFT)
+    if w.quorum is None:
+        found.append(UNSEEN)
+    return found
 
 
 def _beside_a_quorum(w: ClusterView) -> list[str]:
@@ -85,15 +95,21 @@ def _without_a_quorum(w: ClusterView) -> list[str]:
 
 
 def _not_listed(w: ClusterView) -> list[str]:
-    """One that EC2 still lists as terminated counts too: it forgets such an instance later, and then nothing must begin anew."""
+    """Return a timed condition for each instance of the cluster that EC2 does not list.
+
+    An instance that EC2 still lists as terminated counts too. EC2 forgets such an instance later, and its timer must not start
+    from zero then.
+    """
     if w.record is None or w.group is None or not w.group.lists_me:
         return _as_before(w, absent(""))
     listed = w.group.instances
     unnamed = w.voters if w.quorum is None else unclaimed(w.record, w.quorum.configuration)
-    holders = {c.instance_id for c in w.record.members.values()} | {h for s in unnamed if (h := w.instance_of(s)) is not None}
-    holders |= {w.record.seed} - {""}  # it may have ended before it held an id
+    holders = {claim.instance_id for claim in w.record.members.values()}
+    holders |= {instance_id for instance_id in map(w.instance_of, unnamed) if instance_id is not None}
+    holders |= {w.record.seed} - {""}  # the seed may have been terminated before it claimed a server id
     return [absent(i) for i in sorted(holders) if i not in listed or listed[i].state == "terminated"]
 
 
 def _as_before(w: ClusterView, beginning: str) -> list[str]:
+    """Return the conditions with that prefix that held in the previous cycle, so that their timers keep running."""
     return [name for name in w.seen.condition_ages if name.startswith(beginning)]

@@ -1,4 +1,4 @@
-"""What an operator can type if a wait does not end by itself."""
+"""The advice that a waiting node gives: the command that an operator can run if the wait does not end by itself."""
 
 from zkboot.model import Action, Decision
 from zkboot.policy import majority_lost
@@ -8,12 +8,17 @@ from zkboot.policy.terms import WAITS
 
 
 def name_a_command(w: ClusterView, d: Decision) -> Decision:
-    """Most waits end within seconds, and need no advice. A stopped instance never goes on by itself."""
+    """Append a command for the operator to the reason of a long wait.
+
+    Most waits end within seconds, and need no advice. A wait for a stopped instance gets advice at once, because a stopped
+    instance never continues by itself.
+    """
     if d.action is not Action.WAIT or w.seen.pause:
         return d
     instances = w.group.instances if w.group else {}
     awaited = [i for i in awaited_instances(w, d) if i != w.seen.me.instance_id]
-    if stopped := [i for i in awaited if i in instances and instances[i].state in ("stopping", "stopped")]:
+    stopped = [i for i in awaited if i in instances and instances[i].state in ("stopping", "stopped")]
+    if stopped:
         advice = "".join(f"; {i} is stopped: start it (`aws ec2 start-instances --instance-ids {i}`)" for i in stopped)
         return d._replace(reason=f"{d.reason}{advice}. If it cannot start, terminate it")
     if not lasting(w, WAITS, w.seen.limits.start) or d.advises:
@@ -22,17 +27,18 @@ def name_a_command(w: ClusterView, d: Decision) -> Decision:
 
 
 def awaited_instances(w: ClusterView, d: Decision) -> list[str]:
-    """The instances that must act before this wait can end."""
+    """Return the ids of the instances that must act before this wait can end."""
     if d.name == "await_seed" and w.record is not None:
         return [w.record.seed]
     if d.name == "await_election":
-        return [i for voter in w.remaining if (i := w.instance_of(voter))]
+        return [instance_id for instance_id in map(w.instance_of, w.remaining) if instance_id]
     if d.name == "await_reports":
         return majority_lost.without_valid_report(w)
     return [w.holdings[0].instance_id] if d.name == "reseed" else []
 
 
 def what_to_type(w: ClusterView, d: Decision, awaited: list[str]) -> str:
+    """Return the advice that fits the row which waits, and the instances for which it waits."""
     if d.name == "await_election":
         return "check that the voters reach each other: `zkboot status --live` shows who answers"
     if awaited:

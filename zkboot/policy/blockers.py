@@ -16,10 +16,10 @@ def server_ends_at_start(view: ClusterView) -> bool:
 
 
 def unreached_leader(view: ClusterView, was_blocked: bool) -> Server | None:
-    """The leader, if this node's server should follow it by now and does not.
+    """Return the leader if this node's server should follow it by now and does not, or else None.
 
-    A server that reads or writes data may be copying a large tree. But a restarted JVM reads as much, so neither a restart nor
-    that progress ends a finding of the turn before (`was_blocked`).
+    A server that reads or writes data may be syncing a large tree. But a restarted JVM reads as much. So if the previous cycle
+    found a blocker (`was_blocked`), neither a restart nor that progress clears the finding.
     """
     if view.quorum is None or view.leads or view.serves:
         return None
@@ -35,12 +35,12 @@ def is_overdue(view: ClusterView) -> bool:
 
 def restarts_did_not_help(view: ClusterView) -> bool:
     """Whether the server was restarted because it did not follow the leader, and still shows no progress."""
-    failed_restarts = view.seen.restarts - (0 if is_overdue(view) else 1)  # the last one may still help
+    failed_restarts = view.seen.restarts - (0 if is_overdue(view) else 1)  # the last restart may still help
     return failed_restarts > 0 and not loads(view)
 
 
 def unseen_members(view: ClusterView) -> list[str]:
-    """The addresses of the members that EC2 calls running, if this is a new instance that has found no quorum for a while."""
+    """Return the addresses of the members that EC2 calls running, if this new instance has found no quorum for a while."""
     if view.record is None or view.group is None or view.seen.quorum is not None:
         return []
     if not launching(view) or not lasting(view, NO_QUORUM, view.seen.limits.start / 3):

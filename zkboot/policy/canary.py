@@ -1,4 +1,4 @@
-"""The canary: the first instance with a new image or setting. Pure.
+"""The decisions of the canary, the first instance with a new image or setting.
 
 Auto Scaling replaces the other members only after the canary is in service. So its server is compared with the leader's first.
 """
@@ -18,7 +18,7 @@ def is_compared(w: ClusterView) -> bool:
 
 
 def shortcoming(found: Comparison | None | Unknown) -> str:
-    """What is worse on the canary than on the leader; "" for nothing."""
+    """Return what is worse on the canary than on the leader, or "" if nothing is."""
     if found is None:
         return "it was not compared yet"
     if isinstance(found, Unknown):
@@ -29,37 +29,40 @@ def shortcoming(found: Comparison | None | Unknown) -> str:
 
 
 def still_compared(w: ClusterView) -> Decision | None:
-    """Why the canary does not come into service yet; None if it may, or if this node is not the canary."""
+    """Return the wait that keeps the canary out of service, or None if the canary has passed or this node is not the canary."""
     if not is_compared(w):
         return None
     assert w.own_server is not None
-    found, name = w.seen.comparison, f"server {w.own_server.id} is the first with a new image or setting"
-    if worse := shortcoming(found):
+    comparison = w.seen.comparison
+    subject = f"server {w.own_server.id} is the first with a new image or setting"
+    if worse := shortcoming(comparison):
         return say(
             Action.WAIT,
-            f"waiting: {name}, and not as good as the others: {worse}. It stays out of service, and no other member is replaced. "
-            "To go back, apply the former image or setting",
+            f"waiting: {subject}, and not as good as the others: {worse}. "
+            "It stays out of service, and no other member is replaced. To go back, apply the former image or setting",
         )._replace(code=Code.BAD_CANARY, detail=worse)
     if lasting(w, AS_GOOD, w.seen.limits.canary):
         return None
-    assert isinstance(found, Comparison)
-    versions = f" (ZooKeeper {found.version}, the leader has {found.leaders_version})"
-    told = versions if found.version != found.leaders_version else ""
-    return say(Action.WAIT, f"waiting: {name}{told}, and is compared with the others for {w.seen.limits.canary:g} s")
+    assert isinstance(comparison, Comparison)
+    if comparison.version != comparison.leaders_version:
+        subject += f" (ZooKeeper {comparison.version}, the leader has {comparison.leaders_version})"
+    return say(Action.WAIT, f"waiting: {subject}, and is compared with the others for {w.seen.limits.canary:g} s")
 
 
 def about_others(w: ClusterView) -> str:
-    """The end of a healthy member's sentence while another instance is the canary; "" if none is."""
-    found = next((i for i in sorted(w.group.instances) if is_canary(w.group, i)), "") if w.group is not None else ""
-    told = "is the first with a new image or setting, and not in service yet"
-    return f"; {found} {told}: `zkboot logs --instance {found}` says why" if found else ""
+    """Return the suffix of a healthy member's message while another instance is the canary, or "" if there is no canary."""
+    if w.group is None:
+        return ""
+    canary_id = next((i for i in sorted(w.group.instances) if is_canary(w.group, i)), "")
+    status = "is the first with a new image or setting, and not in service yet"
+    return f"; {canary_id} {status}: `zkboot logs --instance {canary_id}` says why" if canary_id else ""
 
 
 def no_longer_wanted(w: ClusterView) -> Decision | None:
-    """End the launch of a canary if the group has a third image or setting by now. An instance refresh that is canceled waits
-    for that.
+    """Abandon the canary's launch if its group has a third launch template version by now, or else return None.
 
-    The group may also have the others' version: a refresh with a desired configuration changes the group only at its end.
+    A canceled instance refresh waits until that launch has ended. If the group has the other members' version, the canary stays:
+    a refresh with a desired configuration changes the group only at its end.
     """
     if w.record is None or w.record.state is not State.CREATED or w.group is None or not w.group.template:
         return None

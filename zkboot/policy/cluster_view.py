@@ -1,7 +1,8 @@
-"""What the policy derives from one observation: terminated, lost, remaining and living members, and the target size. Pure.
+"""The facts that the policy derives from one observation, such as the terminated, lost and surviving members.
 
-The view has three parts: `NodeView` (this node and the instances), `Survivors` (without a quorum), and below, the members while a
-quorum serves. Use a property only if the facts that it needs are known. The policy's rows ensure that.
+The view has three layers: `NodeView` (this node and the instances), `SurvivorView` (without a quorum), and `ClusterView` (the
+members while a quorum serves). Use a property only if the facts that it needs are known. The order of the table's rows ensures
+that.
 """
 
 from functools import cached_property
@@ -11,7 +12,7 @@ from zkboot.policy.survivors import Survivors
 
 
 class ClusterView(Survivors):
-    """One observation, and what follows from it."""
+    """One observation, and all facts that the policy derives from it."""
 
     # --- with a quorum
 
@@ -27,9 +28,9 @@ class ClusterView(Survivors):
 
     @cached_property
     def spares(self) -> tuple[Server, ...]:
-        """Observers that have all data and may become voters, first those in the zone with the fewest voters.
+        """The serving observers that may become voters, first those in the zone with the fewest voters.
 
-        Those of the observers' group never do.
+        An instance of the observers' group never becomes a voter.
         """
         assert self.quorum is not None
         zones = [self.zone(v) for v in self.quorum.configuration.voters if not self.server_terminated(v)]
@@ -41,12 +42,13 @@ class ClusterView(Survivors):
         return tuple(sorted(ready, key=lambda s: (zones.count(self.zone(s)), s.id)))
 
     def zone(self, server: Server) -> str:
+        """Return the availability zone in that server's claim, or "" if the record has no claim for the server."""
         claim = self.record.members.get(server.id) if self.record else None
         return claim.zone if claim else ""
 
     @cached_property
     def claimants(self) -> tuple[Server, ...]:
-        """Other new servers that are ready to become voters: they have all data, and no configuration has their id or address.
+        """The other joining servers that can become voters: they are synced, and the configuration lacks their id and address.
 
         They must report `joining`: a former member that only follows the new leader still has the disk of an older generation. If
         an address was reused, its last claim counts, because EC2 may report the termination of the former instance late.
@@ -73,9 +75,9 @@ class ClusterView(Survivors):
         return report is not None and report.holds is Holds.JOINING
 
     def in_step(self, address: str) -> bool:
-        """Whether a server that is not a member yet follows at that address with all data.
+        """Whether a server that is not a member yet follows the leader from that address, and has all data.
 
-        If a member has the same address, that member must be terminated: addresses are reused.
+        If a member has the same address, that member must be terminated: EC2 reuses addresses.
         """
         assert self.quorum is not None
         held = [s for s in self.quorum.configuration.servers if s.address == address]
@@ -90,27 +92,30 @@ class ClusterView(Survivors):
 
     @cached_property
     def wishes_other_tls(self) -> bool:
-        """This member's TLS level is not the one that its settings ask for."""
+        """Whether this member's TLS stage differs from the stage that its settings ask for."""
         return self.claimed_id is not None and self.living_claims[self.claimed_id].tls != self.seen.tls_wish
 
     @cached_property
     def behind_in_tls(self) -> frozenset[str]:
-        """The members that are farthest from the TLS level that all wish. After their step, all are at most a level apart."""
+        """The instances that are farthest from the desired TLS stage, if all members desire the same stage.
+
+        These instances take the next step, so that all members stay at most one stage apart.
+        """
         wish = self.seen.tls_wish
         steps = {claim.instance_id: abs(wish - claim.tls) for claim in self.living_claims.values()}
         agreed = all(i in self.reports and self.reports[i].tls_wish == wish for i in steps)
-        return frozenset(i for i, left in steps.items() if agreed and 0 < left == max(steps.values()))
+        return frozenset(i for i, count in steps.items() if agreed and 0 < count == max(steps.values()))
 
     @cached_property
     def to_restart(self) -> frozenset[str]:
-        """The members whose restart is due: an operator has asked for it, it was interrupted, or TLS needs it."""
+        """The instances whose restart is due: an operator has requested it, it was interrupted, or a TLS step needs it."""
         named = {*self.record.restart.waiting, self.record.restart.current} if self.record else set()
         return self.behind_in_tls | (named & {claim.instance_id for claim in self.living_claims.values()})
 
-    # --- for sentences
+    # --- for messages
 
     def name(self, server: Server) -> str:
-        """`server 2 (i-0abc, 10.0.0.2)`"""
+        """Return the server's name for a message, such as `server 2 (i-0abc, 10.0.0.2)`."""
         holder = self.instance_of(server)
         return f"server {server.id} ({holder + ', ' if holder else ''}{server.address})"
 

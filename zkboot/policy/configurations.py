@@ -1,4 +1,4 @@
-"""Which configuration a server starts with."""
+"""The choice of the ensemble configuration with which a server starts."""
 
 from typing import Protocol
 
@@ -18,19 +18,21 @@ class Decided(Protocol):
 
 
 def first_version(record: Record) -> int:
-    """The version of a generation's first configuration, above all versions of earlier generations; 0 for the first
-    generation."""
+    """Return the version of a generation's first configuration.
+
+    The version is above all versions of earlier generations. It is 0 for the first generation.
+    """
     return (record.zk_epoch + 1) << 32 if record.zk_epoch else 0
 
 
 def with_me_as_observer(known: Configuration, me: Server) -> Configuration:
-    """The configuration that a joining server starts with: the members, and itself as an observer.
+    """Return the configuration that a joining server starts with: the members, and the joining server as an observer.
 
-    A former server with the same id or address is left out. A member that joins again keeps the ports of its line.
+    A former server with the same id or address is left out. A member that joins again keeps the ports of its entry.
 
     A server that looks for a leader takes over the first newer configuration that it receives, and then asks only those members.
-    So this version is one below the version that it is made from. The server then accepts the current configuration from any
-    serving member, but no older one from other waiting servers, which could name members that are gone.
+    So the version is one below that of `configuration`. The server then accepts the current configuration from any serving
+    member. It accepts no older configuration from other waiting servers, which could name members that are gone.
     """
     others = tuple(s for s in known.servers if s.id != me.id and s.address != me.address)
     mine = next((s for s in known.servers if s.id == me.id and s.address == me.address), me)
@@ -38,17 +40,17 @@ def with_me_as_observer(known: Configuration, me: Server) -> Configuration:
 
 
 def configuration_of_seed(a: Decided, record: Record) -> Configuration:
-    """The configuration for a server that joins the seed: it contains the seed alone."""
-    found = next(((i, c) for i, c in record.members.items() if c.instance_id == record.seed), None)
-    if found is None:
-        raise Stale("waiting: the seed has no claim in the record yet")
-    return Configuration(first_version(record), (a.view.line(found[0], found[1].address),))
+    """Return the configuration for a server that joins the seed. It contains only the seed."""
+    for server_id, claim in record.members.items():
+        if claim.instance_id == record.seed:
+            return Configuration(first_version(record), (a.view.line(server_id, claim.address),))
+    raise Stale("waiting: the seed has no claim in the record yet")
 
 
 def configuration_to_take_over(a: Decided, own: Configuration) -> Configuration | None:
-    """The configuration that replaces the committed one on this disk before a start; None if the committed one stays.
+    """Return the configuration that replaces the committed configuration on this disk before a start, or None if that stays.
 
-    `own` is the committed configuration. It has no servers if the root disk was replaced.
+    `on_disk` is the committed configuration. It has no servers if the root disk was replaced.
     """
     # The quorum's configuration counts even if it is older: then no other member knows the newer one on this disk.
     found = a.view.quorum.configuration if a.view.quorum is not None else to_elect(a, own)
@@ -56,10 +58,11 @@ def configuration_to_take_over(a: Decided, own: Configuration) -> Configuration 
 
 
 def to_elect(a: Decided, own: Configuration) -> Configuration:
-    """The configuration to elect a leader with, if no quorum is seen.
+    """Return the configuration with which this server takes part in an election, if no quorum is seen.
 
-    This disk's own configuration can be outdated. If all other members were replaced meanwhile, the server would wait for the old
-    ones forever. And if a power cut undid the change by which a single voter got others, it would lead alone beside them.
+    The configuration on this disk can be outdated. If all other members were replaced meanwhile, the server would wait for the
+    former members forever. And if a power cut undid the reconfiguration that added voters to a single voter, that voter would
+    lead alone beside them.
     """
     lost_successor = committed_without_me(a.view)
     if lost_successor is not None:
@@ -73,10 +76,10 @@ def to_elect(a: Decided, own: Configuration) -> Configuration:
 
 
 def committed_without_me(w: ClusterView) -> Configuration | None:
-    """The proposed configuration on this disk, if it may count as committed; else None.
+    """Return the pending configuration on this disk if it may count as committed, or else None.
 
-    That is so if this node is the only voter of the committed configuration, and enough other voters of the proposal have at
-    least as much data. Together they are a majority of the proposal, so they have all acknowledged writes. Without this ZooKeeper
+    It counts if this node is the only voter of the committed configuration, and enough other voters of the proposal have at
+    least as much data. Together they are a majority of the proposal, so they have all acknowledged writes. Otherwise ZooKeeper
     may elect no leader: by its committed configuration, this server does not know a better candidate.
     """
     mine = w.seen.disk.data
@@ -90,27 +93,31 @@ def committed_without_me(w: ClusterView) -> Configuration | None:
 
 
 def with_my_vote(a: Decided, known: Configuration) -> Configuration:
-    """The known configuration, with this node as a voter if a proposal makes it one.
+    """Return the configuration with this node as a voter, if a pending reconfiguration makes this node a voter.
 
-    The proposal may have been committed before a power cut undid that on this disk. The other members then count this server's
-    vote. As an observer it would vote for anybody, whatever data it has itself. And a server that is missing in its own
+    The proposal may have been committed before a power cut undid the commit on this disk. The other members then count this
+    server's vote. As an observer it would vote for anybody, whatever data it has itself. And a server that is missing in its own
     configuration does not start. With one voter more, each majority still contains a former voter.
     """
-    mine, data = a.view.is_own(known), a.view.seen.disk.data
+    mine = a.view.is_own(known)
+    data = a.view.seen.disk.data
     if mine is not None and (mine.role is Role.PARTICIPANT or a.view.vote is None or a.decision.aside):
         return known
     assert a.view.own_id is not None
     vote = a.view.vote or a.view.line(a.view.own_id, a.view.seen.me.address)
     others = (s for s in known.servers if s.id != vote.id and s.address != vote.address)
-    # Other members may know this server as an observer, and taking over their configuration would make it one again. So the
-    # version stays. A server that was never a member must take theirs over (`with_me_as_observer`), so its version is lower.
+    # Other members may know this server as an observer, and taking over their configuration would demote it again. So the
+    # version stays. A server that was never a member must take theirs over (`with_self_as_observer`), so its version is lower.
     observed = mine is not None or data is None or data.committed is None
     version = known.version if observed else max(known.version - 1, 0)
     return Configuration(version, tuple(sorted((*others, vote))))
 
 
 def newest_reported(a: Decided) -> Configuration | None:
-    """The newest committed configuration that a member of this generation reported; None if record or reports are unknown."""
+    """Return the newest committed configuration that a member of this generation has reported.
+
+    Return None if the record or the reports are unknown.
+    """
     readable = a.view.record is not None and not isinstance(a.view.seen.reports, Unknown)
     return a.view.newest if readable else None
 

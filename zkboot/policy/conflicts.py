@@ -1,4 +1,4 @@
-"""Data or records of two clusters meet, or an operator command is in progress."""
+"""The decisions if the data or the records of two clusters meet, or if an operator's command is in progress."""
 
 from zkboot.model import Action, Decision
 from zkboot.policy.cluster_view import ClusterView
@@ -6,11 +6,12 @@ from zkboot.policy.shared import say
 
 
 def commanded(w: ClusterView) -> bool:
-    """An operator command is in progress on the cluster."""
+    """Whether an operator's command stands in the cluster record."""
     return w.record is not None and w.record.intent is not None
 
 
 def halt_or_obey(w: ClusterView) -> Decision:
+    """Halt for a conflict of identities. Without a conflict, keep the server stopped until the operator's command has ended."""
     found = conflict(w)
     if found:
         return say(Action.HALT, f"halted: {found}")
@@ -23,8 +24,10 @@ def halt_or_obey(w: ClusterView) -> Decision:
 
 
 def conflict(w: ClusterView) -> str:
-    """Two things that belong to different clusters or scopes, both named; "" if all agree."""
-    disk, record, foreign = w.seen.disk.identity, w.record, w.seen.foreign
+    """Return a message about two things that belong to different clusters, scopes or generations, or "" if all agree."""
+    disk = w.seen.disk.identity
+    record = w.record
+    foreign = w.seen.foreign
     if record is not None and record.scope != w.seen.me.scope:
         near = record.scope.region_of_account == w.seen.me.scope.region_of_account
         return (

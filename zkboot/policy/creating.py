@@ -1,4 +1,4 @@
-"""Before the first quorum of a cluster, or of a generation."""
+"""The decisions before the first quorum of a cluster or of a generation: to create the cluster, and to build or await a seed."""
 
 from zkboot.model import Action, Decision, DiskState, State
 from zkboot.policy.cluster_view import ClusterView
@@ -9,40 +9,49 @@ from zkboot.policy.terms import ACCEPTED
 
 
 def halt_record_lost(w: ClusterView) -> Decision:
+    """Halt because the cluster has no record although traces of it exist, and list the operator's choices."""
     deleted = "If that cluster was deleted on purpose, delete the parameter too: a new, empty cluster then begins. Else the"
-    best = newest_disk(w)
-    return halt(
-        f"cluster {w.seen.cluster} has no record, but there is {remains(w)}. {deleted if only_parameter_left(w) else 'The'} "
-        "record is lost, and zkboot never creates a cluster over existing data. An operator must choose:",
-        f"put the record back: {versions(w)}",
-        *([f"if the bucket has no version of it, `zkboot reseed` on {best} continues from the newest disk"] if best else []),
+    opening = deleted if only_parameter_left(w) else "The"
+    choices = [f"put the record back: {versions(w)}"]
+    if best := newest_disk(w):
+        choices.append(f"if the bucket has no version of it, `zkboot reseed` on {best} continues from the newest disk")
+    choices.append(
         "if only backups are left, or this is a new region, run `zkboot restore --adopt-cluster-id` on one node: "
-        "it continues from the newest backup",
-        *filter(None, [adopting(w, "if ")]),
+        "it continues from the newest backup"
+    )
+    if adoption := adopting(w, "if "):
+        choices.append(adoption)
+    return halt(
+        f"cluster {w.seen.cluster} has no record, but there is {remains(w)}. "
+        f"{opening} record is lost, and zkboot never creates a cluster over existing data. An operator must choose:",
+        *choices,
     )
 
 
 def adopting(w: ClusterView, where: str) -> str:
-    """How to adopt this disk's data if it was made without zkboot; "" if there is no such data."""
+    """Return the advice on how to adopt this disk's data if it was made without zkboot, or "" if there is no such data."""
     disk = w.seen.disk
     if disk.state is not DiskState.DATA or disk.identity is not None:
         return ""
     alone = "; if no member of it is left, run `zkboot adopt`" if w.partly_adopted else ""
-    return f"{where}the ensemble of this disk's data serves without this node, run `zkboot adopt --through MEMBER` here{alone}"
+    advice = "the ensemble of this disk's data serves without this node, run `zkboot adopt --through MEMBER` here"
+    return f"{where}{advice}{alone}"
 
 
 def remains(w: ClusterView) -> str:
-    """The traces of a former ensemble; "" if there are none."""
+    """Return the first three traces of a former cluster in words, or "" if there are none."""
     return " and ".join(traces(w)[:3])
 
 
 def only_parameter_left(w: ClusterView) -> bool:
-    """Nothing is left of the former ensemble but its parameter in SSM. A destroyed stack leaves that."""
+    """Whether nothing is left of the former cluster but its cluster id marker in SSM, as after a stack was destroyed."""
     return traces(w) == [w.seen.parameter]
 
 
 def traces(w: ClusterView) -> list[str]:
-    disk, found = w.seen.disk, []
+    """Return all evidence of a former cluster, in words: on this node, in reports, in cluster id markers and in backups."""
+    disk = w.seen.disk
+    found = []
     of = f" of cluster {disk.identity.cluster_id}" if disk.identity else ""
     if disk.state in (DiskState.DATA, DiskState.DAMAGED):
         found.append(f"data on this disk{of}")
@@ -63,7 +72,7 @@ def traces(w: ClusterView) -> list[str]:
 
 
 def incomplete(w: ClusterView) -> bool:
-    """Fewer instances have registered than the group desires, or this node may not create the cluster."""
+    """Whether fewer instances have registered than the group desires, or this node may not create the cluster."""
     assert w.group is not None
     mine = any(i.id == w.seen.me.instance_id for i in w.registered)
     return not mine or len(w.registered) < w.group.desired or w.seen.terminating is True
@@ -99,8 +108,9 @@ def create(w: ClusterView) -> Decision:
 
 
 def buildable(w: ClusterView) -> bool:
-    """The data for the seed's disk exists, or the disk is already built."""
-    disk, record = w.seen.disk, w.record
+    """Whether the data for the seed's disk exists, or the disk is already built."""
+    disk = w.seen.disk
+    record = w.record
     assert record is not None
     if record.state is State.CREATING:
         return disk.state is DiskState.EMPTY or record.source == ACCEPTED
@@ -113,25 +123,28 @@ def buildable(w: ClusterView) -> bool:
 
 
 def goes_back_to_former_data(w: ClusterView) -> bool:
-    """Whether the seed gives its restore up if the download fails once more, so that the members' data serves again.
+    """Whether the seed abandons its restore if the download fails once more, so that the members' data serves again.
 
-    A restore of newer data than theirs is never given up for that: its writes would be lost.
+    A restore of data that is newer than the members' is never abandoned for that reason: its writes would be lost.
     """
     assert w.record is not None
-    origin, own = w.record.origin, w.seen.disk
-    former = [zxid for (_, zxid), _, _ in w.holdings] + ([own.data.zxid] if own.data and w.counts(own.identity) else [])
+    origin = w.record.origin
+    own = w.seen.disk
+    former = [zxid for (_, zxid), _, _ in w.holdings]
+    if own.data and w.counts(own.identity):
+        former.append(own.data.zxid)
     if origin is None or not former or w.seen.date - origin.at <= w.seen.limits.start:
         return False
     return not origin.parent or origin.zxid < max(former)
 
 
 def reported_true(w: ClusterView) -> bool:
-    """This node's report is true."""
     report = w.own_report
     return report is not None and report.holds.value == w.seen.disk.state.value
 
 
 def build_seed(w: ClusterView) -> Decision:
+    """Build the seed's disk. If its data is gone, report the disk's state instead, so that another node can become the seed."""
     assert w.record is not None
     seed = f"this node is the seed of generation {w.record.generation} ({w.record.state})"
     if buildable(w):
@@ -144,14 +157,17 @@ def build_seed(w: ClusterView) -> Decision:
 
 
 def beside_seed(w: ClusterView) -> bool:
+    """Whether another node is the seed of a generation that is not created yet, is the only voter, and can still finish."""
     return (
         w.record is not None and w.record.state is not State.CREATED and not w.is_seed and not w.seed_gone and w.only_seed_votes
     )
 
 
 def wait_for_seed(w: ClusterView) -> Decision:
+    """Wait until the seed leads. A node without data starts its server already, and a server with older data is stopped."""
     assert w.record is not None
-    disk, running = w.seen.disk, w.seen.server.running
+    disk = w.seen.disk
+    running = w.seen.server.running
     holder = f"{w.record.seed}, the seed of generation {w.record.generation}"
     if w.seen.terminating is True:
         return say(Action.WAIT, f"waiting: {why_it_goes(w)}; it does not join {holder}")

@@ -1,4 +1,4 @@
-"""This node's server is stopped, and its disk is damaged."""
+"""The decisions of a node whose server is stopped and whose disk is damaged."""
 
 from zkboot.model import Action, Decision, State
 from zkboot.policy.cluster_view import ClusterView
@@ -7,16 +7,17 @@ from zkboot.policy.terminating import is_dispensable
 
 
 def is_needed(w: ClusterView) -> bool:
-    """Whether the data in a torn log may be needed. If it is not, the member copies the leader's data.
+    """Whether the ensemble may need the data in this node's torn log. If it does not, the member syncs with the leader instead.
 
-    A server whose disk was full goes on from memory. It has applied writes that only the others logged. If they were the last of
-    an epoch, its log shows no gap, and it would start without them.
+    A server whose disk was full continues from memory. It has applied writes that only the other servers logged. If these writes
+    were the last of an epoch, its log shows no gap, and the server would start without them.
     """
     if w.seen.terminating is True:
         return not is_dispensable(w)
     if w.quorum is None or w.record is None:
         return w.quorum is None
-    return w.record.state is not State.CREATED or not w.of_generation  # it is archived whole: the new generation may yet fail
+    # Data of another generation is repaired before it goes into quarantine, because the new generation may yet fail.
+    return w.record.state is not State.CREATED or not w.of_generation
 
 
 def mend(w: ClusterView) -> Decision:

@@ -1,4 +1,7 @@
-"""Servers that are half dead: one that says that it serves and does not work, and one that restarts do not cure."""
+"""The decisions about partly failed servers: a server that says that it serves but is stuck, or one that restarts do not fix.
+
+The module also says when the voters are badly spread over the availability zones.
+"""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -9,40 +12,51 @@ from zkboot.policy.conflicts import commanded, conflict
 from zkboot.policy.shared import halt, lasting, loads, say
 from zkboot.policy.terms import DIFFERS, STUCK, UNWELL, majority
 
-TRIES = 3  # starts before a member asks for its replacement
-APART = 6 * 3600.0  # seconds between two such replacements in a cluster: a fault that all members share must not end them all
+TRIES = 3
+# The limit is for the whole cluster: a fault that all members share must not get them all replaced.
+APART = 6 * 3600.0
 
 
 def ailments(w: ClusterView) -> list[str]:
+    """Return the names of the timed conditions about this server's health that hold now."""
     found = {STUCK: is_stuck(w), DIFFERS: w.seen.vitals.symptom is Symptom.DIFFERS, UNWELL: is_unwell(w)}
     return [name for name, holds in found.items() if holds]
 
 
 def known_voters(w: ClusterView) -> tuple[Server, ...]:
-    """The quorum's voters; if the leader does not tell them, those on this disk, or in its report if it cannot be read."""
+    """Return the voters of the quorum, else those on this disk, else those in this node's report if the disk cannot be read."""
     data = w.seen.disk.data or (w.own_report.data if w.own_report else None)
-    known = w.quorum.configuration if w.quorum else data.committed if data else None
-    return known.voters if known else ()
+    if w.quorum:
+        return w.quorum.configuration.voters
+    return data.committed.voters if data and data.committed else ()
 
 
 def members_to_try(w: ClusterView) -> list[Server]:
-    """The other members, if the decision depends on whether a write through them comes back."""
-    vitals, created = w.seen.vitals, w.record is not None and w.record.state is State.CREATED
+    """Return the other members, if the decision depends on whether a health probe through them succeeds."""
+    vitals = w.seen.vitals
+    created = w.record is not None and w.record.state is State.CREATED
     counts = (
         w.quorum is not None and created and (w.leads or w.seen.terminating is True or lasting(w, UNWELL, w.seen.limits.start))
     )
     restarts = w.seen.me.instance_id in w.to_restart
     compares = vitals.symptom is Symptom.MUTE or (vitals.symptom is Symptom.STALLED and w.seen.server.mode is not Mode.LEADER)
-    members = w.quorum.configuration.servers if w.quorum and (counts or restarts) else known_voters(w) if compares else ()
+    if w.quorum and (counts or restarts):
+        members = w.quorum.configuration.servers
+    elif compares:
+        members = known_voters(w)
+    else:
+        members = ()
     return [member for member in members if member.address != w.seen.me.address]
 
 
 def with_pulses(w: ClusterView, pulses: Mapping[int, Pulse]) -> Vitals:
-    """This node's vitals with the pulses of other members, by their ids.
+    """Return this node's health together with the probe results of other members. `probes` is keyed by server id.
 
-    If most voters differ from the leader, the finding is about the leader. It must not lead: each new member would copy it.
+    If most voters differ from the leader, the divergence is the leader's symptom. That server must not lead, because each new
+    member would sync its tree.
     """
-    vitals, voters = w.seen.vitals, known_voters(w)
+    vitals = w.seen.vitals
+    voters = known_voters(w)
     differing = sum(voter.id in pulses and pulses[voter.id].differs for voter in voters)
     outvoted = w.leads and not vitals.symptom and differing >= majority(len(voters))
     others = {member: pulse.seconds is not None for member, pulse in pulses.items()}
@@ -50,16 +64,19 @@ def with_pulses(w: ClusterView, pulses: Mapping[int, Pulse]) -> Vitals:
 
 
 def working(quorum: Quorum, vitals: Vitals, leads: bool) -> Quorum:
-    """The quorum, in which a member serves only if its write came back. An overloaded leader cannot blame its followers."""
+    """Return the quorum in which a member counts as serving only if its health probe did not time out.
+
+    A leader that has a symptom itself, such as overload, cannot blame its followers. Its quorum stays as it is.
+    """
     mute = {member for member, answered in vitals.others.items() if not answered}
     return quorum if leads and vitals.symptom else quorum._replace(serving=quorum.serving - mute)
 
 
 def needs_watching(w: ClusterView) -> bool:
-    """Whether the next check must be a full turn.
+    """Whether the next check must be a full check instead of a quick check.
 
-    Only such a turn of the leader puts a member that is back into DNS, ends the hook of an instance that has died during its
-    launch, or sees that the group is calm enough to move a vote.
+    Only the leader's full check puts a member that is back into DNS, ends the lifecycle hook of an instance that has died during
+    its launch, or sees that the group is stable enough to move a vote.
     """
     misses = w.quorum is not None and len(w.quorum.serving) < len(w.quorum.configuration.servers)
     return bool((w.leads and (misses or awaits_launch(w) or better_placed(w))) or w.seen.vitals.symptom or w.seen.vitals.cures)
@@ -79,37 +96,49 @@ def is_stalled_leader(w: ClusterView) -> bool:
 
 
 def is_stuck(w: ClusterView) -> bool:
-    """Whether this server itself has the fault. A follower that is only as stuck as all others waits for the leader."""
-    vitals, data = w.seen.vitals, w.seen.disk.data
+    """Whether this server itself has the fault. A follower that is only as stuck as all other members waits for the leader."""
+    vitals = w.seen.vitals
+    data = w.seen.disk.data
     if is_stalled_leader(w):
-        return data is None or data.pending is None  # else its change of members may be the reason: `leads_in_vain`
+        # A pending reconfiguration may be the cause of the stall. `leader_cannot_commit_reconfiguration` handles that case.
+        return data is None or data.pending is None
     if vitals.symptom in (Symptom.STALLED, Symptom.MUTE):
         return any(vitals.others.values())
     return vitals.symptom in (Symptom.DEAF, Symptom.UNFLUSHED, Symptom.SKIPS_READS, Symptom.OUTVOTED)
 
 
 def data_outlasts_server(w: ClusterView) -> bool:
-    """A torn log counts: it holds every write of the only voter, and is mended before the next start."""
+    """Whether the data is safe if this server stops: it is on this disk, or there are other voters.
+
+    A torn log counts as safe. It holds every write of the only voter, and is repaired before the next start.
+    """
     return w.seen.disk.state is DiskState.DATA or w.seen.disk.torn or len(known_voters(w)) > 1
 
 
 def patience(w: ClusterView) -> float:
-    """Seconds for which a symptom must last. Followers wait longer by their ids, so that no two members restart at once."""
+    """Return how long a symptom must last before the server is restarted.
+
+    The leader waits least, and followers wait longer in the order of their ids, so that no two members restart at once. The time
+    doubles with each restart for a symptom.
+    """
     limits = w.seen.limits
     before = 0 if w.seen.server.mode is Mode.LEADER else 1 + sum(v.id < (w.own_id or 0) for v in known_voters(w))
-    return (max(limits.start / 3, limits.staleness) + before * limits.start / 6) * (1 << min(w.seen.vitals.cures, 6))
+    backoff_factor = 1 << min(w.seen.vitals.cures, 6)
+    return (max(limits.start / 3, limits.staleness) + before * limits.start / 6) * backoff_factor
 
 
 def stop_stuck(w: ClusterView) -> Decision:
     seconds = w.seen.condition_ages[STUCK].seconds
-    return say(Action.STOP_STUCK, f"server {w.own_id} is stuck for {seconds:.0f} s, and is restarted: it {w.seen.vitals.symptom}")
+    symptom = w.seen.vitals.symptom
+    return say(Action.STOP_STUCK, f"server {w.own_id} is stuck for {seconds:.0f} s, and is restarted: it {symptom}")
 
 
 def halt_stuck(w: ClusterView) -> Decision:
-    disk, me = w.seen.disk, w.seen.me.instance_id
+    disk = w.seen.disk
+    me = w.seen.me.instance_id
     return halt(
-        f"server {w.own_id} is stuck, and no other voter is known. It is not restarted, because its disk is {disk.state} "
-        f"({disk.why}), and only its memory has all data. Both commands lose the writes that the bucket lacks "
+        f"server {w.own_id} is stuck, and no other voter is known. It is not restarted, because its disk is "
+        f"{disk.state} ({disk.why}), and only its memory has all data. Both commands lose the writes that the bucket lacks "
         "(`zkboot backups` shows how far it reaches). An operator must choose:",
         "`zkboot restore --replace-live` continues from the bucket on this instance",
         f"`aws ec2 terminate-instances --instance-ids {me}` lets a new instance do that",
@@ -117,13 +146,16 @@ def halt_stuck(w: ClusterView) -> Decision:
 
 
 def differs(w: ClusterView) -> bool:
-    """It never joins again for that: the leader may be the wrong one, and this the last good copy."""
+    """Whether this server does not lead, and its tree has differed from the leader's for a while.
+
+    The member never joins again for that reason: the leader may be wrong, and this member may have the last good replica.
+    """
     follows = w.seen.server.mode is not Mode.LEADER
     return follows and w.seen.vitals.symptom is Symptom.DIFFERS and lasting(w, DIFFERS, w.seen.limits.start / 3)
 
 
 def impaired(w: ClusterView) -> str:
-    """What an operator must know about this server, for an alarm; "" for nothing."""
+    """Return what an operator must know about this server, for an alarm, or "" if the server is fine."""
     if w.seen.disk.mismatch:
         return "has loaded a tree that does not match its digests"
     if differs(w) or (is_stuck(w) and lasting(w, STUCK, w.seen.limits.staleness)):
@@ -135,7 +167,7 @@ def impaired(w: ClusterView) -> str:
 
 
 def is_unwell(w: ClusterView) -> bool:
-    """This server does not work, while all other voters do, and are a quorum without it. Digests do not count."""
+    """Whether this server does not work, while all other voters work and are a quorum without it. Divergence does not count."""
     if w.quorum is None or (w.serves and not is_stuck(w)) or w.seen.vitals.symptom is Symptom.OUTVOTED:
         return False
     voters = w.quorum.configuration.voters
@@ -144,12 +176,14 @@ def is_unwell(w: ClusterView) -> bool:
 
 
 def is_incurable(w: ClusterView) -> bool:
-    after, tried = w.seen.limits.replace_after, w.seen.vitals.tries >= TRIES or w.seen.disk.state is DiskState.UNKNOWN
+    """Whether only this server has been down for `Limits.replace_after`, despite several starts or with an unreadable disk."""
+    after = w.seen.limits.replace_after
+    tried = w.seen.vitals.tries >= TRIES or w.seen.disk.state is DiskState.UNKNOWN
     return after > 0 and lasting(w, UNWELL, after) and is_unwell(w) and tried and not loads(w)
 
 
 def is_calm(w: ClusterView) -> bool:
-    """The group is complete and in service with this instance, and nobody works on the cluster."""
+    """Whether the group is complete and in service, this instance included, and no operator's command is in progress."""
     if w.record is None or w.group is None or w.record.state is not State.CREATED or commanded(w) or conflict(w):
         return False
     states = {i.id: i.lifecycle for i in w.group.instances.values() if i.lifecycle}
@@ -158,12 +192,14 @@ def is_calm(w: ClusterView) -> bool:
 
 
 def is_first(w: ClusterView) -> bool:
+    """Whether no other member has asked for its replacement within `MIN_SECONDS_BETWEEN_REPLACEMENTS`."""
     last = w.record.replacement if w.record else None
     return last is None or last.instance_id == w.seen.me.instance_id or w.seen.date - last.at > APART
 
 
 def replace(w: ClusterView) -> Decision:
-    down = f"this node's server has not served for {w.seen.condition_ages[UNWELL].seconds:.0f} s, while all other voters have"
+    seconds = w.seen.condition_ages[UNWELL].seconds
+    down = f"this node's server has not served for {seconds:.0f} s, while all other voters have"
     return say(Action.REPLACE, f"{down}: asking Auto Scaling to replace this instance")
 
 
@@ -171,7 +207,7 @@ def replace(w: ClusterView) -> Decision:
 
 
 def crowded_zone(w: ClusterView) -> str:
-    """The zone whose failure would end the quorum, if the group's subnets allow better; else ""."""
+    """Return the zone whose failure would end the quorum, if the group's subnets allow a better spread, or else ""."""
     voters = known_voters(w)
     if len(voters) < 3 or w.group is None or w.group.zones < 3:
         return ""
@@ -180,12 +216,14 @@ def crowded_zone(w: ClusterView) -> str:
 
 
 def better_placed(w: ClusterView) -> Server | None:
-    """A spare whose vote spreads the voters over the zones. The next change then demotes a voter of the crowded zone.
+    """Return a spare whose promotion spreads the voters better over the zones, or None.
 
-    Auto Scaling spreads only instances, and does not know which of them vote.
+    The reconfiguration after the promotion demotes a voter of the critical zone. Auto Scaling spreads only instances, and does
+    not know which of them vote.
     """
     voters = known_voters(w)
     if not w.spares or not crowded_zone(w) or not len(voters) == len(w.voters_serving) == w.target:
         return None
-    zones, spare = [w.zone(v) for v in voters], w.spares[0]
+    zones = [w.zone(v) for v in voters]
+    spare = w.spares[0]
     return spare if w.zone(spare) and zones.count(w.zone(spare)) + 1 < zones.count(crowded_zone(w)) else None

@@ -1,4 +1,4 @@
-"""A quorum serves, and this node joins it."""
+"""The decisions of a node that joins a serving quorum."""
 
 from zkboot.model import Action, Change, Decision, Disk, DiskState, Role, Server, Unknown
 from zkboot.policy.canary import no_longer_wanted
@@ -22,7 +22,7 @@ def wait_for_fact(w: ClusterView) -> Decision:
 
 
 def undecided(w: ClusterView) -> str:
-    """The unknown fact that this node needs before it can join; "" if all are known."""
+    """Return the first unknown fact that this node needs before it can join, in words, or "" if all are known."""
     if isinstance(w.seen.record, Unknown):
         return f"what the record says ({w.seen.record.why})"
     if w.seen.disk.state is DiskState.UNKNOWN:
@@ -37,7 +37,7 @@ def undecided(w: ClusterView) -> str:
 
 
 def is_in_the_way(w: ClusterView, disk: Disk) -> bool:
-    """Whether what this node's disk holds is archived before it joins. `disk` may have been read after the observation."""
+    """Whether the data on this disk must go into quarantine before the node joins. `disk` may be newer than the observation."""
     usable = w.of_generation and not w.epoch_ahead
     return disk.state is DiskState.DAMAGED or (disk.state is DiskState.DATA and not usable)
 
@@ -50,6 +50,7 @@ def what_is_archived(w: ClusterView) -> str:
 
 
 def join(w: ClusterView) -> Decision:
+    """Return the next step of joining: start the server, wait until it is synced, or add it to the ensemble."""
     assert w.quorum is not None and w.record is not None
     if (member := not_adopted(w)) is not None:
         return to_be_adopted(w, member)
@@ -57,14 +58,16 @@ def join(w: ClusterView) -> Decision:
         return say(Action.WAIT, f"waiting: {why_it_goes(w)}, so it does not join")
     if (end := no_longer_wanted(w)) is not None:
         return end
-    if w.observes and (older := older_members(w)):
+    older = older_members(w) if w.observes else ()
+    if older:
         text = f"{w.names(older)} may run an older zkboot, which could make this observer a voter"
         return say(Action.WAIT, f"waiting: {text}; it joins when all members are upgraded and have reported")
     if not runs_as_joiner(w):
         return begin(w, f"joining the ensemble led by server {w.quorum.leader}")
     if not w.in_step(w.seen.me.address):
         if hung(w):
-            return begin(w, f"server {w.own_id} has run {not_serving_for(w):.0f} s without following: set up again and restarted")
+            seconds = not_serving_for(w)
+            return begin(w, f"server {w.own_id} has run {seconds:.0f} s without following: set up again and restarted")
         return say(Action.WAIT, f"waiting: server {w.own_id} does not follow server {w.quorum.leader} yet")
     if waits_alone(w) and not patience_over(w):
         return say(
@@ -75,15 +78,19 @@ def join(w: ClusterView) -> Decision:
 
 
 def older_members(w: ClusterView) -> tuple[Server, ...]:
-    """The members whose report is not of a zkboot that knows the observers' group: as the leader, it could let this node vote."""
+    """Return the members whose report does not show a zkboot that knows the observers' group.
+
+    As the leader, such a member could make this observer a voter.
+    """
     assert w.quorum is not None
     reports = {s: w.reports.get(w.instance_of(s) or "") for s in w.quorum.configuration.servers if not w.never_votes(s)}
     return tuple(s for s, report in reports.items() if not w.server_terminated(s) and (report is None or not report.observers))
 
 
 def begin(w: ClusterView, text: str) -> Decision:
-    """Join, or join again. If this disk has accepted a later epoch, the leader must first prove its quorum."""
-    text += f"; {what_is_archived(w)} is archived first" if is_in_the_way(w, w.seen.disk) else ""
+    """Start this node's server as a joiner. If this disk has accepted a later epoch, the leader must first prove its quorum."""
+    if is_in_the_way(w, w.seen.disk):
+        text += f"; {what_is_archived(w)} is archived first"
     if w.epoch_ahead:
         return say(Action.REJOIN, f"{text}; {why_it_cannot_follow(w)}")
     found = say(Action.JOIN, text)
@@ -91,15 +98,15 @@ def begin(w: ClusterView, text: str) -> Decision:
 
 
 def runs_as_joiner(w: ClusterView) -> bool:
-    """Whether the server already runs as a joining one.
+    """Whether the server already runs as a joiner.
 
-    Its disk is not checked, because it looks damaged while data is copied.
+    The disk is not checked, because it looks damaged while the server syncs.
     """
     return w.seen.server.running and w.claimed_id is not None and w.of_generation
 
 
 def waits_alone(w: ClusterView) -> bool:
-    """Whether this node waits for a second new server, so that both join a single voter in one change.
+    """Whether this node needs a second joining server, so that both join a single voter in one reconfiguration.
 
     An ensemble of two voters would lose its quorum with either of them.
     """
@@ -110,7 +117,7 @@ def waits_alone(w: ClusterView) -> bool:
 
 
 def patience_over(w: ClusterView) -> bool:
-    """Whether no second new server exists, or it was not ready for longer than a start may take."""
+    """Whether no second joining server exists, or that server was not ready within the time that a start may take."""
     assert w.group is not None and w.quorum is not None
     members = {s.address for s in w.quorum.configuration.servers} | {w.seen.me.address}
     others = any(
@@ -122,25 +129,20 @@ def patience_over(w: ClusterView) -> bool:
 
 
 def enter(w: ClusterView) -> Decision:
-    """The change of the configuration that makes this node a member."""
+    """Return the reconfiguration that makes this node a member, or a wait while a living server has its id or address."""
     assert w.quorum is not None and w.own_id is not None
-    configuration, terminated = w.quorum.configuration, w.terminated_voters
+    configuration = w.quorum.configuration
+    terminated = w.terminated_voters
     me = w.line(w.own_id, w.seen.me.address)
     alive = sum(v not in terminated and not w.leaving(v) and not w.never_votes(v) for v in configuration.voters)
     out = tuple(s.id for s in configuration.servers if s.address == me.address and s.id != me.id)
-    if any(v.id in out for v in configuration.voters) and not all(
-        w.server_terminated(v) for v in configuration.voters if v.id in out
-    ):
-        return say(
-            Action.WAIT,
-            f"waiting: {w.names(tuple(s for s in configuration.servers if s.id in out))} has this node's "
-            f"address and is not known to be terminated",
-        )
+    if not all(w.server_terminated(v) for v in configuration.voters if v.id in out):
+        displaced = w.names(tuple(s for s in configuration.servers if s.id in out))
+        return say(Action.WAIT, f"waiting: {displaced} has this node's address and is not known to be terminated")
     before = configuration.server(me.id)
     if before is not None and not w.server_terminated(before):
-        return say(
-            Action.WAIT, f"waiting: this node's id {me.id} is still that of {w.name(before)}, which is not known to be terminated"
-        )
+        owner = w.name(before)
+        return say(Action.WAIT, f"waiting: this node's id {me.id} is still that of {owner}, which is not known to be terminated")
     if w.observes or alive >= w.target:
         spare = f"a spare: {alive} voters serve the target of {w.target}"
         return say(

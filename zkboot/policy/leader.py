@@ -1,4 +1,4 @@
-"""The leader's part of `member_serving`: one change of the ensemble's members per turn."""
+"""The leader's part of the row `member_serving`: at most one reconfiguration in each cycle."""
 
 from zkboot.model import Action, Change, Decision, Quorum, Role, Server
 from zkboot.policy.canary import about_others
@@ -9,28 +9,35 @@ from zkboot.policy.terms import majority, tolerance
 
 
 def why_it_stays(w: ClusterView) -> str:
-    """Why an instance that Auto Scaling is terminating stays."""
+    """Return the suffix of a message that says why this terminating instance still stays, or "" if it is not terminating."""
     if w.seen.terminating is not True:
         return ""
     return f"; {why_it_goes(w)}, which stays until the ensemble can do without it"
 
 
 def next_change(w: ClusterView) -> Decision:
-    """The leader's change for this turn: the first one that applies. A terminating member that serves leaves by itself."""
+    """Return the first reconfiguration that is due, or the healthy decision if none is.
+
+    The leader does not remove a terminating member that serves: such a member leaves by itself.
+    """
     assert w.quorum is not None and w.own_server is not None
     configuration = w.quorum.configuration
-    voters, terminated, serving = configuration.voters, w.terminated_voters, len(w.voters_serving)
+    voters = configuration.voters
+    terminated = w.terminated_voters
+    serving = len(w.voters_serving)
 
     def change(joining: tuple[Server, ...], leaving: tuple[Server, ...], reason: str) -> Decision:
         return say(Action.RECONFIGURE, reason, Change(joining, tuple(s.id for s in leaving), configuration.version))
 
     if terminated and w.spares:
-        text = f"spare {w.name(w.spares[0])} becomes a voter in place of the terminated {w.name(terminated[0])}"
+        promoted = w.name(w.spares[0])
+        text = f"spare {promoted} becomes a voter in place of the terminated {w.name(terminated[0])}"
         return change(as_voters(w.spares[:1]), terminated[:1], text)
     if are_a_burden(w, terminated):
         return change((), terminated, f"terminated voters are removed: {w.names(terminated)}")
     given_up = tuple(v for v in voters if v in terminated or (w.leaving(v) and v.id not in w.quorum.serving))
-    if serving >= majority(len(voters)) and are_a_burden(w, given_up):  # else answers were missed: a majority follows
+    # A majority follows every leader. So if fewer voters seem to serve, this node has missed some answers.
+    if serving >= majority(len(voters)) and are_a_burden(w, given_up):
         # EC2 cannot call an instance terminated while its zone is lost. As an observer it can still come back, and leave.
         silent = next(v for v in given_up if v not in terminated)
         text = f"{w.name(silent)} loses its vote: it does not serve, and Auto Scaling is terminating its instance"
@@ -40,17 +47,19 @@ def next_change(w: ClusterView) -> Decision:
         # ZooKeeper requires that a majority of the new voters has all data, and it does not count observers.
         if serving < majority(len(voters) + 1):
             out = w.spares[: w.target - len(staying)]
-            return change(
-                (), out, f"spares {w.names(out)} are removed and join again as voters: too few voters serve to promote them"
-            )
-        return change(as_voters(w.spares[:1]), (), f"spare {w.name(w.spares[0])} becomes a voter: {len(staying)} of {w.target}")
-    if len(staying) > w.target and (surplus := demotable(w)) is not None:
+            removed = w.names(out)
+            return change((), out, f"spares {removed} are removed and join again as voters: too few voters serve to promote them")
+        promoted = w.name(w.spares[0])
+        return change(as_voters(w.spares[:1]), (), f"spare {promoted} becomes a voter: {len(staying)} of {w.target}")
+    surplus = demotable(w) if len(staying) > w.target else None
+    if surplus is not None:
         return change(
             (surplus._replace(role=Role.OBSERVER),),
             (),
             f"{w.name(surplus)} becomes a spare: {len(voters)} voters, {w.target} wanted",
         )
-    if (spare := better_placed(w)) is not None and is_calm(w):
+    spare = better_placed(w)
+    if spare is not None and is_calm(w):
         return change(as_voters((spare,)), (), f"spare {w.name(spare)} becomes a voter: most voters are in {crowded_zone(w)}")
     gone = tuple(o for o in configuration.observers if w.server_terminated(o))
     if gone:
@@ -63,17 +72,18 @@ def next_change(w: ClusterView) -> Decision:
 
 
 def are_a_burden(w: ClusterView, silent: tuple[Server, ...]) -> bool:
-    """Whether more voters could fail without these, or there are more voters than the target."""
+    """Whether the ensemble would tolerate more failures without those voters, or has more voters than the target."""
     assert w.quorum is not None
-    voters, serving = len(w.quorum.configuration.voters), len(w.voters_serving)
+    voters = len(w.quorum.configuration.voters)
+    serving = len(w.voters_serving)
     stronger = tolerance(serving, voters - len(silent)) > tolerance(serving, voters)
     return 0 < len(silent) < voters and (stronger or voters > w.target)
 
 
 def demotable(w: ClusterView) -> Server | None:
-    """The voter to demote if there are more than the target: first a silent one, and a serving one only if all voters serve.
+    """Return the voter to demote if there are more voters than the target, or None.
 
-    The leader is never demoted.
+    An unresponsive voter comes first. A serving voter is demoted only if all voters serve. The leader is never demoted.
     """
     assert w.quorum is not None
     quorum: Quorum = w.quorum

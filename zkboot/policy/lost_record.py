@@ -1,4 +1,4 @@
-"""The record is lost with its bucket. It is written again from the live ensemble, or from a disk if the quorum is lost too."""
+"""The rebuilding of a cluster record that was lost with its bucket: from the live ensemble, or from a disk without a quorum."""
 
 from collections.abc import Collection
 
@@ -9,11 +9,13 @@ from zkboot.policy.terms import majority, rank
 
 
 def of_ensemble(w: ClusterView, reports: Collection[Report], level: Level) -> Record:
-    """The record of the live ensemble: ids and addresses from its configuration, instances by address.
+    """Return the record of the live ensemble. The ids and addresses are from its configuration, the instances found by address.
 
-    `level` is this node's. A member that has not reported its own level gets it, because it is at most one step away.
+    A member that has not reported its TLS stage gets `own_tls_stage`, because its stage is at most one step away.
     """
-    quorum, group, identity = w.quorum, w.group, w.seen.disk.identity
+    quorum = w.quorum
+    group = w.group
+    identity = w.seen.disk.identity
     assert quorum is not None and group is not None and identity is not None
     living = {i.address: i for i in group.instances.values() if i.address and i.state in ("pending", "running")}
     members = {}
@@ -30,7 +32,7 @@ def of_ensemble(w: ClusterView, reports: Collection[Report], level: Level) -> Re
         elif instance is not None:
             members[server.id] = Claim(instance.id, server.address, instance.zone, group.date, level)
     epochs = (w.seen.disk.data.current_epoch, w.seen.disk.data.accepted_epoch) if w.seen.disk.data else (0,)
-    # The generation counts as created only if enough voters serve; else a later turn sets that.
+    # The generation counts as created only if enough voters serve; else a later cycle sets that.
     whole = len(w.voters_serving) >= majority(w.target)
     return Record(
         revision=max((r.revision for r in reports), default=0),
@@ -48,7 +50,7 @@ def of_ensemble(w: ClusterView, reports: Collection[Report], level: Level) -> Re
 
 
 def newest_disk(w: ClusterView) -> str:
-    """The living instance whose disk has the newest data of a cluster; "" if none has any."""
+    """Return the id of the living instance whose disk has the newest data of a cluster, or "" if no instance has data."""
     disk = w.seen.disk
     disks = {i: (report.identity, report.data) for i, report in w.reports.items() if not w.terminated(i)}
     disks[w.seen.me.instance_id] = disk.identity, disk.data if disk.state is DiskState.DATA else None
@@ -57,11 +59,13 @@ def newest_disk(w: ClusterView) -> str:
 
 
 def why_no_reseed(w: ClusterView, witness: str | None) -> str:
-    """Why this node's disk cannot go on without a record; "" if it can. `witness` is the cluster id in SSM."""
-    seen, own = w.seen, w.seen.disk.identity
+    """Return why this node's disk cannot be the seed without a record, or "" if it can. `marker_cluster_id` is from SSM."""
+    seen = w.seen
+    own = w.seen.disk.identity
     if isinstance(seen.quorum, Quorum):
         return "an ensemble serves: its members write the record again by themselves"
-    if unknown := [fact.why for fact in (seen.quorum, seen.reports, seen.group) if isinstance(fact, Unknown)]:
+    unknown = [fact.why for fact in (seen.quorum, seen.reports, seen.group) if isinstance(fact, Unknown)]
+    if unknown:
         return f"it is unknown what the other instances hold ({unknown[0]}): run the command again later"
     if seen.disk.state is not DiskState.DATA or own is None:
         return "this disk has no data of it: `zkboot plan` says what to do"
@@ -78,8 +82,10 @@ def why_no_reseed(w: ClusterView, witness: str | None) -> str:
 
 
 def for_reseed(w: ClusterView) -> Record:
-    """The record of this disk's generation, with the members that have reported, and with this node's intent to reseed."""
-    me, disk, group = w.seen.me, w.seen.disk, w.group
+    """Return the record of this disk's generation, with the members that have reported, and with this node's intent to reseed."""
+    me = w.seen.me
+    disk = w.seen.disk
+    group = w.group
     assert disk.identity is not None and disk.data is not None and group is not None
     reports = (r for r in w.reports.values() if r.identity == disk.identity and r.instance_id in group.instances)
     members = {

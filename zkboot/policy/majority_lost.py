@@ -1,4 +1,4 @@
-"""The quorum is lost."""
+"""The decisions after the quorum is lost: wait for an election or for reports, reseed, restore, create again, or halt."""
 
 from zkboot.model import Action, Backup, Data, Decision, DiskState, Holds, Identity, Report, Server, State, Unknown
 from zkboot.policy.cluster_view import ClusterView
@@ -8,36 +8,40 @@ from zkboot.policy.ranking import Rank
 from zkboot.policy.shared import halt, lasting, say, why_it_goes
 from zkboot.policy.terms import NO_QUORUM, majority, rank
 
-STREAM_LAG = 4.0  # seconds of writes that a bucket may lack although its stream works
-CLOCK_SKEW = 2.0  # seconds by which S3 may date an object after the listing that shows it
+STREAM_LAG = 4.0  # a bucket may lack the writes of this time although its stream works
+CLOCK_SKEW = 2.0  # S3 may date an object this much later than the listing that shows it
 
 
 def wait_for_election(w: ClusterView) -> Decision:
     if len(w.voters) == 1:
         voters = f"the only voter, {w.names(w.remaining)}, does not lead yet"
     else:
-        left = f"{len(w.remaining)} of {len(w.voters)} voters can still vote ({w.names(w.remaining)})"
+        remaining = w.remaining
+        left = f"{len(remaining)} of {len(w.voters)} voters can still vote ({w.names(remaining)})"
         voters = f"{left}; {majority(len(w.voters))} are enough to elect a leader"
     advice = hanging(w)
     return say(Action.WAIT, f"waiting for an election: {voters}{left_stopped(w)}{advice}")._replace(advises=bool(advice))
 
 
 def hanging(w: ClusterView) -> str:
-    """What to do about voters that have not reported for long. Auto Scaling replaces only one at a time, and waits for it."""
+    """Return the advice on voters that have not reported for a long time, or "" if there are none.
+
+    Auto Scaling does not solve this by itself: it replaces only one instance at a time, and waits for that instance.
+    """
     long = max(2 * w.seen.limits.start, 3 * w.seen.limits.report)
-    holders = (i for v in w.remaining if (i := w.instance_of(v)) and i != w.seen.me.instance_id)
+    holders = (i for i in map(w.instance_of, w.remaining) if i and i != w.seen.me.instance_id)
     stopped = {i.id for i in w.group.instances.values() if i.state in ("stopping", "stopped")} if w.group else set()
     silent = [i for i in holders if i not in stopped and (i not in w.reports or w.seen.date - w.reports[i].read > long)]
     if not silent or not lasting(w, NO_QUORUM, long):
         return ""
     return (
-        f"; no report comes from {', '.join(silent)}. If an instance hangs and a reboot does not help, terminate it, which loses "
-        f"the writes that only it has: `aws ec2 terminate-instances --instance-ids {silent[0]}`"
+        f"; no report comes from {', '.join(silent)}. If an instance hangs and a reboot does not help, terminate it, "
+        f"which loses the writes that only it has: `aws ec2 terminate-instances --instance-ids {silent[0]}`"
     )
 
 
 def left_stopped(w: ClusterView) -> str:
-    """What to do with a server that zkboot does not manage yet; "" if there is none here."""
+    """Return the advice on this node's stopped server if zkboot does not manage it yet, or else ""."""
     disk = w.seen.disk
     if disk.state is not DiskState.DATA or disk.identity is not None or w.seen.server.running:
         return ""
@@ -45,11 +49,12 @@ def left_stopped(w: ClusterView) -> str:
 
 
 def too_early(w: ClusterView) -> bool:
+    """Whether the majority was found lost only just now, or a survivor has no valid report yet."""
     return w.found_too_few is None or grace(w) > 0 or bool(without_valid_report(w))
 
 
 def grace(w: ClusterView) -> float:
-    """Seconds for which this node must still find that too few voters remain.
+    """Return for how many more seconds this node must find the majority lost before it acts.
 
     Meanwhile a lost disk may come back, and another member's server may still write the last transactions of its former role.
     Neither can happen if all other members are terminated: EC2 says so only after an instance has shut down. But until a
@@ -61,24 +66,26 @@ def grace(w: ClusterView) -> float:
 
 
 def without_valid_report(w: ClusterView) -> list[str]:
-    """Living members without a valid report. This node needs one too, although it knows its own disk."""
+    """Return the surviving instances without a valid report. This node needs a report too, although it knows its own disk."""
     return [i for i in w.living if not w.valid(i)]
 
 
 def wait_for_reports(w: ClusterView) -> Decision:
     quiet = ", ".join(without_valid_report(w))
     awaited = [f"reports are missing from {quiet}"] if quiet else []
-    awaited += [f"waiting at least {w.seen.limits.staleness:.0f} s"] if grace(w) else []
+    if grace(w):
+        awaited.append(f"waiting at least {w.seen.limits.staleness:.0f} s")
     return say(Action.WAIT, f"waiting: too few voters remain ({who_is_lost(w)}); {', '.join(awaited)}")
 
 
 def who_is_lost(w: ClusterView) -> str:
-    """`1 of 3; lost: server 2 (i-0b, 10.0.0.2), server 3 (i-0c, 10.0.0.3)`"""
+    """Return the remaining and the lost voters in words, such as `1 of 3; lost: server 2 (i-0b, 10.0.0.2), server 3 (…)`."""
     assert w.record is not None
     if not w.voters:
         seed = f"its seed {w.record.seed} is {'gone' if w.seed_gone else 'there'}"
         return f"no disk of generation {w.record.generation} is known, {seed}"
-    return f"{len(w.remaining)} of {len(w.voters)}; lost: {w.names(tuple(v for v in w.voters if w.lost(v)))}"
+    lost_voters = tuple(v for v in w.voters if w.lost(v))
+    return f"{len(w.remaining)} of {len(w.voters)}; lost: {w.names(lost_voters)}"
 
 
 def backup_is_ahead(w: ClusterView) -> bool:
@@ -88,11 +95,15 @@ def backup_is_ahead(w: ClusterView) -> bool:
 
 
 def is_the_origin(w: ClusterView, backup: Backup) -> bool:
-    """Whether the record's generation began from exactly this state. It was then lost before it sent anything to the bucket.
+    """Whether the record's generation began from exactly this backup. The generation was then lost before it uploaded anything.
 
-    Not if a member still has replaced data: a backup of that looks young, however long the generation has served.
+    The answer is no if a member still has data of a replaced generation: a backup of that data looks recent, however long the
+    record's generation has served.
     """
-    if w.record is None or (origin := w.record.origin) is None or not origin.parent or replaced_data(w):
+    if w.record is None:
+        return False
+    origin = w.record.origin
+    if origin is None or not origin.parent or replaced_data(w):
         return False
     return (backup.identity, backup.zxid) == (Identity(w.record.cluster_id, origin.parent), origin.zxid)
 
@@ -103,7 +114,7 @@ def stream_may_be_ahead(w: ClusterView) -> bool:
 
 
 def may_lose_writes(view: ClusterView) -> bool:
-    """Whether neither a survivor nor the first bucket is proved to have every acknowledged write."""
+    """Whether neither a survivor nor the backup bucket is proved to have every acknowledged write."""
     return not (view.holdings and has_all(view, view.holdings[0].rank)) and not bucket_has_all(view)
 
 
@@ -112,18 +123,19 @@ def bucket_has_all(view: ClusterView) -> bool:
 
 
 def copy_is_ahead(view: ClusterView) -> bool:
-    """Whether only the copy has some writes, because its stream went on after that of the first bucket was interrupted.
+    """Whether only the copy bucket has some writes, because its stream went on after the backup bucket's was interrupted.
 
     The two streams are sent independently, so under writes either may end a moment after the other. That is no reason to halt.
     """
-    copy, first = view.seen.copy_ahead, view.backup
+    copy = view.seen.copy_ahead
+    first = view.backup
     if not isinstance(copy, Backup) or not view.counts(copy.identity):
         return False
     return first is None or first.age is None or copy.age is None or first.age - copy.age > STREAM_LAG
 
 
 def about_copy(view: ClusterView) -> str:
-    """What a new generation leaves out of the copy, or may leave out; "" for nothing."""
+    """Return which writes of the copy bucket a new generation leaves out or may leave out, or "" if there are none."""
     copy = view.seen.copy_ahead
     if isinstance(copy, Unknown):
         return f"; it is unknown whether the copy has later writes ({copy.why})"
@@ -141,6 +153,7 @@ def wait_for_termination() -> Decision:
 
 
 def reseed(w: ClusterView) -> Decision:
+    """Begin the next generation if this node has the newest data, or else wait for the survivor that has it."""
     if shrinks_to_zero(w) and bucket_has_all(w):
         return wait_for_termination()
     (epoch, zxid), best, archive = w.holdings[0]
@@ -155,6 +168,7 @@ def reseed(w: ClusterView) -> Decision:
 
 
 def with_proof(w: ClusterView, found: Decision, held: Rank) -> Decision:
+    """Mark the decision as lossless if data of that rank has every acknowledged write. Else note what the copy bucket has."""
     proof = "nothing was lost, because no majority of the voters had newer data"
     if has_all(w, held):
         return found._replace(reason=f"{found.reason}; {proof}", whole=True)
@@ -162,16 +176,15 @@ def with_proof(w: ClusterView, found: Decision, held: Rank) -> Decision:
 
 
 def last_known_data(w: ClusterView, server: Server) -> str:
-    """What is known of a voter's data: `server 3 (i-0abc, 10.0.0.3) is terminated, last reported 0x500000a30`."""
+    """Return what is known of a voter's data, such as `server 3 (i-0abc, 10.0.0.3) is terminated, last reported 0x500000a30`."""
     holder = w.instance_of(server)
     report = w.reports.get(holder) if holder else None
     held = f"{report.data.zxid:#x}" if report is not None and report.data is not None else "nothing"
     if w.server_terminated(server):
         return f"{w.name(server)} is terminated, last reported {held}"
     if report is not None and report.holds is Holds.STOPPED and report.data is not None:
-        return (
-            f"{w.name(server)} was stopped by {'a shutdown' if report.last else 'an operator command'}, last transaction {held}"
-        )
+        cause = "a shutdown" if report.last else "an operator command"
+        return f"{w.name(server)} was stopped by {cause}, last transaction {held}"
     if report is not None and report.holds is Holds.STOPPED:
         return f"{w.name(server)} reports an empty disk{in_archive(report)}"
     return f"{w.name(server)} reports {held}"
@@ -183,7 +196,9 @@ def in_archive(report: Report) -> str:
 
 
 def may_restore(w: ClusterView) -> bool:
-    backup, limits = w.backup, w.seen.limits
+    """Whether the newest backup is newer than every survivor's data, and the settings allow its restore without an operator."""
+    backup = w.backup
+    limits = w.seen.limits
     if backup is None or not backup_is_ahead(w):
         return False
     young = limits.auto_restore > 0 and backup.age is not None and -CLOCK_SKEW <= backup.age <= limits.auto_restore
@@ -191,6 +206,7 @@ def may_restore(w: ClusterView) -> bool:
 
 
 def restore(w: ClusterView) -> Decision:
+    """Restore the newest backup if this node is chosen for that, or else wait for the chosen instance."""
     backup = w.backup
     assert backup is not None
     if shrinks_to_zero(w):
@@ -206,7 +222,9 @@ def restore(w: ClusterView) -> Decision:
 
 
 def nothing_was_written(w: ClusterView) -> bool:
-    record, disk = w.record, w.seen.disk
+    """Whether the cluster was never created, and no backup, living instance or quarantine has data of it."""
+    record = w.record
+    disk = w.seen.disk
     if record is None or record.state is not State.CREATING or w.seen.backup is not None:
         return False
     nowhere = not any((r.data or r.archives) and not w.terminated(r.instance_id) for r in w.reports.values())
@@ -224,10 +242,11 @@ def create_again(w: ClusterView) -> Decision:
 
 
 def halt_with_choices(w: ClusterView) -> Decision:
-    lost = "; ".join(
-        [last_known_data(w, v) for v in w.voters if w.lost(v)] or ["every disk of the generation"]
-    ) + reports_of_others(w)
-    cluster, backup = w.seen.cluster, w.backup
+    """Halt, and list the commands that an operator can choose from, each with the data from which it continues."""
+    lost_voters = [last_known_data(w, v) for v in w.voters if w.lost(v)]
+    lost = "; ".join(lost_voters or ["every disk of the generation"]) + reports_of_others(w)
+    cluster = w.seen.cluster
+    backup = w.backup
     ways = [way for way in (w.seen.copy, adopting(w, "if ")) if way]
     if w.holdings:
         (epoch, zxid), best, _ = w.holdings[0]
@@ -235,7 +254,8 @@ def halt_with_choices(w: ClusterView) -> Decision:
     if backup is not None:
         name = "" if backup.streamed else f" {backup.name}"
         whole = ", and loses no write" if loses_nothing(w, backup) else ""
-        ways.append(f"`zkboot restore{name}` goes back to {backup.zxid:#x}, {aged(backup)}{compared_with_members(w)}{whole}")
+        details = aged(backup) + compared_with_members(w) + whole
+        ways.append(f"`zkboot restore{name}` goes back to {backup.zxid:#x}, {details}")
     ways += [
         f"`zkboot backup` on {i}, then `zkboot restore`, goes back to its {data.zxid:#x} of generation {generation}"
         for i, generation, data in replaced_data(w)
@@ -244,7 +264,8 @@ def halt_with_choices(w: ClusterView) -> Decision:
     for _, i, archive in w.older_archives[:1]:
         assert archive is not None
         of = archive.identity.generation if archive.identity else 0
-        ways.append(f"`zkboot reseed` on {i} goes back to {archive.zxid:#x} of generation {of}, in its archive {archive.name}")
+        position = f"{archive.zxid:#x} of generation {of}"
+        ways.append(f"`zkboot reseed` on {i} goes back to {position}, in its archive {archive.name}")
     if backup is not None and backup.unread:
         ways.insert(0, f"give the instances' role its rights back, and zkboot goes on by itself: {backup.unread}")
     ways.append("`zkboot create --accept-data-loss` begins with an empty tree")
@@ -256,14 +277,14 @@ def aged(backup: Backup) -> str:
 
 
 def compared_with_members(w: ClusterView) -> str:
-    """How the backup compares with the members' data."""
+    """Return the suffix of a message that says whether the newest backup is newer or older than the survivors' data."""
     if backup_is_ahead(w):
         return ", newer than the data of every member" if w.holdings else ""
     return ", older than the data of a member" if w.holdings else ", of a generation that was replaced"
 
 
 def replaced_data(w: ClusterView) -> list[tuple[str, int, Data]]:
-    """Living members with data of a replaced generation: instance id, generation and data."""
+    """Return the instance id, the generation and the data of each survivor that has data of a replaced generation."""
     assert w.record is not None
     reports = [w.reports[i] for i in w.living if i in w.reports]
     ours = [(r.instance_id, r.identity, r.data) for r in reports if r.identity and r.identity.cluster_id == w.record.cluster_id]
@@ -277,7 +298,7 @@ def copied(w: ClusterView, generation: int, data: Data) -> bool:
 
 
 def reports_of_others(w: ClusterView) -> str:
-    """The reports of living instances that are not voters: an empty disk, or older data."""
+    """Return, in words, the reports of the survivors that are not voters and have an empty disk or older data."""
     voters = {w.instance_of(v) for v in w.voters}
     reports = [w.reports[i] for i in w.living if i in w.reports and i not in voters]
     text = "".join(

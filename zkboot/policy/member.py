@@ -1,4 +1,4 @@
-"""A quorum serves, and this node is one of its members."""
+"""The decisions of a node that is a member of a serving quorum."""
 
 from zkboot.model import Action, Decision, DiskState, Record, Role, State, Unknown
 from zkboot.policy import canary
@@ -21,6 +21,7 @@ from zkboot.policy.terms import majority
 
 
 def restore_record(w: ClusterView) -> Decision:
+    """Write the missing record again from the live ensemble, or wait until a member with data does so."""
     identity = w.seen.disk.identity
     if w.own_server is not None and identity is not None:
         return say(
@@ -31,18 +32,21 @@ def restore_record(w: ClusterView) -> Decision:
 
 
 def idle(w: ClusterView) -> bool:
-    """The server is stopped, or it is not adopted yet and does not serve. A restart would not help then."""
+    """Whether the server is stopped, or is not adopted yet and does not serve. A restart would not help in these cases."""
     return not w.seen.server.running or (not w.serves and not_adopted(w) is not None)
 
 
 def start(w: ClusterView) -> Decision:
-    disk, own = w.seen.disk, w.own_server
+    """Start this member's stopped server with its own data, or let it join again if its disk cannot be used."""
+    disk = w.seen.disk
+    own = w.own_server
     assert own is not None
     if (member := not_adopted(w)) is not None:
         return to_be_adopted(w, member)
     if disk.state is DiskState.DATA and (w.of_generation or (w.record is None and disk.identity is not None and not disk.over)):
         if w.promised and (w.record is None or isinstance(w.seen.reports, Unknown)):
-            text = f"server {own.id} had reported an empty disk and holds data again, and it is unknown {undecided(w)}"
+            fact = undecided(w)
+            text = f"server {own.id} had reported an empty disk and holds data again, and it is unknown {fact}"
             return say(Action.WAIT, f"waiting: {text}")
         if w.promised and w.own_report is not None and w.own_report.last:
             return say(Action.WITHDRAW, BACK)
@@ -71,6 +75,7 @@ def start(w: ClusterView) -> Decision:
 
 
 def wait_or_restart(w: ClusterView) -> Decision:
+    """Wait for this member's running server to serve. After the start timeout, restart the server or let it join again."""
     assert w.own_server is not None
     disk = w.seen.disk
     if (end := canary.no_longer_wanted(w)) is not None:
@@ -78,14 +83,14 @@ def wait_or_restart(w: ClusterView) -> Decision:
     if not hung(w):
         seen = "leads by an outdated configuration" if w.leads_by_old_configuration else "runs but does not serve yet"
         return say(Action.WAIT, f"waiting: server {w.own_server.id} {seen}")
-    what = (
-        "led by an outdated configuration for {} s"
-        if w.leads_by_old_configuration
-        else "run {} s without serving while a quorum does"
-    )
-    text = f"server {w.own_server.id} has {what.format(round(not_serving_for(w)))}"
+    seconds = round(not_serving_for(w))
+    if w.leads_by_old_configuration:
+        text = f"server {w.own_server.id} has led by an outdated configuration for {seconds} s"
+    else:
+        text = f"server {w.own_server.id} has run {seconds} s without serving while a quorum does"
     if disk.state is DiskState.DATA and w.epoch_ahead:
-        return say(Action.REJOIN, f"{text}, because {why_it_cannot_follow(w)}: the disk is archived, and the server joins again")
+        cause = why_it_cannot_follow(w)
+        return say(Action.REJOIN, f"{text}, because {cause}: the disk is archived, and the server joins again")
     if disk.state is DiskState.DATA and (w.of_generation or (w.record is None and not disk.over)):
         return without_lost_proposal(w, say(Action.RESTART, f"{text}: restarted"))
     if disk.state is DiskState.UNKNOWN or w.record is None:
@@ -96,16 +101,22 @@ def wait_or_restart(w: ClusterView) -> Decision:
 
 
 def serve(w: ClusterView) -> Decision:
+    """Return a serving member's routine duty. If none is due, handle a pending adoption, a damaged disk or a surplus vote."""
     found = serving_member(w)
     if found.action is not Action.HEALTHY:
         return found
     if (member := not_adopted(w)) is not None:
         return to_be_adopted(w, member)
-    return serves_from_memory(w) if w.seen.disk.state is DiskState.DAMAGED else stops_voting(w) or found
+    if w.seen.disk.state is DiskState.DAMAGED:
+        return serves_from_memory(w)
+    return stops_voting(w) or found
 
 
 def stops_voting(w: ClusterView) -> Decision | None:
-    """An instance of the observers' group votes only after it began a generation with its data, until enough others vote."""
+    """Leave the ensemble to join again as an observer, if this instance of the observers' group votes. Else return None.
+
+    Such an instance votes only after it began a generation with its data, and only until enough other voters serve.
+    """
     assert w.own_server is not None
     if not w.observes or w.own_server.role is Role.OBSERVER or w.record is None or w.seen.terminating is not False:
         return None
@@ -116,9 +127,13 @@ def stops_voting(w: ClusterView) -> Decision | None:
 
 
 def serves_from_memory(w: ClusterView) -> Decision:
-    """The server runs, but its disk is damaged, so it could not start again. It joins again while the others have all data."""
+    """Let a serving member with a damaged disk leave and join again, as soon as the other members are a quorum without it.
+
+    Its server runs from memory, but could not start again.
+    """
     assert w.own_server is not None
-    text = f"server {w.own_server.id} serves from memory because its disk is damaged ({w.seen.disk.why})"
+    damage = w.seen.disk.why
+    text = f"server {w.own_server.id} serves from memory because its disk is damaged ({damage})"
     if w.seen.terminating is True:
         return say(Action.WAIT, f"waiting: {text}{why_it_stays(w)}")
     if w.record is None or w.group is None or isinstance(w.seen.terminating, Unknown):
@@ -131,12 +146,15 @@ def serves_from_memory(w: ClusterView) -> Decision:
 
 
 def serving_member(w: ClusterView) -> Decision:
+    """Return the first duty that is due: prove the quorum, mark the generation created, end the launch, or reconfigure."""
     assert w.quorum is not None and w.own_server is not None
-    own, record = w.own_server, w.record
+    own = w.own_server
+    record = w.record
     if w.leads and not w.quorum.proved and record is not None:
         return say(Action.PROVE, f"server {own.id} leads generation {record.generation}: a test write proves the quorum")
     if w.leads and not w.quorum.proved:
-        return say(Action.WAIT, f"waiting: server {own.id} leads, and the record to prove it by is {why(w.seen.record)}")
+        record_status = why(w.seen.record)
+        return say(Action.WAIT, f"waiting: server {own.id} leads, and the record to prove it by is {record_status}")
     if record is not None and w.group is not None:
         if record.state is not State.CREATED:
             return count_created(w, record)
@@ -152,18 +170,20 @@ def serving_member(w: ClusterView) -> Decision:
         if w.leads:
             return next_change(w)
     voters = ", ".join(str(v.id) for v in w.quorum.configuration.voters)
-    return say(
-        Action.HEALTHY,
-        f"healthy: server {own.id} serves as {w.seen.server.mode}, voters {voters}{why_it_stays(w)}{canary.about_others(w)}",
-    )
+    notes = why_it_stays(w) + canary.about_others(w)
+    return say(Action.HEALTHY, f"healthy: server {own.id} serves as {w.seen.server.mode}, voters {voters}{notes}")
 
 
 def count_created(w: ClusterView, record: Record) -> Decision:
-    serving, needed = len(w.voters_serving), majority(w.target)
+    """Mark the generation as created if a majority of the target serves. Until then the leader adds voters, and others wait."""
+    serving = len(w.voters_serving)
+    needed = majority(w.target)
     if serving >= needed:
         return say(Action.SET_CREATED, f"{serving} of {w.target} voters serve: generation {record.generation} is created")
-    if w.leads and (step := next_change(w)).action is Action.RECONFIGURE:
-        return step
+    if w.leads:
+        step = next_change(w)
+        if step.action is Action.RECONFIGURE:
+            return step
     return say(Action.WAIT, f"waiting: {serving} of {w.target} voters serve; generation {record.generation} needs {needed}")
 
 

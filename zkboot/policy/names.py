@@ -1,4 +1,4 @@
-"""Decides which names the members have in DNS: one that leads to all members that serve, and one for each server id."""
+"""The members' DNS names: one name that resolves to all serving members, and one name for each server id."""
 
 import ipaddress
 from collections import Counter
@@ -18,30 +18,30 @@ class RecordSet(NamedTuple):
 
 
 class Edit(NamedTuple):
-    """What has to change: record sets to write in place of those there, and record sets to delete."""
+    """The record sets to write, which replace those of the same name and type, and the record sets to delete."""
 
     write: tuple[RecordSet, ...]
     delete: tuple[RecordSet, ...]
 
 
 def name_of(name: str, server_id: int) -> str:
-    """The name of one server: zk-1.orders.internal if the name of all is zk.orders.internal."""
+    """Return the name of one server: zk-1.orders.internal if the cluster's name is zk.orders.internal."""
     first, _, rest = name.partition(".")
     return f"{first}-{server_id}.{rest}"
 
 
 def names_of(name: str, server_id: int | None) -> tuple[str, ...]:
-    """Every name that can lead to this server. Its certificate needs them all."""
+    """Return every name that can resolve to this server. The server's certificate needs all these names."""
     numbers = {*LISTED, server_id} if server_id else {*LISTED}
     return (name, *(name_of(name, number) for number in sorted(numbers)))
 
 
 def edit(name: str, serving: Mapping[int, str], members: Set[int], present: Set[RecordSet]) -> Edit:
-    """What to change in `present`, the record sets of these names that exist.
+    """Return the changes that bring the `existing` record sets of the cluster's names up to date.
 
-    `serving` has the address of each member that serves, by server id. `members` has the ids of all members. The name of a member
-    that does not serve now stays as it is, unless clients list it. If no member serves, nothing changes, so that clients find the
-    members when they are back.
+    `serving_addresses` has the address of each serving member, by server id. The name of a member that does not serve now stays
+    as it is, unless clients list that name. If no member serves, nothing changes, so that clients find the members when they are
+    back.
     """
     if not serving:
         return Edit((), ())
@@ -55,9 +55,10 @@ def edit(name: str, serving: Mapping[int, str], members: Set[int], present: Set[
 
 
 def _numbered(serving: Set[int]) -> dict[int, int]:
-    """The server that each number leads to: the one with this id, or else one to which the fewest lower numbers lead.
+    """Return the server id to which the name with each number resolves.
 
-    So the first N names lead to N different servers, if so many serve.
+    That is the server with the same id, or else a server to which the fewest lower numbers resolve. So the first N names resolve
+    to N different servers, if so many serve.
     """
     servers = {server_id: server_id for server_id in serving}
     for number in LISTED:

@@ -1,4 +1,4 @@
-"""Without a quorum, what this node may do on its own."""
+"""The decisions that a node takes on its own while no quorum is seen: to start or stop its server, or to correct its report."""
 
 from zkboot.model import Action, Decision, DiskState, Holds, State, Unknown
 from zkboot.policy.cluster_view import ClusterView
@@ -9,12 +9,12 @@ from zkboot.policy.terms import NO_QUORUM, UNSEEN
 
 
 def stuck(w: ClusterView) -> bool:
-    """The server runs, but no serving ensemble was seen for longer than a start may take. This time doubles with each restart."""
+    """Whether the server runs, but no serving ensemble was seen within the start timeout, which doubles with each restart."""
     return (hung(w) or leads_in_vain(w)) and lasting(w, UNSEEN, w.patience)
 
 
 def votes(w: ClusterView) -> bool:
-    """This node is a voter by its own configuration, by a proposal, or by the newest configuration.
+    """Whether this node is a voter by its own configuration, by a proposal, or by the newest configuration.
 
     An observer takes no part in an election, so it starts only when a quorum serves.
     """
@@ -24,10 +24,10 @@ def votes(w: ClusterView) -> bool:
 
 
 def record_lets(w: ClusterView) -> bool:
-    """The record allows this disk's generation to start: it names the generation and is marked as started.
+    """Whether the record allows this disk's server to start: it names the disk's generation, and a seed is past its commit point.
 
-    If the record cannot be read, the disk may start too, unless it is a seed's disk without the fence or its generation was
-    replaced.
+    If the record cannot be read, the server may start too, unless the disk is a seed's disk before the commit point, or its
+    generation was replaced.
     """
     disk = w.seen.disk
     if isinstance(w.seen.record, Unknown):
@@ -39,16 +39,18 @@ def start_with_own_data(w: ClusterView) -> Decision:
     if leads_in_vain(w):
         return say(Action.RESTART, f"{cannot_commit(w)}: restarted, so that the voters elect a leader again")
     if w.seen.server.running:
-        found = say(Action.RESTART, f"server {w.own_id} has run {not_serving_for(w):.0f} s without a quorum: restarted")
+        seconds = not_serving_for(w)
+        found = say(Action.RESTART, f"server {w.own_id} has run {seconds:.0f} s without a quorum: restarted")
     else:
         data = w.seen.disk.data if w.seen.disk.state is DiskState.DATA else None
         held = f"its own data, up to {data.zxid:#x}" if data is not None else "the disk that it built as the seed"
-        seen = "no quorum seen" if w.seen.quorum is None else "no leader accepts clients"
-        found = say(Action.START, f"{seen}; started server {w.own_id} with {held}")
+        situation = "no quorum seen" if w.seen.quorum is None else "no leader accepts clients"
+        found = say(Action.START, f"{situation}; started server {w.own_id} with {held}")
     return without_lost_proposal(w, found)
 
 
 def report_is_wrong(w: ClusterView) -> bool:
+    """Whether this node's report is outdated, or its server runs on data that it may not use."""
     if w.record is None or isinstance(w.seen.reports, Unknown) or w.seen.disk.state is DiskState.UNKNOWN:
         return False
     if leads_in_vain(w):
@@ -57,10 +59,10 @@ def report_is_wrong(w: ClusterView) -> bool:
 
 
 def promise_is_over(w: ClusterView) -> bool:
-    """This node has promised to stay stopped, but its disk is usable again, so the promise must end.
+    """Whether this node has promised to stay stopped, but its disk is usable again, so that the promise must end.
 
-    The disk has data of this generation, or of the previous one if this one was lost with its seed. Or it is the new disk of a
-    cluster's first seed that was away and now continues.
+    The disk has data of this generation, or of the previous generation if this one was lost with its seed. Or it is the new disk
+    of a cluster's first seed that was away and now continues.
     """
     if not w.promised or w.group is None:
         return False
@@ -74,6 +76,7 @@ def promise_is_over(w: ClusterView) -> bool:
 
 
 def joining_is_over(w: ClusterView) -> bool:
+    """Whether this node reports `joining`, although no ensemble or seed is left that it could join."""
     assert w.record is not None
     if w.own_report is None or w.own_report.holds is not Holds.JOINING or w.fenced_creation:
         return False
@@ -85,7 +88,7 @@ def joining_is_over(w: ClusterView) -> bool:
 
 
 def runs_in_vain(w: ClusterView) -> bool:
-    """The server runs on data that it may not use: its generation was replaced, or its disk was lost while it ran."""
+    """Whether the server runs on data that it may not use: its generation was replaced, or its disk was lost while it ran."""
     assert w.record is not None
     if w.is_seed and not w.record.started:
         return False  # its disk will be built again
@@ -95,7 +98,7 @@ def runs_in_vain(w: ClusterView) -> bool:
 
 
 def lost_beneath(w: ClusterView) -> bool:
-    """The disk is damaged or empty, but the report does not say so, so the other nodes wait for this node's vote."""
+    """Whether the disk is damaged or empty while the report does not say so. The other nodes then wait for this node's vote."""
     told = w.own_report is not None and w.own_report.holds in (Holds.DATA, Holds.UNKNOWN)
     return told and w.seen.disk.state in (DiskState.DAMAGED, DiskState.EMPTY)
 
@@ -107,7 +110,8 @@ def correct_report(w: ClusterView) -> Decision:
         held = "holds data again" if w.seen.disk.state is DiskState.DATA else "is again the one that this node built as the seed"
         return say(Action.WITHDRAW, f"this disk was reported empty and {held}: the report is corrected")
     if leads_in_vain(w):
-        return say(Action.STOP, f"{cannot_commit(w)}: stopped, as its disk is {w.seen.disk.state} ({w.seen.disk.why})")
+        disk = w.seen.disk
+        return say(Action.STOP, f"{cannot_commit(w)}: stopped, as its disk is {disk.state} ({disk.why})")
     if not joining_is_over(w):
         return say(Action.STOP, f"stopped this node's server: {why_it_may_not_run(w)}")
     why = "nobody leads yet" if w.is_seed else "no ensemble to join was found"
@@ -124,13 +128,15 @@ def why_it_may_not_run(w: ClusterView) -> str:
 
 
 def wait_for_fact(w: ClusterView) -> Decision:
-    stays = f"; the server stays stopped until the cluster record can be read: its disk is{replaced_generation(w)}"
-    kept = bool(replaced_generation(w)) and not w.seen.server.running
-    return say(Action.WAIT, f"waiting: no quorum seen, and it is unknown {unknown(w)}{stays if kept else ''}")
+    reason = f"waiting: no quorum seen, and it is unknown {unknown(w)}"
+    replaced = replaced_generation(w)
+    if replaced and not w.seen.server.running:
+        reason += f"; the server stays stopped until the cluster record can be read: its disk is{replaced}"
+    return say(Action.WAIT, reason)
 
 
 def unknown(w: ClusterView) -> str:
-    """The first unknown fact that is needed without a quorum; "" if all are known."""
+    """Return the first unknown fact that a decision without a quorum needs, in words, or "" if all are known."""
     seen = w.seen
     facts: list[tuple[str, object]] = [
         ("whether an ensemble serves", seen.quorum),

@@ -1,6 +1,6 @@
-"""This node and the instances: who this node is, what it has promised, and which instances are terminated. Pure.
+"""The derived facts about this node and the instances: its server id, its promise, and which instances are terminated.
 
-`ClusterView` has these properties.
+`ClusterView` inherits these properties.
 """
 
 from functools import cached_property
@@ -26,7 +26,7 @@ from zkboot.policy.terms import REGISTERED, UNCOUNTED, absent, id_of, target
 
 
 class NodeView:
-    """One observation, and what follows from it for this node and for the instances."""
+    """One observation, and the facts that follow from it for this node and for the instances."""
 
     def __init__(self, seen: Observation) -> None:
         self.seen = seen
@@ -35,7 +35,7 @@ class NodeView:
 
     @cached_property
     def record(self) -> Record | None:
-        """The record, or None if it is missing or could not be read."""
+        """The cluster record, or None if it is absent or could not be read."""
         return self.seen.record if isinstance(self.seen.record, Record) else None
 
     @cached_property
@@ -48,7 +48,7 @@ class NodeView:
 
     @cached_property
     def backup(self) -> Backup | None:
-        """The newest verified backup."""
+        """The newest verified backup, or None if there is none or it is unknown."""
         return self.seen.backup if isinstance(self.seen.backup, Backup) else None
 
     @cached_property
@@ -61,10 +61,10 @@ class NodeView:
 
     @cached_property
     def promised(self) -> bool:
-        """Whether this node has promised to stay stopped (an `empty` report), and the promise has not ended yet.
+        """Whether this node has promised to keep its server stopped (an `empty` report), and the promise has not ended yet.
 
-        The promise is in its report, with a copy on the root disk. It ends with a `joining` report and a higher revision of the
-        record. For a seed, marking the record as started is that higher revision.
+        The promise is in the node's report, with a copy on the root disk. It ends with a `joining` report and a higher revision
+        of the record. For a seed, the commit point is that higher revision.
         """
         if self.own_report is not None and self.own_report.holds is Holds.STOPPED:
             return True
@@ -75,11 +75,12 @@ class NodeView:
 
     @cached_property
     def patience(self) -> float:
-        """Seconds that a server may take to start or to copy data. It doubles with each restart until the server serves."""
+        """The time that a server may take to start or to sync. It doubles with each restart until the server serves."""
         return self.seen.limits.start * float(1 << min(self.seen.restarts, 6))
 
     @cached_property
     def serves(self) -> bool:
+        """Whether this node's server serves. A server that leads with an outdated configuration does not count."""
         return self.seen.server.running and self.seen.server.mode is not Mode.NONE and not self.leads_by_old_configuration
 
     @cached_property
@@ -89,7 +90,7 @@ class NodeView:
 
     @cached_property
     def leads_by_old_configuration(self) -> bool:
-        """This server leads by an outdated configuration, in which it was the only voter, beside the quorum's real leader."""
+        """Whether this server leads beside the real leader, by an outdated configuration in which it is the only voter."""
         return self.own_server is not None and self.seen.server.mode is Mode.LEADER and not self.leads
 
     # --- this node
@@ -118,54 +119,56 @@ class NodeView:
         return held if claim is None or (old and self.known_as(held)) else None
 
     def known_as(self, server_id: int) -> bool:
-        """Whether the quorum's configuration has this node's address for that id; without a quorum, the configuration on disk."""
+        """Whether the configuration has this node's address for that id: the quorum's, or without a quorum the one on disk."""
         data = self.seen.disk.data
-        known = self.quorum.configuration if self.quorum is not None else data.committed if data is not None else None
-        server = known.server(server_id) if known is not None else None
+        on_disk = data.committed if data is not None else None
+        configuration = self.quorum.configuration if self.quorum is not None else on_disk
+        server = configuration.server(server_id) if configuration is not None else None
         return server is not None and server.address == self.seen.me.address
 
     @cached_property
     def own_server(self) -> Server | None:
-        """This node's line in the quorum's configuration, with its own id and address."""
+        """This node's entry in the quorum's configuration, with its own id and address, or None if this node is no member."""
         if self.quorum is None or self.own_id is None:
             return None
         return self.is_own(self.quorum.configuration)
 
     def is_own(self, configuration: Configuration | None) -> Server | None:
-        """This node's line in that configuration, or None."""
+        """Return this node's entry in that configuration, or None."""
         if configuration is None or self.own_id is None:
             return None
         server = configuration.server(self.own_id)
         return server if server is not None and server.address == self.seen.me.address else None
 
     def line(self, server_id: int, address: str) -> Server:
-        """The line for a new server. A server that is already in the configuration keeps its line and ports."""
+        """Return the entry for a new voter. A server that is already in the configuration keeps its entry and ports."""
         return Server(server_id, address, Role.PARTICIPANT, *self.seen.limits.ports)
 
     @cached_property
     def of_generation(self) -> bool:
-        """This disk belongs to the record's generation."""
+        """Whether this disk belongs to the record's cluster and generation."""
         identity = self.seen.disk.identity
         return self.record is not None and identity == Identity(self.record.cluster_id, self.record.generation)
 
     @cached_property
     def generation_replaced(self) -> bool:
-        """The record has a later generation of this disk's cluster."""
-        record, identity = self.record, self.seen.disk.identity
+        """Whether the record has a later generation of this disk's cluster."""
+        record = self.record
+        identity = self.seen.disk.identity
         if record is None or identity is None or record.scope != self.seen.me.scope:
             return False
         return identity.cluster_id == record.cluster_id and identity.generation < record.generation
 
     @cached_property
     def fenced_creation(self) -> bool:
-        """This node is a seed with a new, empty disk, and the record is marked as started (the fence)."""
+        """Whether this node is a seed with a new, empty disk, and the record is marked as started (the commit point)."""
         disk = self.seen.disk
         started = disk.fenced or (self.of_generation and self.is_seed and self.record is not None and self.record.started)
         return disk.state is DiskState.EMPTY and disk.marked and disk.seeded and started
 
     @cached_property
     def epoch_ahead(self) -> bool:
-        """This disk has accepted a later epoch than the quorum's leader has, so its server refuses to follow that leader.
+        """Whether this disk has accepted a later epoch than the leader's, so that its server refuses to follow that leader.
 
         That happens after failed elections, for example of servers that could not write.
         """
@@ -176,23 +179,22 @@ class NodeView:
 
     @cached_property
     def observers(self) -> frozenset[str]:
-        """The instances of the observers' group, which are not to vote."""
+        """The ids of the instances in the observers' group, which must not become voters."""
         return self.group.observers if self.group else frozenset()
 
     @cached_property
     def observes(self) -> bool:
-        """This instance is in the observers' group."""
+        """Whether this instance is in the observers' group."""
         return self.seen.me.instance_id in self.observers
 
     def never_votes(self, server: Server) -> bool:
-        """Whether that server's instance is in the observers' group."""
         return self.instance_of(server) in self.observers
 
     def terminated(self, instance_id: str) -> bool:
         """Whether that instance is terminated: EC2 says so, or no longer lists it.
 
-        EC2 lists a new instance late. So a missing one counts as terminated only if EC2 lists this node, has not listed the other
-        for a while, and that one's claim (or its report, if it has no claim) is old enough.
+        EC2 lists a new instance late. So a missing instance counts as terminated only if EC2 lists this node, has not listed the
+        missing instance for a while, and the claim of that instance (or its report, if it has no claim) is old enough.
         """
         if self.group is None or instance_id == self.seen.me.instance_id:
             return False
@@ -200,17 +202,18 @@ class NodeView:
         if instance is not None:
             return instance.state == "terminated"
         held = self.seen.condition_ages.get(absent(instance_id))
-        members, report = self.record.members.values() if self.record else (), self.reports.get(instance_id)
-        known = [claim.claimed for claim in members if claim.instance_id == instance_id] or ([report.read] if report else [])
+        claims = self.record.members.values() if self.record else ()
+        report = self.reports.get(instance_id)
+        known = [claim.claimed for claim in claims if claim.instance_id == instance_id] or ([report.read] if report else [])
         old_enough = all(self.group.date - at > self.seen.limits.consistency for at in known)
         return self.group.lists_me and old_enough and held is not None and held.seconds > self.seen.limits.staleness
 
     def instance_of(self, server: Server) -> str | None:
-        """The instance of that server, by id and address: from the record, else from the instance's own report.
+        """Return the id of that server's instance, matched by server id and address in the record or in the instance's report.
 
         A member of an adopted ensemble may have no claim in the record. Neither has a new server that was terminated before it
         became a member, if the ensemble added it after its claim had ended. Such a server reported before it had a server id, so
-        it is found by its address (`newcomer_at`).
+        it is found by its address (`find_unclaimed_instance_at`).
         """
         claim = self.record.members.get(server.id) if self.record else None
         if claim is not None and claim.address == server.address:
@@ -220,9 +223,9 @@ class NodeView:
         return found.instance_id if found else self.newcomer_at(server.address, there)
 
     def newcomer_at(self, address: str, there: list[Report]) -> str | None:
-        """The instance without a claim that reported from that address before it had a server id.
+        """Return the id of the instance without a claim that reported from that address before it had a server id.
 
-        None if an instance without a claim may live at that address now.
+        Return None if an instance without a claim may live at that address now.
         """
         claimed = {c.instance_id for c in self.record.members.values()} if self.record else set()
         instances = self.group.instances.values() if self.group else ()
@@ -236,7 +239,7 @@ class NodeView:
         return holder is not None and self.terminated(holder)
 
     def leaving(self, server: Server) -> bool:
-        """Whether that server's instance is terminating."""
+        """Whether that server's instance is terminating or terminated."""
         holder = self.instance_of(server)
         instance = self.group.instances.get(holder) if self.group and holder else None
         return instance is not None and (
@@ -245,7 +248,7 @@ class NodeView:
 
     @cached_property
     def registered(self) -> tuple[Instance, ...]:
-        """The living instances of the group that have written their report, without observers."""
+        """The living instances of the voters' group that have written their report."""
         assert self.group is not None
         return tuple(
             i

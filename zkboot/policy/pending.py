@@ -1,4 +1,4 @@
-"""Pending configurations: a change of members that a leader has proposed, and that is not known to be committed.
+"""Pending reconfigurations: changes of the members that a leader has proposed, and that are not known to be committed.
 
 ZooKeeper writes a proposal to each voter's disk. After a power cut or a lost leader it can stay there. Then a server waits for a
 majority of the proposed voters too, and these may be gone for good. The functions here say when a proposal no longer counts.
@@ -10,7 +10,7 @@ from zkboot.policy.terms import UNSEEN, majorities_meet, majority
 
 
 def without_lost_proposal(w: ClusterView, found: Decision) -> Decision:
-    """The decision to start; the pending configuration is set aside if it can no longer be committed.
+    """Return the decision to start, which also sets the pending configuration aside if that can no longer be committed.
 
     Otherwise the server would also need a majority of the proposed voters, and would never find a leader.
     """
@@ -24,11 +24,11 @@ def without_lost_proposal(w: ClusterView, found: Decision) -> Decision:
 def pending_is_over(w: ClusterView) -> bool:
     """Whether the pending configuration on this disk no longer counts.
 
-    With a quorum: the leader has a later epoch, so it would know the change if it had ever been committed.
+    With a quorum, it is obsolete if the leader has a later epoch: that leader would know a reconfiguration that was committed.
 
-    Without a quorum there are two cases. Too many of the proposed voters are terminated, so the change can never be committed. Or
-    the remaining ones are just enough to elect by it, and each majority of the committed configuration shares a voter with each
-    of their majorities, so no acknowledged write can be lost.
+    Without a quorum there are two cases. Too many of the proposed voters are terminated, so the proposal can never be committed.
+    Or the remaining voters are just enough to elect by it, and each majority of the committed configuration shares a voter with
+    each of their majorities, so no acknowledged write can be lost.
 
     A voter that reports `empty` may still come back with its disk. That is safe only because the majorities share a voter.
     """
@@ -45,8 +45,10 @@ def pending_is_over(w: ClusterView) -> bool:
         or w.lost_successor
     ):
         return False
-    pending, committed = data.pending.voters, data.committed.voters if data.committed is not None else ()
-    left, needed = [v for v in pending if not w.server_terminated(v)], majority(len(pending))
+    pending = data.pending.voters
+    committed = data.committed.voters if data.committed is not None else ()
+    left = [v for v in pending if not w.server_terminated(v)]
+    needed = majority(len(pending))
     if len(left) < needed:
         return True
     if [v.id for v in committed] == [w.own_id]:

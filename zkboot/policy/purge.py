@@ -1,4 +1,4 @@
-"""Decides which snapshots and logs a filling disk can do without. A file is known by the zxid in its name."""
+"""The choice of the snapshots and logs to delete from a disk that fills up. A file is identified by the zxid in its name."""
 
 from collections.abc import Sequence, Set
 from itertools import pairwise
@@ -14,9 +14,10 @@ class Outdated(NamedTuple):
 
 
 def outdated(snapshots: Sequence[int], logs: Sequence[int], retained: Set[int], read: Set[int], shipped: float) -> Outdated:
-    """The snapshots that the server has `retained` stay, and those that backups `read`, each with the logs after it.
+    """Return the snapshots and logs that may be deleted.
 
-    `snapshots` and `logs` are sorted. `shipped` is the last transaction that the stream no longer needs.
+    The `retained` snapshots of the server stay, and so do those that backups read, each with the logs after it. `snapshots` and
+    `logs` are sorted. `streamed_zxid` is the last transaction that the stream no longer needs.
     """
     if not retained or not logs:
         return Outdated()
@@ -34,8 +35,8 @@ def outdated(snapshots: Sequence[int], logs: Sequence[int], retained: Set[int], 
 
 
 def misleading(snapshots: Sequence[int], logs: Sequence[int], deleted: int) -> list[int]:
-    """The snapshots that must go before so many of the oldest logs do.
+    """Return the snapshots that must be deleted before that many of the oldest logs are deleted.
 
-    Without the logs after it, a snapshot would pass for the end of its epoch: for the stream, and for a server.
+    Without the logs after it, the stream and a server would take such a snapshot for the end of its epoch.
     """
     return [snapshot for snapshot in snapshots if deleted and snapshot + 1 < logs[deleted]]

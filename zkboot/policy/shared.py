@@ -1,4 +1,4 @@
-"""Functions that several modules of the policy use."""
+"""The functions that the modules of several rows share: to make decisions, and to judge this node's server."""
 
 from zkboot.model import Action, Change, Decision, DiskState, Role, Server, Unknown
 from zkboot.policy.cluster_view import ClusterView
@@ -10,11 +10,12 @@ BACK = "this instance was shut down and runs again: it takes its last report bac
 
 
 def say(action: Action, reason: str, change: Change | None = None) -> Decision:
+    """Return a decision without its row. `decide_by_table` adds the row's number and name."""
     return Decision(row=0, action=action, reason=reason, change=change)
 
 
 def wait_with_advice(reason: str) -> Decision:
-    """A wait whose reason names the command to type."""
+    """Return a wait whose reason already names the command that the operator must run."""
     return Decision(0, Action.WAIT, reason, advises=True)
 
 
@@ -27,6 +28,7 @@ def halt(why: str, *choices: str) -> Decision:
 
 
 def lasting(w: ClusterView, condition: str, seconds: float) -> bool:
+    """Whether the timed condition has held without interruption for longer than `seconds`."""
     held = w.seen.condition_ages.get(condition)
     return held is not None and held.seconds > seconds
 
@@ -36,12 +38,13 @@ def as_voters(servers: tuple[Server, ...]) -> tuple[Server, ...]:
 
 
 def not_adopted(w: ClusterView) -> Server | None:
-    """This node's line in the quorum's configuration if `zkboot adopt` has not taken over its server yet; else None.
+    """Return this node's entry in the quorum's configuration if `zkboot adopt` has not taken over its server yet, or else None.
 
-    The sign is data with ZooKeeper's own myid file, or a server that serves at this address, perhaps from another folder. It does
-    not count if another instance has that server id, or if this node has already reported data of this cluster.
+    The sign is data with ZooKeeper's own myid file, or a server that serves at this address, perhaps from another folder. The
+    sign does not count if another instance has that server id, or if this node has already reported data of this cluster.
     """
-    disk, report = w.seen.disk, w.own_report
+    disk = w.seen.disk
+    report = w.own_report
     if w.quorum is None or w.record is None or disk.state not in (DiskState.DATA, DiskState.EMPTY) or disk.identity is not None:
         return None
     if report is not None and report.identity is not None and report.identity.cluster_id == w.record.cluster_id:
@@ -54,14 +57,15 @@ def not_adopted(w: ClusterView) -> Server | None:
 
 
 def to_be_adopted(w: ClusterView, member: Server) -> Decision:
-    """Ask the operator to adopt the server. Its server must be stopped first, and zkboot does not know how it is run."""
+    """Ask the operator to adopt the server. The server must be stopped first, and zkboot does not know how it is run."""
     assert w.quorum is not None
     if w.seen.disk.state is DiskState.EMPTY:
         return wait_with_advice(
             f"waiting: server {member.id} serves on this machine, but node.data_dir is empty, so its data is in another folder. "
             "Correct node.data_dir, then run `zkboot adopt --through MEMBER` here",
         )
-    servers, serving = w.quorum.configuration.servers, w.quorum.serving
+    servers = w.quorum.configuration.servers
+    serving = w.quorum.serving
     through = next((server for server in servers if server.id in serving and server.id != member.id), member)
     return wait_with_advice(
         f"waiting: this disk holds the data that server {member.id} had before zkboot. Stop that server while the others serve, "
@@ -70,30 +74,34 @@ def to_be_adopted(w: ClusterView, member: Server) -> Decision:
 
 
 def why_it_cannot_follow(w: ClusterView) -> str:
-    """Why this node's server does not follow the leader."""
-    data, quorum = w.seen.disk.data, w.quorum
+    """Return the two epochs that keep this node's server from following the leader, in words."""
+    data = w.seen.disk.data
+    quorum = w.quorum
     assert data is not None and quorum is not None
     return f"its disk has accepted epoch {data.accepted_epoch}, and the leader's is {quorum.epoch}"
 
 
 def hung(w: ClusterView) -> bool:
-    """Whether this node's server runs but has not served for longer than `patience`. One missed answer does not count."""
+    """Whether this node's server runs, but has not served within the start timeout. One missed answer does not count."""
     return w.seen.server.running and not w.serves and not_serving_for(w) > w.patience and not loads(w)
 
 
 def loads(w: ClusterView) -> bool:
-    """Whether the server makes progress with loading or copying data. One that begins again and again does not count for ever."""
+    """Whether the server makes progress with loading or syncing data.
+
+    Progress counts only for a limited time, because a server may start over again and again.
+    """
     return w.seen.vitals.idle < w.seen.limits.start / 2 and not_serving_for(w) < 64 * w.seen.limits.start
 
 
 def not_serving_for(w: ClusterView) -> float:
-    """Seconds for which this node's server is known to run without serving."""
+    """Return for how many seconds this node's server is known to have run without serving."""
     held = w.seen.condition_ages.get(SILENT)
     return min(w.seen.server.age, held.seconds) if held is not None else 0.0
 
 
 def replaced_generation(w: ClusterView) -> str:
-    """Why this disk may not be started while the record cannot be read; "" if it may."""
+    """Return why this disk's server may not start while the record cannot be read, or "" if it may."""
     disk = w.seen.disk
     if not disk.over or disk.identity is None or not isinstance(w.seen.record, Unknown):
         return ""

@@ -1,6 +1,6 @@
-"""Without a quorum: which voters are lost or remain, and which living members have the newest data. Pure.
+"""The derived facts without a quorum: which voters are lost or remain, and which survivors have the newest data.
 
-`ClusterView` has these properties. The first of the `holdings` reseeds after a lost majority.
+`ClusterView` inherits these properties. After a lost majority, the first instance in `ranked_survivor_data` reseeds.
 """
 
 from functools import cached_property
@@ -12,7 +12,7 @@ from zkboot.policy.terms import ADOPTED, majority, too_few_at
 
 
 class Survivors(NodeView):
-    """The newest configuration, its lost and remaining voters, and the data of the living members."""
+    """The newest configuration, its lost and remaining voters, and the data of the surviving members."""
 
     @cached_property
     def disks(self) -> dict[str, Configuration]:
@@ -36,10 +36,10 @@ class Survivors(NodeView):
 
     @cached_property
     def newest(self) -> Configuration | None:
-        """The newest committed configuration on any disk of the generation; None if there is none.
+        """The newest committed configuration on any disk of the generation, or None if there is none.
 
         Two disks can have different configurations of the same version, because a node may have added itself as a voter
-        (`with_my_vote`). Then the one without that addition counts.
+        (`with_self_as_voter`). Then the configuration without that addition counts.
         """
         version = max((c.version for c in self.disks.values()), default=None)
         latest = {holder: c for holder, c in self.disks.items() if c.version == version}
@@ -53,11 +53,11 @@ class Survivors(NodeView):
 
     @cached_property
     def lost_successor(self) -> Configuration | None:
-        """A proposed configuration whose majority may have acknowledged newer writes and is now lost; else None.
+        """A pending configuration whose majority may have acknowledged newer writes and is now lost, or None.
 
         Example: one voter adds two others, or a spare replaces a voter, and a power cut undoes the commit on the disks. If most
         of the proposed voters are then lost, no remaining node knows whether they had newer data. Proposals on the disks of
-        terminated instances do not count: if a majority had used one, a living member would have it too.
+        terminated instances do not count: if a majority had used such a proposal, a living member would have it too.
         """
         newest = self.newest
         for pending in (data.pending for holder, data in self.contents.items() if not self.terminated(holder)):
@@ -70,7 +70,7 @@ class Survivors(NodeView):
 
     @cached_property
     def vote(self) -> Server | None:
-        """This node's line as a voter, in the configuration on its disk or in a proposal on any disk of the generation."""
+        """This node's entry as a voter, in the configuration on its disk or in a proposal on any disk of the generation."""
         data = self.seen.disk.data
         known = [data.committed, data.pending] if data is not None else []
         if self.record is not None:
@@ -79,18 +79,19 @@ class Survivors(NodeView):
         return next((line for line in lines if line is not None and line.role is Role.PARTICIPANT), None)
 
     def data_is_known(self, server: Server) -> bool:
-        """Whether that server's instance lives and its data is known."""
+        """Whether that server's instance is not terminated, and its data of the record's generation is known."""
         holder = self.instance_of(server)
         return holder in self.contents and not self.terminated(holder)
 
     @cached_property
     def voters(self) -> tuple[Server, ...]:
+        """The voters of a pending configuration whose majority is lost, or else those of the newest committed configuration."""
         configuration = self.lost_successor or self.newest
         return configuration.voters if configuration is not None else ()
 
     @cached_property
     def partly_adopted(self) -> bool:
-        """This disk belongs to a voter of a partly adopted ensemble, and was not adopted itself."""
+        """Whether this disk belongs to a voter of a partly adopted ensemble, and was not adopted itself."""
         disk = self.seen.disk
         if self.record is None or disk.state is not DiskState.DATA or disk.identity is not None:
             return False
@@ -114,16 +115,17 @@ class Survivors(NodeView):
 
     @cached_property
     def too_few(self) -> bool:
+        """Whether too few voters remain to elect a leader."""
         return len(self.remaining) < majority(len(self.voters))
 
     @cached_property
     def found_too_few(self) -> ConditionAge | None:
-        """How long this node has found that too few voters remain, at the record's present revision."""
+        """How long this node has found the majority lost, at the record's current revision."""
         return self.seen.condition_ages.get(too_few_at(self.record.revision)) if self.record else None
 
     @cached_property
     def only_seed_votes(self) -> bool:
-        """The seed is the only voter on all disks of the generation, and has not proposed another."""
+        """Whether the seed is the only voter on all disks of the generation, and has not proposed another voter."""
         assert self.record is not None
         report = self.reports.get(self.record.seed)
         proposed = [report.data.pending] if report is not None and report.data is not None and report.data.pending else []
@@ -131,7 +133,7 @@ class Survivors(NodeView):
 
     @cached_property
     def seed_gone(self) -> bool:
-        """The seed cannot finish: it is terminated, reports an empty disk or other data, or its backup was damaged."""
+        """Whether the seed is terminated, reports an empty disk or other data, or has abandoned its restore."""
         assert self.record is not None
         report = self.reports.get(self.record.seed)
         other_disk = report is not None and report.holds is Holds.DATA and not self.built(report)
@@ -146,18 +148,18 @@ class Survivors(NodeView):
 
     @cached_property
     def orphaned(self) -> bool:
-        """The generation is not created, and its seed cannot finish."""
+        """Whether the generation is not created yet, and its seed cannot finish."""
         assert self.record is not None
         return self.record.state is not State.CREATED and self.seed_gone
 
     @cached_property
     def given_up(self) -> bool:
-        """The restore was given up because its backup is damaged, or cannot be downloaded."""
+        """Whether the restore was abandoned because its backup is damaged, or cannot be downloaded."""
         return self.record is not None and self.record.state is State.RESTORING and not self.record.source
 
     @cached_property
     def living(self) -> tuple[str, ...]:
-        """The living members, and other living instances of the group that have data that counts.
+        """The ids of the living members, and of the group's other living instances that have current data.
 
         An example of the latter is a former seed, if the cluster was created again without it.
         """
@@ -172,7 +174,8 @@ class Survivors(NodeView):
 
         Then no other disk can have newer data, now or later, and no server can acknowledge a write.
         """
-        alone, seen = self.living == (self.seen.me.instance_id,), self.seen
+        seen = self.seen
+        alone = self.living == (seen.me.instance_id,)
         return alone and seen.disk.state is DiskState.DATA and seen.server.mode is Mode.NONE
 
     @cached_property
@@ -181,10 +184,10 @@ class Survivors(NodeView):
         return {h for h in holders if h is not None and not self.terminated(h)}
 
     def valid(self, instance_id: str) -> bool:
-        """Whether that member's report can be used for a decision now.
+        """Whether that instance's report can be used for a decision now.
 
-        An `empty` report can, unless the node will correct it soon. A `data` report can if the disk was read after this node had
-        found too few voters, at the same revision of the record.
+        An `empty` report is valid, unless the node will correct it soon. A `data` report is valid if the disk was read after this
+        node had found the majority lost, at the same revision of the record.
         """
         assert self.record is not None
         report = self.reports.get(instance_id)
@@ -201,7 +204,7 @@ class Survivors(NodeView):
         )
 
     def stopped_with_data(self, report: Report) -> bool:
-        """Whether an operator command stopped that member while it has data that counts.
+        """Whether the report promises a stopped server although the disk has current data, as during an operator's command.
 
         After the command is canceled, or its generation has failed, the member reports its data again.
         """
@@ -209,7 +212,7 @@ class Survivors(NodeView):
 
     @cached_property
     def holdings(self) -> tuple[Holding, ...]:
-        """The data of the living members, newest first. The first one's member reseeds.
+        """The current data of the survivors, newest first. The instance of the first entry reseeds.
 
         Data from before the last created generation does not count, because that generation has replaced it.
         """
@@ -217,15 +220,15 @@ class Survivors(NodeView):
         return newest_first(found, self.record, self.observers)
 
     def held_by(self, report: Report) -> list[Candidate]:
-        """The data that counts in one report, on the disk and in archives."""
+        """Return the current data in one report, on the disk and in quarantine."""
         disk = on_disk(report) if report.holds is Holds.DATA else []
         return [(identity, held) for identity, held in disk + in_archives(report) if self.counts(identity)]
 
     @cached_property
     def older_archives(self) -> tuple[Holding, ...]:
-        """The cluster's older archives on living members, latest generation first, if no member has data that counts.
+        """The cluster's older data in the survivors' quarantines, latest generation first, if no survivor has current data.
 
-        Only an operator command can use them.
+        Only an operator's command can use this data.
         """
         assert self.record is not None
         if self.holdings:
@@ -236,11 +239,11 @@ class Survivors(NodeView):
 
     @cached_property
     def within_reach(self) -> tuple[Holding, ...]:
-        """The data that an operator command can continue from."""
+        """The data that an operator's `zkboot reseed` can continue from, best first."""
         return self.holdings or self.older_archives
 
     def counts(self, identity: Identity | None) -> bool:
-        """Whether data with that identity counts: it is of this cluster, and not older than the last created generation."""
+        """Whether data with that identity is of this cluster, and not older than the last created generation."""
         if self.record is None or identity is None or identity.cluster_id != self.record.cluster_id:
             return False
         return identity.generation >= max(self.record.created, default=0)

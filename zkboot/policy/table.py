@@ -1,10 +1,10 @@
-"""The whole policy on one page. A turn reads the table from the top and takes the first row whose conditions all hold.
+"""The whole policy on one page. A cycle reads the table from the top and takes the first row whose conditions all hold.
 
 `zkboot plan --why` and docs/policy.md are made from this table. What a row says and does in detail is in the module that `then`
-names. The `RULES` below the table apply to the decision of every row.
+names. The `COMMON_RULES` below the table apply to the decision of every row.
 
 Every row keeps one rule. A server starts from nothing in two ways only: as the seed of a generation, which the record names; or
-as a joining server, which cannot vote until the ensemble lets it in. And a generation is replaced only when too few of its voters
+as a joining server, which cannot vote until the ensemble adds it. And a generation is replaced only when too few of its voters
 remain to elect a leader.
 """
 
@@ -43,18 +43,18 @@ class Condition(NamedTuple):
 
 
 class When(tuple[Condition, ...]):
-    """The conditions of a row. Each may rely on those before it."""
+    """The conditions of a row. Each condition may rely on the conditions before it."""
 
     def __call__(self, w: ClusterView) -> bool:
         return self.missing(w) is None
 
     def missing(self, w: ClusterView) -> str | None:
-        """The first condition that does not hold, in words."""
+        """Return the text of the first condition that does not hold, or None if all hold."""
         return next((condition.text for condition in self if not condition.holds(w)), None)
 
 
 class Awaits(Enum):
-    """What a turn waits for in a row. The rest after the turn can end as soon as that changes."""
+    """What a cycle waits for in a row. The sleep after the cycle can end as soon as that changes."""
 
     NOTHING = 0
     FACTS = 1  # something that is unknown now
@@ -62,7 +62,7 @@ class Awaits(Enum):
     SEED = 3  # the first write, by which the seed proves its quorum
     INSTANCES = 4
     REPORTS = 5
-    DISK = 6  # its own repair
+    DISK = 6  # the repair of this node's own disk
 
 
 class Row(NamedTuple):
@@ -74,7 +74,7 @@ class Row(NamedTuple):
     why: str
     then: Callable[[ClusterView], Decision]
     awaits: Awaits = Awaits.NOTHING
-    compares_backups: bool = False  # so the turn must look for the newest backup
+    compares_backups: bool = False  # the cycle must look the newest backup up for this row
     name: str = ""
 
 
@@ -83,6 +83,7 @@ def when(*conditions: tuple[str, Callable[[ClusterView], bool]]) -> When:
 
 
 def named(**rows: Row) -> tuple[Row, ...]:
+    """Return the rows in their order, each with its keyword as its name. These names are printed, and appear in JSON."""
     return tuple(row._replace(name=name) for name, row in rows.items())
 
 
@@ -407,16 +408,16 @@ RULES = {
 
 
 def awaiting(*what: Awaits) -> tuple[int, ...]:
-    """The numbers of the rows that wait for one of these."""
+    """Return the numbers of the rows that wait for one of these events."""
     return tuple(row.number for row in ROWS if row.awaits in what)
 
 
 def failing(number: int, w: ClusterView) -> str:
-    """The first condition of that row that does not hold, in words; "" if all hold."""
+    """Return the text of that row's first condition that does not hold, or "" if all hold."""
     found = BY_NUMBER[number].when
     return (found.missing(w) or "") if isinstance(found, When) else ""
 
 
 def why_not(w: ClusterView, row: int) -> list[tuple[int, str]]:
-    """For each row above the one that matched: its number, and the condition that does not hold."""
+    """Return the number and the first failed condition of each row above that row."""
     return [(above.number, failing(above.number, w)) for above in ROWS[: ROWS.index(BY_NUMBER[row])]]

@@ -1,4 +1,4 @@
-"""Auto Scaling is terminating this instance."""
+"""The decisions of an instance that Auto Scaling is terminating."""
 
 from zkboot.model import Action, Change, Decision, DiskState, Role, Server, State, Unknown
 from zkboot.policy.cluster_view import ClusterView
@@ -8,7 +8,7 @@ from zkboot.policy.terms import LEFT, NO_QUORUM, majority
 
 
 def can_go(w: ClusterView) -> bool:
-    """The termination may continue: nothing is lost by it, or nothing more can be saved."""
+    """Whether the termination may continue: nothing is lost by it, or nothing more can be saved."""
     if holds_nothing(w):
         return True
     going_to_zero = w.group is not None and w.group.desired == 0
@@ -19,36 +19,37 @@ def can_go(w: ClusterView) -> bool:
 
 
 def is_dispensable(w: ClusterView) -> bool:
-    """This instance is terminating, and a quorum goes on without it. Its disk may be beyond repair."""
+    """Whether this instance is terminating, and a quorum continues without it. Its disk then needs no repair."""
     return w.seen.terminating is True and w.quorum is not None and w.group is not None and w.group.desired > 0 and can_go(w)
 
 
 def asks_dns(w: ClusterView) -> bool:
-    """Whether it matters now if a DNS record leads to this instance."""
+    """Whether the decision depends on whether a DNS record resolves to this instance."""
     return w.seen.terminating is True and w.seen.limits.named > 0 and LEFT not in w.seen.condition_ages
 
 
 def is_still_named(w: ClusterView) -> bool:
-    """DNS records may still send clients to this instance, which can serve them, or at least refuse them at once."""
+    """Whether DNS records may still send clients to this instance, which can serve them, or at least refuse them at once."""
     goes_on = w.quorum is not None and w.group is not None and w.group.desired > 0
     return w.seen.named is not False and goes_on and ((w.serves and place(w) is not None) or is_outside(w))
 
 
 def to_be_named(w: ClusterView) -> tuple[Server, ...]:
-    """The members that get DNS records: those that stay. If none of these serves, all members."""
+    """Return the members that get DNS records: those that are not terminating, or all members if none of those serves."""
     assert w.quorum is not None
-    members, me = w.quorum.configuration.servers, w.seen.me.address if w.seen.terminating is True else ""
+    members = w.quorum.configuration.servers
+    me = w.seen.me.address if w.seen.terminating is True else ""
     staying = tuple(server for server in members if server.address != me and not w.leaving(server))
     return staying if any(server.id in w.quorum.serving for server in staying) else members
 
 
 def has_left(w: ClusterView) -> bool:
-    """This former member is in no DNS record. From now on only the caches of clients have its address."""
+    """Whether this former member is in no DNS record. From then on only the caches of clients have its address."""
     return is_outside(w) and w.seen.named is False
 
 
 def is_outside(w: ClusterView) -> bool:
-    """Auto Scaling waits for this former member, whose server is stopped, and the others go on serving."""
+    """Whether Auto Scaling waits for this former member, whose server is stopped, while the other members serve."""
     own = w.group.instances.get(w.seen.me.instance_id) if w.group and w.group.desired else None
     if own is None or own.lifecycle != "Terminating:Wait" or w.quorum is None:
         return False
@@ -56,6 +57,7 @@ def is_outside(w: ClusterView) -> bool:
 
 
 def go(w: ClusterView) -> Decision:
+    """Return the next step of the termination: wait for DNS, leave the ensemble, or complete the termination hook."""
     if holds_nothing(w):
         return say(Action.LET_GO, f"{why_it_goes(w)}. It holds no cluster data, so it may go")
     if is_still_named(w):
@@ -75,7 +77,11 @@ def go(w: ClusterView) -> Decision:
 
 
 def before_leaving(w: ClusterView) -> Decision | None:
-    """The change that a leader makes first, if another voter is terminating too. That one might lead next, and leave again."""
+    """Return the reconfiguration that a terminating leader makes first if another voter is terminating too, or else None.
+
+    The other voter might be elected next, and would cause another election when it leaves. If the ensemble has no surplus voter,
+    a spare is promoted before that voter is demoted.
+    """
     assert w.quorum is not None
     configuration = w.quorum.configuration
     if not (w.leads and w.own_server and w.group and w.group.desired) or w.voters_serving != configuration.voters:
@@ -85,35 +91,44 @@ def before_leaving(w: ClusterView) -> Decision | None:
         return None
     if len(configuration.voters) <= w.target:
         return next_change(w) if w.spares else None  # a spare becomes a voter
-    text = f"{why_it_goes(w)}. First {w.name(other)} loses its vote: it is terminating too, and must not lead next"
+    demoted = w.name(other)
+    text = f"{why_it_goes(w)}. First {demoted} loses its vote: it is terminating too, and must not lead next"
     return say(Action.RECONFIGURE, text, Change((other._replace(role=Role.OBSERVER),), (), configuration.version))
 
 
 def stay_for_clients(w: ClusterView) -> Decision:
-    """This lasts as long as Route 53 is away, so a leader goes on with its work."""
-    if w.leads and w.own_server is not None and (step := next_change(w)).action is Action.RECONFIGURE:
-        return step
+    """Wait until no DNS record resolves to this instance.
+
+    The wait lasts as long as Route 53 is unavailable, so a leader continues with its reconfigurations.
+    """
+    if w.leads and w.own_server is not None:
+        step = next_change(w)
+        if step.action is Action.RECONFIGURE:
+            return step
     unknown = f"; they cannot be read: {w.seen.named.why}" if isinstance(w.seen.named, Unknown) else ""
     return say(Action.WAIT, f"waiting: {why_it_goes(w)}, which stays until the DNS records no longer lead to it{unknown}")
 
 
 def leave(w: ClusterView, why: str, own: Server, change: Change) -> Decision:
-    return say(Action.LEAVE, f"{why}: server {own.id} leaves the configuration{described(w, change, own)}", change)
+    other_changes = described(w, change, own)
+    return say(Action.LEAVE, f"{why}: server {own.id} leaves the configuration{other_changes}", change)
 
 
 def place(w: ClusterView) -> Server | None:
-    """This node's line in the quorum's configuration, even if its server is not adopted yet."""
+    """Return this node's entry in the quorum's configuration, even if its server is not adopted yet."""
     return w.own_server or not_adopted(w)
 
 
 def to_zero(w: ClusterView, left: str) -> Decision:
-    """The last members of a group that shrinks to zero. If backups are on, one more is made before the instance ends.
+    """Let one of the last members of a group that scales to zero terminate, after a final backup if backups are enabled.
 
     Whether an older backup already holds everything is checked after the server has stopped: until then it accepts writes. A
     backup that fails is tried again until the termination hook ends.
     """
-    disk, known = w.seen.disk, w.backup
-    counts = isinstance(w.seen.record, Unknown) or w.counts(disk.identity)  # the backup itself finds out
+    disk = w.seen.disk
+    known = w.backup
+    # If the record is unknown, the backup itself checks whether the data is current.
+    counts = isinstance(w.seen.record, Unknown) or w.counts(disk.identity)
     held = disk.state is DiskState.UNKNOWN or (disk.state is not DiskState.EMPTY and counts)
     due = w.seen.limits.backups and held
     if due:
@@ -131,9 +146,9 @@ def to_zero(w: ClusterView, left: str) -> Decision:
 
 
 def holds_nothing(w: ClusterView) -> bool:
-    """This node has no cluster data: an empty disk, no archive, and no place in the quorum.
+    """Whether this node has an empty disk, an empty quarantine, and no entry in the quorum's configuration.
 
-    Its server may run only as a joining one that never became a member.
+    Its server may run only as a joiner that never became a member.
     """
     disk = w.seen.disk
     if disk.state is not DiskState.EMPTY or disk.seeded or disk.archives or isinstance(w.seen.quorum, Unknown):
@@ -142,22 +157,22 @@ def holds_nothing(w: ClusterView) -> bool:
 
 
 def joiner(w: ClusterView) -> bool:
-    """No configuration of the generation is known to have this node as a voter."""
+    """Whether no configuration of the generation is known to have this node as a voter."""
     if w.quorum is not None:
         return True
     return w.record is not None and not isinstance(w.seen.reports, Unknown) and all(v.id != w.own_id for v in w.voters)
 
 
 def way_out(w: ClusterView, own: Server) -> Change | None:
-    """The change of members by which this node leaves; None if the ensemble would have no quorum without it."""
+    """Return the reconfiguration by which this node leaves, or None if the ensemble would have no quorum without it."""
     assert w.quorum is not None
     return stands_without_me(w) if own.role is Role.PARTICIPANT else Change((), (own.id,), w.quorum.configuration.version)
 
 
 def stands_without_me(w: ClusterView) -> Change | None:
-    """A change of members without this node and terminated voters, with a spare as a new voter if the target needs one.
+    """Return a reconfiguration that removes this node and the terminated voters, and promotes a spare if the target needs one.
 
-    None if no such change leaves a quorum and a majority of the target serving.
+    Return None if no such reconfiguration leaves a quorum and a majority of the target serving.
     """
     own = place(w)
     assert w.quorum is not None and own is not None

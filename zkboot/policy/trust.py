@@ -1,22 +1,23 @@
-"""Which leader and which disk this node trusts."""
+"""The checks by which this node decides whether to trust a leader, and its own disk."""
 
 from zkboot.model import Configuration, Disk, DiskState, Identity, Record, Unknown
 from zkboot.policy.terms import id_of, majorities_meet
 
 
 def is_ours(shown: Identity | None, expected: Identity | None, own: bool) -> bool:
-    """Whether a leader with that identity znode leads this generation. `own`: it is this node's server, with a disk of it.
+    """Whether a leader whose identity znode has `leader_identity` leads the expected generation.
 
-    A seed shows the former identity, or none, until it has proved its quorum. Only its own node trusts it so long.
+    `is_own_server` says that the leader is this node's server, with a disk of that generation. A seed shows the former identity,
+    or none, until it has proved its quorum. Until then only its own node trusts it.
     """
     return expected is not None and (shown == expected or (own and (shown is None or shown.generation <= expected.generation)))
 
 
 def is_outdated(disk: Disk, expected: Identity | None, led: Configuration, epoch: int) -> bool:
-    """Whether a leader uses an outdated configuration: this disk has a newer committed one.
+    """Whether a leader uses an outdated configuration, because this disk has a newer committed configuration.
 
-    A power cut can undo a change of members on the leader's disk, and it then leads alone. The disk was read before the leader
-    was asked, so a change made meanwhile cannot look like that.
+    A power cut can undo a reconfiguration on the leader's disk, and the leader then leads alone. The disk was read before the
+    leader was asked, so a reconfiguration in between cannot look like that.
 
     A leader of a later epoch is not outdated if each majority of its voters shares a voter with each majority of the newer
     configuration. Its members then have all acknowledged writes, and this node returns to their configuration.
@@ -28,7 +29,7 @@ def is_outdated(disk: Disk, expected: Identity | None, led: Configuration, epoch
 
 
 def damaged_if_foreign(disk: Disk, record: Record | None | Unknown, instance_id: str) -> Disk:
-    """The disk, marked as damaged if it belongs to another server of the generation.
+    """Return the disk, marked as damaged if it belongs to another server of the generation.
 
     That happens if an operator clones or attaches another server's volume. ZooKeeper would start as that server, and writes that
     this server has acknowledged could be missing.
@@ -42,10 +43,11 @@ def damaged_if_foreign(disk: Disk, record: Record | None | Unknown, instance_id:
 
 
 def deleted_beneath(disk: Disk, served: int) -> str:
-    """Which files were deleted while the server ran, so that the disk lacks what the server has served; "" if none is known.
+    """Return which files were deleted while the server ran, so that the disk lacks what was served, or "" if none is known.
 
-    `served` is the last zxid that the server has served. A new leader has the first zxid of its epoch, which is no transaction.
-    A server writes a snapshot before it serves, and a log with its first transaction. It never deletes the newest of either.
+    `served_zxid` is the last zxid that the server has served. A new leader has the first zxid of its epoch, which is no
+    transaction. A server writes a snapshot before it serves, and a log with its first transaction. It never deletes the newest of
+    either.
     """
     if disk.identity is None or not served & 0xFFFFFFFF:
         return ""
