@@ -1,1 +1,1 @@
-"""Access to AWS: S3, the secrets in SSM, CloudWatch Logs, the Auto Scaling group, EC2 and the instance metadata."""
+"""The clients for AWS: S3, the secrets in SSM, CloudWatch Logs, Route 53, Auto Scaling, EC2 and the instance metadata."""

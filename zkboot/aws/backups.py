@@ -1,7 +1,7 @@
-"""The bucket of backups (`zkboot.backup.store`): large objects are read and written as streams, with S3's multipart upload.
+"""Implements `zkboot.backup.store` on S3. Large objects are read as streams, and written by multipart upload.
 
 "Multipart upload overview" in the S3 User Guide: an upload has at most 10,000 parts, each of 5 MiB or more. If an upload is
-neither completed nor aborted, its parts stay in the bucket and cost money. Servers of other makers may require that all parts
+neither completed nor aborted, its parts stay in the bucket and cost money. S3-compatible stores may require that all parts
 except the last have the same size.
 """
 
@@ -23,27 +23,30 @@ from zkboot.settings.keys import Settings
 from zkboot.steps import step
 from zkboot.text import mib
 
-CREDENTIALS_FILE = "/etc/zkboot/credentials"  # has the profiles that settings name: systemd units cannot read root's home
+CREDENTIALS_FILE = "/etc/zkboot/credentials"  # holds the settings' profiles, as systemd units cannot read root's home
 MIB = 1 << 20
 PART = 8 * MIB
-LARGEST_JSON = 32 * MIB  # the manifest of an archive of 400 GiB
-LARGEST_SEGMENT = 256 * MIB  # beside one transaction of jute.maxbuffer
-MOST_PARTS = 9000  # fewer than the 10,000 that are allowed, because the archive may become larger than expected
-MOST_DELETED = 1000  # objects in one call
-OF_A_PART = ("ETag", "ChecksumCRC32")  # fields in S3's answer to each part, needed again to complete the upload
-# The upload of a part takes longer than other calls, so these limits are higher.
+LARGEST_JSON = 32 * MIB  # enough for the manifest of a tarball of 400 GiB
+LARGEST_SEGMENT = 256 * MIB  # one transaction of jute.maxbuffer bytes is allowed on top of this
+MOST_PARTS = 9000  # S3 allows 10,000, but the tarball may become larger than expected
+MOST_DELETED = 1000  # the limit of DeleteObjects
+OF_A_PART = ("ETag", "ChecksumCRC32")  # S3 needs these fields of each part again to complete the upload
+# The upload of a part takes longer than other calls, so these timeouts and retries are above the defaults.
 LIMITS = {"connect_timeout": 10.0, "read_timeout": 60.0, "retries": {"mode": "standard", "total_max_attempts": 5}}
 QUICK: dict[str, object] = {"retries": {"mode": "standard", "total_max_attempts": 1}}
 
 
 class Bucket:
-    """The bucket that the settings name for backups and the stream. `limits` replace the usual limits of a call."""
+    """An S3 client for the bucket that the settings name for backups and the stream.
+
+    `client_options` are options of botocore's `Config`. They override the default timeouts and retries.
+    """
 
     def __init__(self, settings: Settings, **limits: object) -> None:
         backup = settings.backup
         self.bucket = backup.bucket or settings.aws.bucket
         self._largest_segment = LARGEST_SEGMENT + settings.zookeeper.jute_maxbuffer
-        # Servers of other makers rarely support S3's newer checksums, so they get Content-MD5. Amazon's S3 needs the upload's
+        # S3-compatible stores rarely support S3's newer checksums, so they get Content-MD5. Amazon's S3 needs the upload's
         # kind of checksum with each part, and again at the end. A bucket with Object Lock refuses objects without any checksum.
         self._md5 = bool(backup.endpoint)
         asked = "when_required" if backup.endpoint else "when_supported"
@@ -62,7 +65,10 @@ class Bucket:
                 yield Listing({one["Key"]: one["LastModified"].timestamp() for one in page.get("Contents", ())}, date_of(page))
 
     def _whole(self, key: str, answer: Any) -> bytes:
-        """The content of a small object. Raises Damaged, before it reads anything, if zkboot writes no such large one."""
+        """Return the content of a small object.
+
+        Raises `DamagedData`, before any byte is read, if the object is larger than any that zkboot writes.
+        """
         largest = LARGEST_JSON if key.endswith(".json") else self._largest_segment
         if answer["ContentLength"] > largest:
             answer["Body"].close()
@@ -83,14 +89,17 @@ class Bucket:
 
 
 class S3Backups(Bucket):
-    """The backups in that bucket."""
+    """The object store for backups, in one S3 bucket."""
 
     def __init__(self, settings: Settings, quick: bool = False) -> None:
         super().__init__(settings, **(QUICK if quick else LIMITS))
 
     @classmethod
     def of_copies(cls, settings: Settings, quick: bool = False) -> "S3Backups | None":
-        """The second bucket, for copies; None if the settings name none. A `quick` call gives up after some seconds."""
+        """Return the store in the copy bucket, or None if the settings name no copy bucket.
+
+        With `fail_fast`, a call is not retried, and gives up after some seconds.
+        """
         return cls(of_second_bucket(settings), quick) if settings.backup.copy_bucket else None
 
     def list(self, prefix: str, after: str = "") -> Listing:
@@ -110,7 +119,7 @@ class S3Backups(Bucket):
             self._s3.delete_object(Bucket=self.bucket, Key=key)
 
     def delete_all(self, keys: Sequence[str]) -> None:
-        if self._md5:  # other makers refuse this call without Content-MD5, which botocore no longer sends
+        if self._md5:  # S3-compatible stores refuse DeleteObjects without Content-MD5, which botocore does not send
             for key in keys:
                 self.delete(key)
             return
@@ -133,7 +142,8 @@ class S3Backups(Bucket):
             answer = self._s3.create_multipart_upload(
                 Bucket=self.bucket, Key=key, ContentType="application/gzip", **self._encryption, **self._checksum
             )
-        part = max(PART, -(-size // MOST_PARTS // MIB) * MIB)
+        part_mib = -(-size // MOST_PARTS // MIB)  # the negations make the division round up
+        part = max(PART, part_mib * MIB)
         target = {"Bucket": self.bucket, "Key": key, "UploadId": answer["UploadId"]}
         return S3Upload(self._s3, target, part, md5_of if self._md5 else lambda body: self._checksum)
 
@@ -151,8 +161,9 @@ def md5_of(body: bytes) -> dict[str, str]:
 
 
 def of_second_bucket(settings: Settings) -> Settings:
-    """The settings with the second bucket in place of the first bucket."""
-    backup, aws = settings.backup, settings.aws
+    """Return settings in which the copy bucket takes the place of the backup bucket."""
+    backup = settings.backup
+    aws = settings.aws
     there = backup._replace(
         bucket=backup.copy_bucket,
         endpoint=backup.copy_endpoint,
@@ -163,14 +174,17 @@ def of_second_bucket(settings: Settings) -> Settings:
 
 
 def credentials_of(profile: str, state_dir: str) -> str:
-    """The credentials file that contains a profile of the settings; "" if the environment decides."""
+    """Return the path of the credentials file that holds `profile`, or "" to let botocore follow the environment."""
     if profile == aws_keys.PROFILE:
         return aws_keys.path(state_dir)
     return CREDENTIALS_FILE if profile and "AWS_SHARED_CREDENTIALS_FILE" not in os.environ else ""
 
 
 class S3Upload:
-    """A multipart upload. A thread sends one part while the next part is filled, so at most two parts are in memory."""
+    """One multipart upload to S3.
+
+    A thread sends one part while the caller fills the next part, so at most two parts are in memory.
+    """
 
     def __init__(self, s3: Any, target: dict[str, str], part: int, checksum: Callable[[bytes], dict[str, str]]) -> None:
         self._s3 = s3
@@ -180,7 +194,7 @@ class S3Upload:
         self._name = f"s3://{target['Bucket']}/{target['Key']}"
         self._filled = bytearray()
         self._sent: list[dict[str, Any]] = []
-        self._size = 0  # bytes in the sent parts
+        self._size = 0
         self._sender = ThreadPoolExecutor(1)
         self._sending: Future[None] | None = None
 
@@ -198,7 +212,7 @@ class S3Upload:
             try:
                 self._s3.complete_multipart_upload(**self._target, MultipartUpload={"Parts": self._sent})
             except ClientError as error:
-                # S3 also answers this for a completed upload: an earlier attempt was successful, but its answer was lost.
+                # S3 also answers NoSuchUpload for a completed upload: an earlier attempt succeeded, but its response was lost.
                 if code_of(error) != "NoSuchUpload" or not self._is_there():
                     self._expect_there(error)
                     raise
@@ -236,12 +250,12 @@ class S3Upload:
             self._sending = None
 
     def _is_there(self) -> bool:
-        """Whether S3 lists the object with the size that was sent. This is enough, because each backup is read back later."""
+        """Whether S3 lists the object with the uploaded size. The size is enough, because each backup is read back later."""
         entry = listed(self._s3, self._target["Bucket"], self._target["Key"])
         return entry is not None and entry["Size"] == self._size
 
     def _expect_there(self, error: ClientError) -> None:
-        """Raises Stale if the upload no longer exists: another node has taken over the lease and aborted this upload."""
+        """Raise `StaleState` if the upload no longer exists: another node has taken over the lease and aborted the upload."""
         if code_of(error) == "NoSuchUpload":
             raise Stale(
                 f"the upload of {self._name} was aborted by another node, because this node did not renew its lease in time"

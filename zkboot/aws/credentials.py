@@ -1,4 +1,4 @@
-"""AWS credentials. A process finds them once for each profile, because finding them may cost an MFA code or a password."""
+"""Resolves AWS credentials once per process and profile, because resolving them may prompt for an MFA code or a password."""
 
 import os
 import threading
@@ -17,14 +17,17 @@ CLI_CACHE = "~/.aws/cli/cache"  # where the AWS CLI keeps the credentials of ass
 
 
 class Unusable(BotoCoreError):  # type: ignore[misc]
-    """The profile cannot be read, or gives no credentials. `kwargs["error"]` is the cause."""
+    """The AWS profile cannot be read, or yields no credentials. `kwargs["error"]` is the cause."""
 
     fmt = "{error}"
 
 
 @contextmanager
 def of_the_profile() -> Iterator[None]:
-    """botocore lets each failure of a profile's files and programs through as it is: OSError, ValueError, EOFError and more."""
+    """Turn every failure in the block, except a `ZkbootError`, into `UnusableProfileError`.
+
+    botocore does not wrap the failures of a profile's files and programs: they arrive as OSError, ValueError, EOFError and more.
+    """
     try:
         yield
     except (ZkbootError, Unusable):
@@ -34,14 +37,17 @@ def of_the_profile() -> Iterator[None]:
 
 
 class Shared(Credentials):  # type: ignore[misc]
-    """The credentials of one profile, for all sessions. botocore renews them inside any later call, which may fail too."""
+    """The credentials of one profile, which all botocore sessions share.
+
+    botocore may refresh the credentials during any later API call, and that refresh can fail too.
+    """
 
     def __init__(self) -> None:
         self._found: Any = None
         self._lock = threading.Lock()
 
     def lend_to(self, core: Any) -> None:
-        """Let a session of botocore use these credentials. The first session finds them; a failure is not remembered."""
+        """Make a botocore session use these credentials. The first session resolves them, and a failure is not cached."""
         with self._lock:
             self._found = self._found or _find(core)
         core.register_component("credential_provider", self)
@@ -64,8 +70,9 @@ class Shared(Credentials):  # type: ignore[misc]
 
 
 def shared(profile: str, file: str, metadata_endpoint: str) -> Shared:
-    """The credentials of a profile of `file`. Without a profile, the environment decides."""
-    return _shared(profile, file, metadata_endpoint, *(one for one in os.environ.items() if one[0].startswith("AWS_")))
+    """Return the process-wide credentials for a profile in `credentials_file`. Without a profile, the environment decides."""
+    aws_variables = [one for one in os.environ.items() if one[0].startswith("AWS_")]
+    return _shared(profile, file, metadata_endpoint, *aws_variables)
 
 
 @cache
@@ -78,7 +85,8 @@ forget = _shared.cache_clear
 
 def _find(core: Any) -> Any:
     chain = core.get_component("credential_provider")
-    if "mfa_serial" in core.get_scoped_config():  # STS takes each code once, so the next command must not need another
+    # STS accepts each MFA code only once. With the cache, the next command needs no new code.
+    if "mfa_serial" in core.get_scoped_config():
         chain.get_provider("assume-role").cache = _CliCache(os.path.expanduser(CLI_CACHE))
     found = chain.load_credentials()
     if found is None:
@@ -87,7 +95,7 @@ def _find(core: Any) -> Any:
 
 
 class _CliCache(JSONFileCache):  # type: ignore[misc]
-    """A cache that cannot be read or written only costs another code."""
+    """The AWS CLI's cache of assumed roles. Read and write errors are ignored, because they only cost another MFA code."""
 
     def __contains__(self, key: str) -> bool:
         try:

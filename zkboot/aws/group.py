@@ -1,4 +1,4 @@
-"""Asks AWS about this node's Auto Scaling group and its EC2 instances, and completes lifecycle hooks."""
+"""Describes this node's Auto Scaling group and its EC2 instances, and completes lifecycle hooks."""
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -14,12 +14,16 @@ from zkboot.settings.loading import Settings
 from zkboot.world import HookWait, Metadata
 
 NO_HOOK_WAITS = "No active Lifecycle Action found"  # the text of a ValidationError if no hook is waiting
-MOST_VALUES = 200  # values in the filters of one request (EC2 User Guide, "Find your resources"); more: FilterLimitExceeded
-ACTIVITIES = 20  # the newest activities, which are read to find out why an instance is missing
+# EC2 answers FilterLimitExceeded if the filters of one request have more values (EC2 User Guide, "Find your resources").
+MOST_VALUES = 200
+ACTIVITIES = 20  # how many of the newest scaling activities are searched for a failed launch
 
 
 def node_metadata(settings: Settings) -> Imds:
-    """The node's metadata. The group's name is from the settings, or else the instance's tag, or else the Auto Scaling API."""
+    """Create the client for this node's instance metadata.
+
+    The group's name comes from the settings, or else from the instance's tag, or else from the Auto Scaling API.
+    """
 
     def find(instance_id: str) -> str:
         with asking("autoscaling:DescribeAutoScalingInstances", instance_id):
@@ -34,19 +38,23 @@ def node_metadata(settings: Settings) -> Imds:
 
 
 class AutoScaling:
-    """This ensemble's Auto Scaling group, which the metadata names, and its group of observers. See zkboot.world.GroupApi."""
+    """The client for this cluster's Auto Scaling groups: the voters' group, which the metadata names, and the observers' group.
+
+    It implements `zkboot.world.AutoScalingApi`.
+    """
 
     def __init__(self, settings: Settings, metadata: Metadata) -> None:
         self._metadata = metadata
         self._clients = clients(settings.aws)
-        self._observers = frozenset[str]()  # the instances of the observers' group, as `describe` has found them
+        self._observers = frozenset[str]()  # the instances of the observers' group, as last described
 
     def describe(self, instance_ids: frozenset[str]) -> Group:
         me = self._metadata.me().instance_id
         group = self._groups()
         members = group.instances
         others = sorted({*instance_ids, *members} - {me})
-        parts = [others[first : first + MOST_VALUES - 1] for first in range(0, len(others), MOST_VALUES - 1)] or [[]]
+        batch_size = MOST_VALUES - 1  # each request also names this node's instance
+        parts = [others[first : first + batch_size] for first in range(0, len(others), batch_size)] or [[]]
         try:
             answers = [self._instances([me, *part], by_filter=True) for part in parts]
         except UnknownFact as refusal:
@@ -61,15 +69,17 @@ class AutoScaling:
         return group._replace(instances=instances, lists_me=lists_me, date=min(date for _, date in answers))
 
     def _by_zones(self, group: Group, others: list[str], refusal: UnknownFact) -> Group:
-        """The group while an availability zone is disrupted. The instances of each zone are asked for separately.
+        """Describe the group while an availability zone is disrupted, with one request for each zone.
 
         EC2 refuses each call that may concern an instance in the disrupted zone. But it answers a call that names only instances
         of other zones, by their ids ("DescribeInstances" in its API reference). If EC2 does not answer for an instance, the
-        instance has the state `unknown`. Raises the first refusal if EC2 does not answer for this node's own zone either.
+        instance gets the state `unknown`. Raises `original_error` if EC2 does not answer for this node's own zone either.
         """
-        me, members = self._metadata.me(), group.instances
+        me = self._metadata.me()
+        members = group.instances
         zones: dict[str, list[str]] = {me.zone: [me.instance_id]}
         for i in others:
+            # The zone of an instance outside the group is unknown, so that instance gets a request of its own.
             zones.setdefault(members[i].zone if i in members else i, []).append(i)
         try:
             known, date = self._instances(zones.pop(me.zone))
@@ -118,9 +128,9 @@ class AutoScaling:
         return HookWait(began, began + longest)
 
     def activity(self) -> str:
-        """Why Auto Scaling cannot launch an instance, or "".
+        """Return why Auto Scaling cannot launch an instance, or "".
 
-        The newest launch decides: if it succeeded, there is no such reason.
+        The newest launch decides: if that launch succeeded, the result is "".
         """
         with asking("autoscaling:DescribeScalingActivities", f"the Auto Scaling group {self._name}"):
             answer = self._client.describe_scaling_activities(AutoScalingGroupName=self._name, MaxRecords=ACTIVITIES)
@@ -134,7 +144,7 @@ class AutoScaling:
         return ""
 
     def _groups(self) -> Group:
-        """Both groups as Auto Scaling knows them, without EC2's facts."""
+        """Describe the voters' and the observers' group as Auto Scaling knows them, without asking EC2."""
         with asking("autoscaling:DescribeAutoScalingGroups", f"the Auto Scaling group {self._name}"):
             names = [self._name, self._name + OBSERVERS]
             pages = self._client.get_paginator("describe_auto_scaling_groups").paginate(AutoScalingGroupNames=names)
@@ -143,18 +153,20 @@ class AutoScaling:
                 region = self._client.meta.region_name
                 raise UnknownFact(f"there is no Auto Scaling group {self._name} in {region}:", "correct aws.group or aws.region")
             members = [(name, _member(m)) for name, group in groups.items() for m in group["Instances"]]
-            observers = self._observers = frozenset(member.id for name, member in members if name != self._name)
+            observers = frozenset(member.id for name, member in members if name != self._name)
+            self._observers = observers
             template = template_of(groups[self._own])
-            own, instances = groups[self._name], {member.id: member for _, member in members}
+            own = groups[self._name]
+            instances = {member.id: member for _, member in members}
             zones = len(set(own["AvailabilityZones"]))
             return Group(int(own["DesiredCapacity"]), instances, False, 0.0, template, observers, zones=zones)
 
     def _instances(self, instance_ids: list[str], by_filter: bool = False) -> tuple[Mapping[str, Instance], float]:
-        """EC2's answer: the instances by id, and the answer's date. Terminated instances are included as long as EC2 lists them.
+        """Return the instances by id, and the date of EC2's response. Terminated instances are included while EC2 lists them.
 
-        With a filter, EC2 leaves out instances that it does not know. With the parameter InstanceIds, it would refuse the call.
-        This node's own instance is part of each request: an answer proves that another instance does not exist only if it
-        contains this node's instance.
+        With `by_filter`, EC2 leaves out the instances that it does not know. With the parameter InstanceIds, EC2 refuses the call
+        instead. Each filtered request must name this node's own instance: a response proves that another instance does not exist
+        only if the response contains this node's instance.
         """
         with asking("ec2:DescribeInstances", ", ".join(instance_ids)):
             filters = [{"Name": "instance-id", "Values": instance_ids}]
@@ -175,7 +187,10 @@ class AutoScaling:
             return {instance.id: instance for instance in found}, date_of(pages[0])
 
     def _of_hook(self, call: Callable[..., Any], hook: str, instance_id: str = "", **more: str) -> bool:
-        """Make a call for a lifecycle hook of this instance, or of that one. Returns whether the hook was waiting for it."""
+        """Call `api_method` for a lifecycle hook of `instance_id`, by default of this instance.
+
+        Returns whether the hook was waiting.
+        """
         try:
             call(
                 AutoScalingGroupName=self._group_of(instance_id),
@@ -202,8 +217,9 @@ class AutoScaling:
         return self._group_of("")
 
     def _group_of(self, instance_id: str) -> str:
-        """The group whose hooks wait for that instance, or for this one."""
-        return self._name + OBSERVERS if (instance_id or self._metadata.me().instance_id) in self._observers else self._name
+        """Return the name of the group whose hooks apply to `instance_id`. An empty id means this instance."""
+        is_observer = (instance_id or self._metadata.me().instance_id) in self._observers
+        return self._name + OBSERVERS if is_observer else self._name
 
 
 def _member(m: Mapping[str, Any]) -> Instance:
@@ -211,18 +227,18 @@ def _member(m: Mapping[str, Any]) -> Instance:
 
 
 def _in_group(found: Instance, member: Instance | None) -> Instance:
-    """EC2's answer, with the facts that only the group knows."""
+    """Add the fields that only Auto Scaling knows, the lifecycle state and the launch template, to EC2's description."""
     return found._replace(lifecycle=member.lifecycle, template=member.template) if member else found
 
 
 def launch_template(owner: Mapping[str, Any]) -> Any:
-    """How a group or one of its instances names its launch template."""
+    """Return the launch template specification of a group or an instance, also if it is part of a mixed instances policy."""
     mixed = owner.get("MixedInstancesPolicy", {}).get("LaunchTemplate", {}).get("LaunchTemplateSpecification", {})
     return owner.get("LaunchTemplate") or mixed
 
 
 def template_of(owner: Mapping[str, Any]) -> str:
-    """The launch template and its version, of the group or of one instance; "" if no fixed version is named."""
+    """Return `ID:VERSION` of the launch template of a group or an instance, or "" if the version is not a fixed number."""
     named = launch_template(owner)
     version = str(named.get("Version", ""))
     return f"{named.get('LaunchTemplateId')}:{version}" if version.isdecimal() else ""

@@ -1,7 +1,7 @@
-"""Reads the instance metadata service, with version 2 only: a PUT returns a token, and each GET sends this token.
+"""Reads the instance metadata service (IMDS), with version 2 only: a PUT returns a token, and each GET sends this token.
 
-Protocol: "Use the Instance Metadata Service" in the EC2 User Guide. The quick check of each minute asks the service, so this
-module does not import botocore.
+The protocol is in "Use the Instance Metadata Service" in the EC2 User Guide. The quick check of each minute uses this module, so
+it does not import botocore.
 """
 
 import json
@@ -13,9 +13,9 @@ from typing import Any, NamedTuple
 from zkboot.errors import SettingsError, UnknownFact
 from zkboot.model import Me, Scope
 
-TIMEOUT = 2.0  # seconds to connect, and without a byte of the answer
-TOKEN_LIFE = 300  # seconds; if the service refuses a token earlier (401), it is replaced
-LONGEST = 1 << 20  # bytes: a longer answer is not from the metadata service
+TIMEOUT = 2.0  # for the connection, and for each read
+TOKEN_LIFE = 300  # if the service refuses a token earlier (401), the token is replaced
+LONGEST = 1 << 20  # a longer response is not from the metadata service
 
 # The target states are InService, Terminated, Detached, Standby and Warmed:* ("Retrieve the target lifecycle state through
 # instance metadata", EC2 Auto Scaling User Guide). An instance that is detached or in standby keeps running with its data, so it
@@ -23,7 +23,8 @@ LONGEST = 1 << 20  # bytes: a longer answer is not from the metadata service
 TAKEN = "Terminated"
 WARMED = "Warmed:"
 GROUP_TAG = "aws:autoscaling:groupName"
-OBSERVERS = ".observers"  # behind the group's name: the group of the ensemble's observers, which never vote
+# The observers' group, whose servers never vote, has the name of the voters' group with this suffix.
+OBSERVERS = ".observers"
 IDENTITY = ("instanceId", "accountId", "region", "privateIp", "availabilityZone")
 
 
@@ -33,15 +34,17 @@ class Answer(NamedTuple):
 
 
 def no_other_source(instance_id: str) -> str:
-    """Raises UnknownFact: used if the Auto Scaling API must not be asked for the group's name."""
+    """Raise `UnknownFact`. This is the fallback for callers that must not ask the Auto Scaling API for the group's name."""
     raise UnknownFact(f"the Auto Scaling group of {instance_id} is not known:", "allow tags in its metadata, or set aws.group")
 
 
 class Imds:
-    """The metadata service at `endpoint` (http://HOST[:PORT]). Every method raises UnknownFact if the service does not answer.
+    """A client for the instance metadata service at `endpoint` (http://HOST[:PORT]).
 
-    The name of the Auto Scaling group is `group`, or else the instance's tag, or else the result of `group_of` for the instance
-    id. An instance of the observers' group belongs to the ensemble's group.
+    Every method raises `UnknownFact` if the service does not answer.
+
+    The name of the Auto Scaling group is `group`, or else the instance's tag, or else the result of `find_group_name` for the
+    instance id. An instance of the observers' group gets the name of the voters' group.
     """
 
     def __init__(self, endpoint: str, group: str = "", group_of: Callable[[str], str] = no_other_source) -> None:
@@ -53,7 +56,7 @@ class Imds:
         self._me: Me | None = None
 
     def me(self) -> Me:
-        """The facts about this node. They never change while the instance exists, so the service is asked only once."""
+        """Return this node's instance id, address, zone and scope. They never change, so the service is asked only once."""
         if self._me is None:
             document = self._document()
             instance_id = document["instanceId"]
@@ -71,7 +74,7 @@ class Imds:
     def terminating(self) -> bool:
         """Whether Auto Scaling is terminating this instance, or moving it into the warm pool.
 
-        False for an instance in no group.
+        The result is False for an instance that is in no group.
         """
         state = self._get("meta-data/autoscaling/target-lifecycle-state") or ""
         return state == TAKEN or state.startswith(WARMED)
@@ -83,7 +86,7 @@ class Imds:
         return self._document()["region"]
 
     def tag(self, name: str) -> str | None:
-        """A tag of the instance; None if there is no such tag, or if tags are not allowed in the instance's metadata."""
+        """Return a tag of the instance, or None if there is no such tag or the metadata options do not allow tags."""
         return self._get(f"meta-data/tags/instance/{name}")
 
     def _document(self) -> Mapping[str, str]:
@@ -102,7 +105,7 @@ class Imds:
         return found
 
     def _get(self, path: str) -> str | None:
-        """The text at a path; None for status 404. If the service refuses the token, the token is replaced once."""
+        """Return the text at `path`, or None for status 404. If the service refuses the token, the token is replaced once."""
         answer = self._ask_with_token(path)
         if answer.status == 401:
             self._token = ""
@@ -115,7 +118,8 @@ class Imds:
 
     def _ask_with_token(self, path: str) -> Answer:
         if not self._token:
-            answer = self._ask("PUT", "api/token", {"X-aws-ec2-metadata-token-ttl-seconds": str(TOKEN_LIFE)})
+            ttl_header = {"X-aws-ec2-metadata-token-ttl-seconds": str(TOKEN_LIFE)}
+            answer = self._ask("PUT", "api/token", ttl_header)
             if answer.status != 200 or not answer.body:
                 raise self._unknown("api/token", f"gave no token: status {answer.status}")
             self._token = answer.body
@@ -126,7 +130,8 @@ class Imds:
             with closing(HTTPConnection(*self._address, timeout=TIMEOUT)) as connection:
                 connection.request(method, f"/latest/{path}", headers={**headers, "Connection": "close"})
                 with connection.getresponse() as answer:
-                    if answer.length is None or answer.length > LONGEST:  # without a length, a part would pass for the whole
+                    # Without a Content-Length, a truncated body could not be told from a complete body.
+                    if answer.length is None or answer.length > LONGEST:
                         raise ValueError(f"its Content-Length is {answer.getheader('Content-Length', 'missing')}")
                     return Answer(answer.status, answer.read().decode())
         except (OSError, ValueError, HTTPException) as error:
@@ -138,9 +143,13 @@ class Imds:
 
 
 def _address(endpoint: str) -> tuple[str, int]:
-    """The host and the port in http://HOST[:PORT]. An IPv6 address is in brackets."""
+    """Return the host and the port of http://HOST[:PORT]. An IPv6 address is written in brackets."""
     authority = endpoint.removeprefix("http://").rstrip("/")
-    host, _, port = authority.rpartition(":") if not authority.endswith("]") and ":" in authority else (authority, "", "80")
+    if ":" in authority and not authority.endswith("]"):
+        host, _, port = authority.rpartition(":")
+    else:
+        host = authority
+        port = "80"
     if not endpoint.startswith("http://") or not host or "/" in host or not port.isdecimal():
         raise SettingsError(f"aws.metadata_endpoint: {endpoint}: must be http://HOST or http://HOST:PORT")
     return host.strip("[]"), int(port)

@@ -1,4 +1,4 @@
-"""Writes events to CloudWatch Logs, and reads them again."""
+"""Writes log events to CloudWatch Logs, and reads them back."""
 
 from collections.abc import Iterator, Sequence
 from functools import cached_property
@@ -11,14 +11,14 @@ from zkboot.monitoring.logs.batches import Event
 from zkboot.monitoring.logs.journal import METRICS
 from zkboot.settings.keys import Aws
 
-NO_STREAM = "ResourceNotFoundException"  # also the answer if the log group does not exist
+NO_STREAM = "ResourceNotFoundException"  # also the code if the log group does not exist
 NO_LIMIT_OF_OURS = "InvalidParameterException"
 # This header says that the events are metrics in CloudWatch's embedded format. Some regions find no metrics without it.
 OF_METRICS = {"x-amzn-logs-format": "json/emf"}
 
 
 class StoredEvent(NamedTuple):
-    """An event of a log group. `time` is in milliseconds since 1970."""
+    """A log event that was read from a log group. `timestamp_ms` is in milliseconds since 1970."""
 
     id: str
     stream: str
@@ -27,16 +27,16 @@ class StoredEvent(NamedTuple):
 
 
 class LogGroup:
-    """A log group in CloudWatch Logs. Every method may raise UnknownFact."""
+    """A log group in CloudWatch Logs. Every method may raise `UnknownFact`."""
 
     def __init__(self, aws: Aws, name: str) -> None:
         self._name = name
         self._clients = clients(aws)
 
     def put(self, stream: str, events: Sequence[Event]) -> int:
-        """Write one batch of events. Returns how many of them CloudWatch refused.
+        """Write one batch of events, and return how many of them CloudWatch rejected.
 
-        The batch must be within CloudWatch's limits, and in the order of time.
+        The batch must be within CloudWatch's limits, and in chronological order.
         """
         with asking("logs:PutLogEvents", f"the log stream {self._name}:{stream}"):
             try:
@@ -55,9 +55,10 @@ class LogGroup:
         return self.put(stream, events[:half]) + self.put(stream, events[half:])
 
     def read(self, since: int, until: int | None, prefix: str, pattern: str = "") -> Iterator[StoredEvent]:
-        """The events of all streams with this prefix, in the order of time, from `since` to `until` (milliseconds since 1970).
+        """Yield the events of all streams with `stream_prefix`, in chronological order, from `since_ms` to `until_ms`.
 
-        `pattern` is a filter pattern of CloudWatch. Only one page of events is in memory at a time.
+        Both times are in milliseconds since 1970. `filter_pattern` has CloudWatch's syntax. Only one page of events is in memory
+        at a time.
         """
         asked: dict[str, Any] = {"logGroupName": self._name, "startTime": since, "interleaved": True}
         if until is not None:
@@ -101,15 +102,15 @@ def _note_stream(params: dict[str, Any], context: dict[str, Any], **_: Any) -> N
 
 
 def _say_format(params: dict[str, Any], context: dict[str, Any], **_: Any) -> None:
-    """Add the header that says that the events are metrics. boto3 has no parameter for it."""
+    """Add the header that marks the events of the metrics stream as metrics. boto3 has no parameter for this header."""
     if context["stream"].rpartition("/")[2] == METRICS:
         params["headers"].update(OF_METRICS)
 
 
 def _refused(info: dict[str, int], count: int) -> int:
-    """How many of `count` events CloudWatch refused, by its answer (RejectedLogEventsInfo).
+    """Return how many of `event_count` events CloudWatch rejected, according to its RejectedLogEventsInfo.
 
-    The events before one index are too old or past the retention. The events from another index on are too new.
+    The events before the end indexes are too old or past the retention. The events from the start index on are too new.
     """
     first = max(info.get("tooOldLogEventEndIndex", 0), info.get("expiredLogEventEndIndex", 0))
     return first + count - max(info.get("tooNewLogEventStartIndex", count), first)

@@ -1,4 +1,7 @@
-"""What a failed AWS call means on an operator's own machine, which has no instance role, no settings file and no next turn."""
+"""The advice for failed AWS calls in operator mode, in which zkboot runs on an operator's own machine.
+
+That machine has no instance role, no settings file, and no next cycle that would retry the call.
+"""
 
 import json
 import os
@@ -15,7 +18,7 @@ SIGNED_OUT = (boto.SSOError, boto.LoginError, boto.TokenRetrievalError)
 AGAIN = "try again"
 SIGN_IN = "sign in again, with aws sso login or aws login, or export new credentials"
 NETWORK = f"check this machine's network, HTTPS_PROXY and the region's name, then {AGAIN}"
-REFUSALS = {  # by AWS's error code
+REFUSALS = {
     "NoSuchBucket": "check --cluster, --region and AWS_PROFILE, and the bucket's name",
     "ResourceNotFoundException": "check --cluster, --region, --log-group and AWS_PROFILE; `zkboot clusters` lists the clusters",
     "RequestTimeTooSkewed": "set this machine's clock",
@@ -23,12 +26,13 @@ REFUSALS = {  # by AWS's error code
     "SignatureDoesNotMatch": "check this machine's clock, and the secret key of your credentials",
 }
 
-_operating = threading.Event()  # not a context variable: the threads of a command must see it too
+# A context variable would not do, because all threads of a command must see the flag.
+_operating = threading.Event()
 
 
 @contextmanager
 def operating() -> Iterator[None]:
-    """In here, this process works for an operator, with the operator's credentials."""
+    """Mark this process, for the duration of the block, as running with an operator's credentials."""
     _operating.set()
     try:
         yield
@@ -41,13 +45,16 @@ def is_here() -> bool:
 
 
 def lasting(error: UnknownFact) -> UnknownFact:
-    """Waiting does not help. So a script must be able to tell this error from a sick ensemble, whose exit code is 3."""
+    """Give `error` the exit code of a usage error, and return it.
+
+    A retry does not help with such an error. So a script must be able to tell it from an unhealthy ensemble (exit code 3).
+    """
     error.exit_code = USAGE
     return error
 
 
 def of_profile(cause: Exception) -> UnknownFact:
-    """The error for a profile that gives no credentials, although the network and AWS work."""
+    """Build the error for a profile that yields no credentials, although the network and AWS work."""
     name = os.environ.get("AWS_PROFILE") or os.environ.get("AWS_DEFAULT_PROFILE")
     whose = f"the AWS profile {name}" if name else "this machine's AWS configuration"
     problem, cure = _mistake(cause)
@@ -55,6 +62,7 @@ def of_profile(cause: Exception) -> UnknownFact:
 
 
 def _mistake(cause: Exception) -> tuple[str, str]:
+    """Return the problem with the profile, and the advice for fixing it."""
     file = os.environ.get("AWS_CONFIG_FILE", "~/.aws/config")
     match cause:
         case boto.ProfileNotFound():

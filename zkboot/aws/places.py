@@ -1,7 +1,7 @@
-"""Opens repositories: the cluster's own two, and what `--from` and `--as-of` name.
+"""Opens backup repositories: the cluster's backup bucket and copy bucket, and the locations that `--from` and `--as-of` name.
 
 "Retaining multiple versions of objects with S3 Versioning" in the S3 User Guide: a deletion only adds a delete marker. S3 itself
-sets the time of each version and marker, in whole seconds. So whoever breaks in cannot change what the bucket held before.
+sets the time of each version and delete marker, in whole seconds. So an intruder cannot change what the bucket held earlier.
 """
 
 from collections.abc import Iterator
@@ -21,19 +21,20 @@ from zkboot.text import instant
 
 
 class Version(NamedTuple):
-    """A version of an object, or a delete marker. Of two, the greater one is the later one."""
+    """A version of an S3 object, or a delete marker. The fields before `id` sort the versions from earlier to later."""
 
     written: float
     latest: bool
-    exists: bool  # S3 does not tell the order of an older version and a marker of the same second: the version counts
+    # S3 does not tell the order of a noncurrent version and a delete marker of the same second. The version counts as later.
+    exists: bool
     id: str
 
 
 class Versions(Bucket):
-    """The versions in the bucket of backups. Every method may raise UnknownFact."""
+    """A client that lists the object versions in a backup bucket. Every method may raise `UnknownFact`."""
 
     def pages(self, prefix: str, after: str = "") -> Iterator[tuple[list[tuple[str, Version]], float]]:
-        """Each page of versions with their keys, and S3's clock. The versions of one key come newest first."""
+        """Yield each page of (key, version) pairs, with the time of S3's clock. The versions of one key come newest first."""
         with asking("s3:ListBucketVersions", self._name(prefix)):
             begin = {"KeyMarker": after} if after else {}
             for page in self._s3.get_paginator("list_object_versions").paginate(Bucket=self.bucket, Prefix=prefix, **begin):
@@ -45,25 +46,26 @@ class Versions(Bucket):
                 yield found, date_of(page)
 
     def has_any(self, prefix: str) -> bool:
-        """Whether anything under a prefix can still be read, even if it is deleted."""
+        """Whether any object under `prefix` still has a readable version, even if the object is deleted."""
         try:
             return any(version.exists for versions, _ in self.pages(prefix) for _, version in versions)
         except UnknownFact as error:
             if isinstance(error.__cause__, ClientError) and code_of(error.__cause__) == "NotImplemented":
-                return False  # another maker's store that keeps no versions
+                return False  # this S3-compatible store keeps no versions
             raise
 
 
 class BucketAsOf(Versions):
-    """The bucket as it was right before a time. See `zkboot.backup.store.Reader`."""
+    """A reader (see `zkboot.backup.store`) of the bucket as it was right before the time `as_of`."""
 
     def __init__(self, settings: Settings, as_of: int) -> None:
         super().__init__(settings, **LIMITS)
         self._as_of = as_of
-        self._then: dict[str, Version] = {}  # of each key that was listed
+        self._then: dict[str, Version] = {}  # the version at `as_of` of each key that was listed
 
     def list(self, prefix: str, after: str = "") -> Listing:
-        then, date = dict[str, Version](), 0.0
+        then: dict[str, Version] = {}
+        date = 0.0
         for versions, date in self.pages(prefix, after):
             if self._as_of > date:
                 raise UsageError(
@@ -97,13 +99,13 @@ class BucketAsOf(Versions):
         try:
             return self._s3.get_object(Bucket=self.bucket, Key=key, VersionId=version.id)
         except ClientError as error:
-            if code_of(error) == "NoSuchVersion":  # it has expired since the listing
+            if code_of(error) == "NoSuchVersion":  # the version has expired since the listing
                 return None
             raise
 
 
 def buckets(settings: Settings, quick: bool = False) -> Buckets:
-    """The cluster's own buckets. A `quick` call to the copy gives up after some seconds."""
+    """Open the cluster's backup and copy buckets. With `fail_fast`, a call to the copy bucket gives up after some seconds."""
     return Buckets.of(settings, S3Backups(settings), S3Backups.of_copies(settings, quick))
 
 
@@ -118,9 +120,10 @@ def has_versions(settings: Settings, place: Place) -> bool:
 
 
 def _reaching(settings: Settings, bucket: str) -> Settings:
-    """The settings for a client of that bucket.
+    """Return the settings for a client of `bucket`.
 
-    The cluster's own buckets are reached as the settings say. Any other is in Amazon's S3, which names its region when asked.
+    The cluster's own buckets are reached as the settings say. Any other bucket is taken to be in Amazon's S3, which redirects the
+    client to the bucket's region.
     """
     backup = settings.backup
     if bucket == backup.copy_bucket:

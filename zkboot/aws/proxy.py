@@ -1,4 +1,4 @@
-"""An HTTP proxy between this node and AWS: what it must never be asked, which certificates it may show, and how it fails."""
+"""Supports an HTTP proxy between this node and AWS: which requests bypass it, which CAs are trusted, and its error messages."""
 
 import os
 from typing import Any
@@ -10,11 +10,14 @@ from botocore.utils import get_environ_proxies
 # The system's list of certificate authorities. Unlike botocore's list, it also has those that the operator added: a proxy that
 # decrypts TLS signs AWS's certificates itself.
 AUTHORITIES = "/etc/ssl/certs/ca-certificates.crt"
-TUNNEL = "Tunnel connection failed: "  # urllib3 writes the status of the proxy's answer behind this
+TUNNEL = "Tunnel connection failed: "  # urllib3 appends the status of the proxy's response
 
 
 def keep_out(endpoint: str) -> None:
-    """Keep the environment's proxy (http_proxy) out of requests to the metadata service: it cannot answer for this instance."""
+    """Make requests to `endpoint` bypass the environment's proxy (http_proxy).
+
+    The metadata service needs this, because a proxy cannot fetch the metadata of this instance.
+    """
     if get_environ_proxies(endpoint):
         without = os.environ.get("no_proxy") or os.environ.get("NO_PROXY")
         host = urlsplit(endpoint).netloc
@@ -22,16 +25,21 @@ def keep_out(endpoint: str) -> None:
 
 
 def trust(core: Any) -> None:
-    """Let a session of botocore trust the system's certificate authorities, unless the operator has named others."""
+    """Make a botocore session trust the system's CAs, unless the operator has configured another CA bundle."""
     if not core.get_config_variable("ca_bundle") and os.path.exists(AUTHORITIES):
         core.set_config_variable("ca_bundle", AUTHORITIES)
 
 
 def failure(error: ProxyConnectionError) -> str:
-    """What the proxy did. botocore's own message contains an address in memory, so it would be a new sentence each time."""
+    """Describe how the proxy failed.
+
+    botocore's own message contains a memory address, so the same failure would give a different log message each time.
+    """
     reason = _reason(error)
-    did = f"refused the connection: {reason.removeprefix(TUNNEL)}" if reason.startswith(TUNNEL) else f"does not answer: {reason}"
-    return f"the proxy {error.kwargs['proxy_url']} {did}"
+    proxy_url = error.kwargs["proxy_url"]
+    if reason.startswith(TUNNEL):
+        return f"the proxy {proxy_url} refused the connection: {reason.removeprefix(TUNNEL)}"
+    return f"the proxy {proxy_url} does not answer: {reason}"
 
 
 def after_failure(error: ProxyConnectionError) -> str:

@@ -1,4 +1,4 @@
-"""The members' names in a hosted zone of Route 53 (setting `dns`)."""
+"""Maintains the members' DNS records in a hosted zone of Route 53 (the settings' section `dns`)."""
 
 import re
 from typing import Any
@@ -12,20 +12,24 @@ from zkboot.policy.names import RecordSet
 from zkboot.settings.keys import Settings
 from zkboot.world import Names
 
-TTL = 30  # seconds for which a client may keep an address
+TTL = 30  # how long a client may cache an address
 TYPES = ("A", "AAAA")
 
 
 class Route53(Names):
-    """The names in the hosted zone that the settings name."""
+    """The members' DNS records in the hosted zone that the settings name."""
 
     def __init__(self, settings: Settings) -> None:
         self._dns = settings.dns
         self._clients = clients(settings.aws)
 
     def keep(self, serving: dict[int, str], members: frozenset[int]) -> str:
-        """Write what differs, if anything. The listing is asked each time, because another leader may have written before."""
-        zone, name = self._dns.zone_id, self._dns.name
+        """Change the records that differ from the wanted records.
+
+        The records are listed on each call, because another leader may have changed them in the meantime.
+        """
+        zone = self._dns.zone_id
+        name = self._dns.name
         present = self._present()
         edit = names.edit(name, serving, members, present.keys())
         if not (edit.write or edit.delete):
@@ -45,7 +49,10 @@ class Route53(Names):
         return any(address in one.addresses for one in self._present())
 
     def _present(self) -> dict[RecordSet, Any]:
-        """The record sets of these names, as Route 53 has them. It lists by name from a given one on."""
+        """Return the record sets of the cluster's name and the servers' names, each with its form in Route 53's API.
+
+        Route 53 cannot filter by prefix. It lists the records in the order of their names, from a start name on.
+        """
         first, _, rest = self._dns.name.partition(".")
         own = re.compile(rf"{re.escape(first)}(-\d+)?\.{re.escape(rest)}\.?")
         found = {}

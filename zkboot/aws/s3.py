@@ -1,6 +1,6 @@
-"""The store of a cluster: objects in S3 with conditional writes, and secrets in SSM's parameter store.
+"""Stores a cluster's shared state: objects in S3 with conditional writes, and secrets in SSM's parameter store.
 
-Conditional writes: "Preventing object overwrites with conditional writes" in the S3 User Guide.
+See "Preventing object overwrites with conditional writes" in the S3 User Guide.
 """
 
 import time
@@ -13,18 +13,18 @@ from zkboot.errors import Stale
 from zkboot.settings.loading import Settings
 from zkboot.world import Listed, Stored
 
-# Seconds before each further attempt of a write, if another write happened at the same time (409): S3 asks to send it again.
+# The delays before each retry of a write. S3 answers 409 if another write happened at the same time, and asks for a retry.
 CONFLICT_PAUSES = (0.05, 0.1, 0.2, 0.4)
-LARGEST = 32 << 20  # bytes of an object
+LARGEST = 32 << 20
 
 
 class S3Store:
-    """The bucket and the parameters that the settings name."""
+    """The cluster's state store: the S3 bucket that the settings name, and the SSM parameters."""
 
     def __init__(self, settings: Settings) -> None:
         self._bucket = settings.aws.bucket
         self._clients = clients(settings.aws)
-        self._read: dict[str, Stored] = {}  # what was read after a listing
+        self._read: dict[str, Stored] = {}  # reused while a listing shows the same ETag
 
     def get(self, key: str, listed: Listed | None = None) -> Stored | None:
         if listed is not None and key in self._read and self._read[key].etag == listed.etag:
@@ -33,7 +33,8 @@ class S3Store:
             answer = get_object(self._s3, self._bucket, key)
             if answer is None:
                 return None
-            body = answer["Body"].read() if answer["ContentLength"] <= LARGEST else b""  # each reader takes that for damage
+            # An oversized object is returned with an empty body, which every reader treats as damaged.
+            body = answer["Body"].read() if answer["ContentLength"] <= LARGEST else b""
             found = Stored(body, answer["ETag"], answer["LastModified"].timestamp(), date_of(answer))
             if listed is not None:
                 self._read[key] = found
@@ -82,7 +83,7 @@ class S3Store:
                 return None
 
     def former_secret(self, name: str) -> str | None:
-        """The value before the present one; None if there was none. Raises UnknownFact."""
+        """Return the value of the parameter's previous version, or None if there is none. Raises `UnknownFact`."""
         with asking("ssm:GetParameter", f"the parameter {name}"):
             ssm = self._clients.client("ssm")
             try:

@@ -1,4 +1,4 @@
-"""The bucket of backups as the stream uses it: a call gives up soon, because the next turn sends the same transactions again."""
+"""Writes and lists the stream's segments in S3. A call gives up soon, because the stream sends the same transactions again."""
 
 from collections.abc import Iterator
 
@@ -8,13 +8,13 @@ from zkboot.steps import step
 
 
 class Segments(Bucket):
-    """Every method may raise UnknownFact."""
+    """The store for the stream's segments in the backup bucket. Every method may raise `UnknownFact`."""
 
     def __init__(self, settings: Settings) -> None:
-        # The second attempt is for a connection that S3 has closed since the last turn.
+        # The second attempt is for a connection that S3 has closed since the last upload.
         retries = {"mode": "standard", "total_max_attempts": 2}
         super().__init__(settings, retries=retries)
-        # A listing may have to cross a great many delete markers, and nothing is sent before it has ended.
+        # A listing may have to cross a great many delete markers, and no segment is sent before the listing has ended.
         self._patient = Bucket(settings, retries=retries, read_timeout=LIMITS["read_timeout"])
 
     def put(self, key: str, body: bytes) -> None:
@@ -22,5 +22,5 @@ class Segments(Bucket):
             self._put(key, body, "application/gzip")
 
     def list(self, prefix: str, after: str) -> Iterator[tuple[str, float]]:
-        """The keys that begin with `prefix` and follow `after`, in order, each with the time when it was written."""
+        """Yield the keys that begin with `prefix` and sort after `after`, in order, each with the time when it was written."""
         return (entry for page in self._patient._pages(prefix, after) for entry in page.objects.items())

@@ -1,8 +1,8 @@
-"""The connection to AWS: one client for each service, and a message for each way in which a call can fail.
+"""Creates one botocore client for each AWS service, and translates each way in which a call can fail into an error with advice.
 
-A client is made when it is first used. The limits of one call are 2 s to connect, 5 s without a byte of the answer, and 3
-attempts with botocore's standard backoff between them. So a call takes about 25 s at most. The credentials are those of the
-instance role, from version 2 of the metadata service, unless the environment has others.
+A client is created when it is first used. A call has a connect timeout of 2 s, a read timeout of 5 s, and 3 attempts with
+botocore's standard backoff between them. So a call takes about 25 s at most. The credentials are those of the instance role,
+from version 2 of the metadata service, unless the environment has other credentials.
 """
 
 import os
@@ -28,10 +28,10 @@ from zkboot.aws.own_machine import SIGNED_OUT
 from zkboot.errors import Denied, UnknownFact
 from zkboot.settings.keys import Aws
 
-CONNECT_TIMEOUT = 2.0  # seconds
-READ_TIMEOUT = 5.0  # seconds
+CONNECT_TIMEOUT = 2.0
+READ_TIMEOUT = 5.0
 ATTEMPTS = 3
-METADATA_TIMEOUT = 2  # seconds, for credentials
+METADATA_TIMEOUT = 2  # for fetching the instance role's credentials
 
 DENIED = {"AccessDenied", "AccessDeniedException", "UnauthorizedOperation", "AllAccessDisabled"}
 NOT_BELIEVED = {
@@ -60,10 +60,10 @@ NO_CONNECTION = (boto.ConnectionError, boto.HTTPClientError)
 
 
 class Clients:
-    """botocore's clients, by the name of the service.
+    """A cache of botocore clients, by the name of the service.
 
-    If `profile` is given, its credentials are used instead of the instance role's. They are in the file `credentials`. `more`
-    replaces the usual limits of a call.
+    If `profile` is given, its credentials in `credentials_file` are used instead of the instance role's. `config_overrides`
+    overrides the default configuration, such as timeouts and retries.
     """
 
     def __init__(self, aws: Aws, profile: str = "", credentials: str = "", more: Config | None = None) -> None:
@@ -76,10 +76,11 @@ class Clients:
         self._lock = threading.Lock()  # threads can share a client, but not a session
 
     def client(self, service: str) -> Any:
-        """The client of a service.
+        """Return the client of a service, and create the client on first use.
 
-        Raises UnknownFact if the region must come from the metadata service, and the service does not answer. Call it inside
-        `asking`: there may be no credentials yet, for example on a new instance. The next call looks for them again.
+        Raises `UnknownFact` if the region must come from the metadata service, and that service does not answer. Call this method
+        inside `translate_aws_errors`: there may be no credentials yet, for example on a new instance. The next call looks for
+        credentials again.
         """
         with self._lock:
             if service not in self._made:
@@ -92,13 +93,13 @@ class Clients:
 
 @cache
 def clients(aws: Aws) -> Clients:
-    """The clients for these settings. All callers share them."""
+    """Return the client cache that all callers with these settings share."""
     return Clients(aws)
 
 
 @cache
 def _loader() -> Any:
-    """botocore's loader. All sessions share it, so that the model of each service is read only once."""
+    """Return the loader that all botocore sessions share, so that the model of each service is read only once."""
     return botocore.loaders.create_loader()
 
 
@@ -136,7 +137,7 @@ def _config(aws: Aws) -> Config:
 
 @contextmanager
 def asking(action: str, subject: str) -> Iterator[None]:
-    """Turn every failure of the AWS call inside this block into UnknownFact. `action` is the permission that the call needs.
+    """Turn every failure of the AWS call inside this block into `UnknownFact`. `action` is the IAM action that the call needs.
 
     Some error codes are a normal answer, such as "not found" or "precondition failed". The caller must catch them inside the
     block.
@@ -157,7 +158,7 @@ def asking(action: str, subject: str) -> Iterator[None]:
 
 
 def _without_credentials(call: str, cause: Exception) -> UnknownFact:
-    """Never Denied: AWS has not seen the call."""
+    """Build the error for a call without credentials. The error is never `AccessDenied`, because AWS has not seen the call."""
     if not own_machine.is_here():
         return UnknownFact(f"{call}: {_failure(cause)}", _after_failure(cause))
     if isinstance(cause, NO_CONNECTION) or (isinstance(cause, ClientError) and is_passing(cause)):
@@ -166,7 +167,7 @@ def _without_credentials(call: str, cause: Exception) -> UnknownFact:
 
 
 def _unknown(problem: str, error: Exception, action: str) -> UnknownFact:
-    """The error with its cure, for a node or for an operator's own machine."""
+    """Build the error for a failed call, with the advice that fits a node or an operator's own machine."""
     if not isinstance(error, ClientError):
         if not own_machine.is_here():
             return UnknownFact(problem, _after_failure(error))
@@ -187,7 +188,7 @@ def _unknown(problem: str, error: Exception, action: str) -> UnknownFact:
 
 
 def is_passing(error: ClientError) -> bool:
-    """Whether AWS is busy or broken, and has nothing against the call itself."""
+    """Whether the error is throttling or a server error of AWS, so that the same call may succeed later."""
     return code_of(error) in TOO_MANY or status_of(error) == 429 or status_of(error) >= 500
 
 
@@ -196,13 +197,13 @@ def code_of(error: ClientError) -> str:
 
 
 def get_object(s3: Any, bucket: str, key: str) -> Any:
-    """The answer to a GetObject; None if the object does not exist.
+    """Return the response to GetObject, or None if the object does not exist.
 
     For up to 15 minutes after a bucket's versioning is first enabled, S3 may answer 404 for existing objects ("Enabling
-    versioning on buckets" in the S3 User Guide). So after a 404, the bucket's listing is checked, too. Raises UnknownFact if the
+    versioning on buckets" in the S3 User Guide). So after a 404, the bucket's listing is checked too. Raises `UnknownFact` if the
     listing has the object.
     """
-    for _ in range(2):  # an object may be written between the two answers: the second attempt finds it
+    for _ in range(2):  # the second attempt finds an object that was written between the 404 and the listing
         try:
             return s3.get_object(Bucket=bucket, Key=key)
         except ClientError as error:
@@ -218,7 +219,7 @@ def get_object(s3: Any, bucket: str, key: str) -> Any:
 
 
 def listed(s3: Any, bucket: str, key: str) -> Any:
-    """The object's entry in the bucket's listing; None if there is none. Raises UnknownFact."""
+    """Return the object's entry in the bucket's listing, or None if there is no entry. Raises `UnknownFact`."""
     with asking("s3:ListBucket", f"s3://{bucket}/{key}"):
         entries = s3.list_objects_v2(Bucket=bucket, Prefix=key, MaxKeys=1).get("Contents", ())
         return next((entry for entry in entries if entry["Key"] == key), None)
@@ -229,7 +230,7 @@ def status_of(error: ClientError) -> int:
 
 
 def date_of(answer: Any) -> float:
-    """The time of the service's own clock when it answered, in seconds since 1970."""
+    """Return the time of the service's own clock at the response, in seconds since 1970."""
     text = answer["ResponseMetadata"]["HTTPHeaders"]["date"]
     try:
         return parsedate_to_datetime(text).timestamp()
@@ -243,7 +244,8 @@ def _refusal(error: ClientError) -> str:
 
 
 def _after_refusal(error: ClientError, action: str, again: str) -> str:
-    code, status = code_of(error), status_of(error)
+    code = code_of(error)
+    status = status_of(error)
     if code == "InvalidObjectState":
         return "a rule of the bucket has archived the object: restore it (aws s3api restore-object), and delete that rule"
     if code in DENIED and "kms:" in _refusal(error):
@@ -270,7 +272,7 @@ HINTS = {
 
 
 def _failure(error: Exception) -> str:
-    """botocore's message. If the message lacks the cause, such as an address that is not found, the cause is added."""
+    """Return botocore's message, and add the cause if the message lacks it, such as a host name that does not resolve."""
     if isinstance(error, boto.ProxyConnectionError):
         return proxy.failure(error)
     if isinstance(error, ClientError):
@@ -299,9 +301,9 @@ def _after_failure(error: Exception) -> str:
 
 
 def region_of_environment() -> str:
-    """The region, as every AWS tool finds it: from AWS_REGION, AWS_DEFAULT_REGION, or the profile. "" if there is none.
+    """Return the region as every AWS tool finds it: from AWS_REGION, AWS_DEFAULT_REGION or the profile.
 
-    Raises UnknownFact if the profile cannot be read.
+    Returns "" if no region is configured. Raises `UnknownFact` if the profile cannot be read.
     """
     with asking("finding the region", "this machine"), credentials.of_the_profile():
         return os.environ.get("AWS_REGION") or botocore.session.get_session().get_config_variable("region") or ""

@@ -1,1 +1,1 @@
-"""The machine that zkboot runs on: systemd, timers and clocks."""
+"""Access to the machine that zkboot runs on: systemd, timers, clocks, the firewall and the disks."""

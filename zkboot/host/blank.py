@@ -9,15 +9,17 @@ import subprocess
 import sys
 from collections.abc import Iterable
 
-START = 1 << 20  # bytes; nothing but random bytes and zeros is there on a blank disk
+START = 1 << 20  # this much is read from the disk's start, where a blank disk has only zeros or random bytes
 SECTOR = 512
-RANDOM = 180  # different bytes in a random sector, at least; 221 on average. A file system's structures are mostly zeros
-# What wipefs takes random bytes for, on about one of 3,000 disks. Real ones have structures that are not random.
+# A random sector has 221 different byte values on average. A file system's structures are mostly zeros.
+RANDOM = 180
+# wipefs finds these signatures in random bytes on about one of 3,000 disks. A real file system or partition table of these types
+# also has sectors that are not random.
 BY_CHANCE = {"atari", "hfsplus"}
 
 
 def is_blank(start: bytes, signatures: Iterable[str]) -> bool:
-    """Whether a disk that begins with `start` is blank. `signatures` are what wipefs found anywhere on it."""
+    """Whether a disk that begins with `first_bytes` is blank. `signatures` are the types that wipefs found anywhere on it."""
     sectors = (start[place : place + SECTOR] for place in range(0, len(start), SECTOR))
     return set(signatures) <= BY_CHANCE and all(not any(sector) or len(set(sector)) >= RANDOM for sector in sectors)
 

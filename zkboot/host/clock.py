@@ -1,4 +1,4 @@
-"""The machine's clocks."""
+"""Reads the machine's clocks and its boot id."""
 
 import time
 
@@ -6,7 +6,7 @@ BOOT_ID = "/proc/sys/kernel/random/boot_id"
 
 
 class NodeClock:
-    """The machine's clocks, as `zkboot.world.Clock` asks for them."""
+    """The machine's real clocks. This class implements the clock protocol of `zkboot.world`."""
 
     def now(self) -> float:
         return time.time()

@@ -1,9 +1,9 @@
-"""Opens the ports of the settings in the host firewall of a hardened base image, if that is ufw or firewalld.
+"""Opens ZooKeeper's ports in the host firewall of a hardened base image, if that firewall is ufw or firewalld.
 
-A port is left alone if a TCP rule in force names it: the operator may have limited its sources.
-The security group stays in front.
+A port is left alone if an active TCP rule names it, because the operator may have limited its sources. The security group still
+filters the traffic before the host firewall does.
 
-    python -m zkboot.host.firewall     zkboot-firewall.service runs it
+    python -m zkboot.host.firewall     zkboot-firewall.service runs this command
 """
 
 import fcntl
@@ -23,10 +23,10 @@ from zkboot.errors import ZkbootError
 from zkboot.settings.keys import Zookeeper
 from zkboot.settings.loading import load
 
-SECONDS = 60.0  # for each command
-FIREWALLD_IS_OFF = 252  # the exit code NOT_RUNNING of firewall-cmd(1)
+SECONDS = 60.0
+FIREWALLD_IS_OFF = 252  # see firewall-cmd(1)
 SIOCGIFADDR = 0x8915  # netdevice(7)
-IFREQ = struct.Struct("16s24x")  # the interface's name; the answer has a sockaddr_in behind it
+IFREQ = struct.Struct("16s24x")  # the interface's name, after which the kernel puts a sockaddr_in
 # A row of `ufw status verbose` for TCP and IPv4. The first column is [ADDRESS] PORTS [(APPLICATION)] [on INTERFACE].
 UFW_RULE = re.compile(
     r"^(?:[\d./]+ )?(?P<ports>[\d,:]+)(?:/tcp)?(?: \((?![^)]*v6)[^)]*\))?(?: on (?P<to_on>\S+))?"
@@ -38,7 +38,7 @@ Command = tuple[str, ...]
 
 
 class Plan(NamedTuple):
-    """The ports that get a rule, those that have one already, and the commands that add the rules."""
+    """The changes for one firewall: the ports that get a rule, the ports that have one, and the commands that add the rules."""
 
     opened: list[str]
     left_alone: list[str]
@@ -51,12 +51,15 @@ class Plan(NamedTuple):
 
 
 def for_ufw(zookeeper: Zookeeper, status: str, interface: str) -> Plan:
-    """What ufw needs. `status` is the output of `ufw status verbose`, and `interface` leads to the other members."""
+    """Plan the rules that ufw lacks.
+
+    `status` is the output of `ufw status verbose`, and `interface` leads to the other members.
+    """
     plan = Plan([], [], [])
     for way, ports, default in (("in", _incoming(zookeeper), "incoming"), ("out", _between_members(zookeeper), "outgoing")):
         if "Status: active" not in status or f"allow ({default})" in status:
             continue
-        # A rule that denies a port to all is the operator's will, and `ufw allow` would replace it.
+        # A rule that denies a port to everybody counts too: the operator wants that rule, and `ufw allow` would replace it.
         named = [
             rule["ports"]
             for rule in UFW_RULE.finditer(status)
@@ -74,11 +77,12 @@ def for_ufw(zookeeper: Zookeeper, status: str, interface: str) -> Plan:
 
 
 def for_firewalld(zookeeper: Zookeeper, zones: str, default: str, interface: str, address: str) -> Plan:
-    """What firewalld needs. `zones` is the output of `firewall-cmd --list-all-zones`, and `default` names the default zone.
+    """Plan the rules that firewalld lacks. `zone_listing` is the output of `firewall-cmd --list-all-zones`.
 
-    A connection meets the zone of its source, or else that of `interface`, or else the default zone. The other members'
-    addresses are not known yet. So a zone whose sources include this instance's `address` is taken for theirs. Any other zone
-    with sources may be a blocklist, or meant for one host: it is not changed, but named in a warning.
+    firewalld assigns a connection to the zone of its source, or else to the zone of `interface`, or else to `default_zone`. The
+    other members' addresses are not known yet. So a zone whose sources include this instance's `address` is taken to be the
+    members' zone. Any other zone with sources may be a blocklist, or meant for one host. Such a zone is not changed, but named in
+    a warning.
     """
     listed = {text.split()[0]: text for text in re.split(r"\n(?=\S)", zones.strip())}
     of_interface = next((name for name, text in listed.items() if interface in _field(text, "interfaces")), default)
@@ -102,8 +106,9 @@ def for_firewalld(zookeeper: Zookeeper, zones: str, default: str, interface: str
         to_open[first] = missing
     commands: list[Command] = []
     for zone, closed in to_open.items():
-        added = (f"--zone={zone}", *(f"--add-port={port}/tcp" for port in closed))
-        commands += [("firewall-cmd", "--permanent", *added), ("firewall-cmd", *added)] if closed else []
+        if closed:
+            added = (f"--zone={zone}", *(f"--add-port={port}/tcp" for port in closed))
+            commands += [("firewall-cmd", "--permanent", *added), ("firewall-cmd", *added)]
     opened = [port for port in ports if any(port in closed for closed in to_open.values())]
     warnings = [
         f"the zone {zone} has no rule for the TCP ports {', '.join(map(str, without_rule(zone)))}. If members or clients are"
@@ -116,7 +121,7 @@ def for_firewalld(zookeeper: Zookeeper, zones: str, default: str, interface: str
 
 
 def _tcp_ports(zone: str) -> list[str]:
-    """The ports and ranges that a zone of firewalld accepts over TCP and IPv4."""
+    """Return the ports and port ranges that a zone of firewalld accepts over TCP and IPv4."""
     plain = [entry for entry in _field(zone, "ports") if entry.endswith("/tcp")]
     return plain + re.findall(r'(?m)^\s*rule (?!.*"ipv6").*(?<!-)port port="([\d-]+)" protocol="tcp".* accept', zone)
 
@@ -140,7 +145,10 @@ def _incoming(zookeeper: Zookeeper) -> list[int]:
 
 
 def _names(lists: Sequence[str], port: int) -> bool:
-    """Whether one of these lists or ranges has the port's own number. A wide range was written for something else."""
+    """Whether one of these port lists or ranges contains the port's own number.
+
+    A port inside a wide range does not count, because that range was written for another purpose.
+    """
     return str(port) in re.findall(r"\d+", " ".join(lists))
 
 
@@ -149,20 +157,20 @@ def _field(zone: str, name: str) -> list[str]:
 
 
 def _interface() -> str:
-    """The interface of the default route, or "" without one."""
+    """Return the interface of the default route, or "" if there is no default route."""
     routes = [line.split() for line in Path("/proc/net/route").read_text().splitlines()]
     return next((name for name, destination, *_ in routes if destination == "00000000"), "")
 
 
 def _address(interface: str) -> str:
-    """The IPv4 address of an interface, or "" without one."""
+    """Return the IPv4 address of an interface, or "" if the interface has none."""
     with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as handle:
         return socket.inet_ntoa(fcntl.ioctl(handle, SIOCGIFADDR, IFREQ.pack(interface.encode()))[20:24])
     return ""
 
 
 def _run(*command: str, off: int = 0) -> str:
-    """The command's output, or "" if it ends with the code `off`. Raises ZkbootError for any other failure."""
+    """Return the command's output, or "" if it exits with `not_running_code`. Raises `ZkbootError` for any other failure."""
     try:
         done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=SECONDS)
     except (OSError, subprocess.TimeoutExpired) as error:
@@ -178,8 +186,9 @@ def open_ports(zookeeper: Zookeeper) -> None:
     if shutil.which("ufw"):
         plans["ufw"] = for_ufw(zookeeper, _run("ufw", "status", "verbose"), _interface())
     if shutil.which("firewall-cmd") and _run("firewall-cmd", "--state", off=FIREWALLD_IS_OFF):
-        zones, default = _run("firewall-cmd", "--list-all-zones"), _run("firewall-cmd", "--get-default-zone")
-        plans["firewalld"] = for_firewalld(zookeeper, zones, default.strip(), _interface(), _address(_interface()))
+        zone_listing = _run("firewall-cmd", "--list-all-zones")
+        default_zone = _run("firewall-cmd", "--get-default-zone").strip()
+        plans["firewalld"] = for_firewalld(zookeeper, zone_listing, default_zone, _interface(), _address(_interface()))
     for name, plan in plans.items():
         for command in plan.commands:
             _run(*command)

@@ -1,4 +1,4 @@
-"""What the image says about itself. packer/provision/ writes the file."""
+"""Reads the machine image's build information, from the file that packer/provision/ writes."""
 
 from zkboot import files
 
@@ -7,7 +7,7 @@ DAY = 86400
 
 
 def days(now: float) -> float | None:
-    """The image's age in days. `now` is in seconds since 1970. None if it is unknown, as on images up to 0.8.0."""
+    """Return the image's age in days, or None if the age is unknown, as on images up to 0.8.0. `now` is in seconds since 1970."""
     try:
         lines = (files.read_text(FILE) or "").splitlines()
         (built,) = (int(line.removeprefix("BUILT=")) for line in lines if line.startswith("BUILT="))

@@ -20,14 +20,14 @@ from zkboot.model import Ports
 from zkboot.zookeeper import configuration
 
 LOOPBACK = ("127.0.0.1", "::1")
-PIECE = 1 << 16  # bytes
+PIECE = 1 << 16
 # The kernel's buffers count against the unit's memory limit. By default they grow to megabytes for each client that reads slowly.
 BUFFER = 2 * PIECE
-AGAIN = 0.5  # seconds until the next check whether the server listens
+AGAIN = 0.5  # between two checks whether the server listens
 
 
 def own_endpoint(conf_dir: str) -> tuple[str, int]:
-    """The address and the port at which this machine's server listens for clients. Raises UnknownFact, OSError."""
+    """Return the address and the port at which this machine's server listens for clients. Raises `UnknownFact` or OSError."""
     static = configuration.properties(files.read_text(configuration.zoo_cfg(conf_dir)) or "")
     server_id = configuration.own_id(static.get("dataDir", ""))
     own = configuration.own_server(conf_dir, server_id) if server_id is not None else None
@@ -37,8 +37,11 @@ def own_endpoint(conf_dir: str) -> tuple[str, int]:
 
 
 async def serve(address: str, port: int, localhost: Iterable[str] = LOOPBACK) -> None:
-    """Forward connections to localhost, at the usual port and at the server's own. Returns if the server itself listens there."""
-    while not await _listens(address, port):  # the server starts first, as it may need localhost itself
+    """Forward connections from the loopback addresses to the server, both from the default client port and from `port`.
+
+    Returns if no port can be opened, for example because the server itself listens on the loopback addresses.
+    """
+    while not await _listens(address, port):  # the server must bind first, as it may need localhost itself
         await asyncio.sleep(AGAIN)
 
     async def accept(reader: StreamReader, writer: StreamWriter) -> None:

@@ -1,10 +1,10 @@
-"""Where an operator finds the logs of this node."""
+"""Tells an operator where to find the logs of this node."""
 
 from zkboot.settings.keys import Settings
 
 
 def where_to_look(settings: Settings) -> str:
-    """Which log to read, and which command to run."""
+    """Return the advice on which log to read and which command to run."""
     if settings.node.service == "systemd":
         return "see journalctl -u zkboot-recover and journalctl -u zookeeper, and run zkboot plan --why"
     return f"see {settings.node.state_dir}/zookeeper.log, and run zkboot plan --why"

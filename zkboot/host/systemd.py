@@ -1,4 +1,4 @@
-"""Messages to systemd, if it runs zkboot: sd_notify(3), one datagram to $NOTIFY_SOCKET."""
+"""Notifies systemd, if systemd runs zkboot. Each notification is one datagram to $NOTIFY_SOCKET, see sd_notify(3)."""
 
 import contextlib
 import os
@@ -6,7 +6,7 @@ import socket
 
 
 def ask_for_time(seconds: float) -> None:
-    """Allow this unit's start that many seconds from now, whatever its TimeoutStartSec says. Without systemd nothing happens."""
+    """Let this unit's start take `seconds` more from now, whatever its TimeoutStartSec is. Without systemd, nothing happens."""
     path = os.environ.get("NOTIFY_SOCKET", "")
     if not path:
         return

@@ -1,4 +1,7 @@
-"""Enables the timers, and the sending of logs and transactions: systemd's units, or a file for another supervisor."""
+"""Enables zkboot's systemd timers, and the services that upload logs and transactions.
+
+Without systemd, it writes a file from which another supervisor reads the recovery interval.
+"""
 
 import json
 import os
@@ -13,10 +16,11 @@ from zkboot.settings.keys import Settings, Timing
 
 BACKUP = "zkboot-backup.timer"
 UNITS = ("zkboot-recover.timer", BACKUP, "zkboot-drill.timer")
-LOGS, STREAM = "zkboot-logs.service", "zkboot-stream.service"
+LOGS = "zkboot-logs.service"
+STREAM = "zkboot-stream.service"
 METRICS = "zkboot-metrics.service"
 DROP_IN = f"/etc/systemd/system/{UNITS[0]}.d/interval.conf"
-USUAL = Timing().recover_interval  # what the image's timer says
+USUAL = Timing().recover_interval  # the interval of the image's timer
 INTERVAL = """\
 # Written by `zkboot timers`, because timing.recover_interval differs from the image's interval.
 [Timer]
@@ -28,9 +32,9 @@ SYSTEMCTL_SECONDS = 60.0
 
 
 def enable(settings: Settings) -> tuple[str, ...]:
-    """Enable recovery from now on and after each reboot, and backups if there is a timer for them.
+    """Enable the recovery timer, now and after each reboot, and the backup and drill timers if they are installed.
 
-    Returns the enabled units. Raises ZkbootError if that is not possible.
+    Returns the enabled timers. Raises `ZkbootError` if they cannot be enabled.
     """
     if settings.node.service != "systemd":
         _write_file(settings)
@@ -52,7 +56,7 @@ def enable(settings: Settings) -> tuple[str, ...]:
 
 
 def without_settings() -> str:
-    """Enable systemd's timers although the settings cannot be used. Returns a sentence that says what was done."""
+    """Enable systemd's timers although the settings cannot be used. Returns a message that says what was done."""
     wrong = "the settings cannot be used; `zkboot config` names each problem"
     try:
         _enable_units(_systemctl())
@@ -85,7 +89,7 @@ def _enable_units(systemctl: str) -> tuple[str, ...]:
 
 
 def _set_interval(systemctl: str, seconds: float) -> None:
-    """Write a drop-in for the recovery timer if its interval differs from the image's, and let systemd read its units."""
+    """Write a drop-in for the recovery timer if its interval differs from the image's, and make systemd reload its units."""
     wanted = INTERVAL.format(seconds=seconds) if seconds != USUAL else None
     with _told():
         if wanted is None:
@@ -94,7 +98,7 @@ def _set_interval(systemctl: str, seconds: float) -> None:
             os.makedirs(os.path.dirname(DROP_IN), exist_ok=True)
             files.write(DROP_IN, wanted)
             os.chmod(DROP_IN, 0o644)  # it has no secrets, and systemd warns if others cannot read it
-    # Each time, because an earlier run may have written the interval and then failed.
+    # The reload is unconditional, because an earlier run may have written the drop-in and then failed.
     reloaded = _run(systemctl, "daemon-reload")
     if reloaded.returncode != 0:
         raise ZkbootError(
@@ -110,7 +114,7 @@ def _run(*command: str) -> "subprocess.CompletedProcess[str]":
 
 
 def _write_file(settings: Settings) -> None:
-    """Write the file that another supervisor reads: the seconds between two runs of `zkboot recover`."""
+    """Write the file from which another supervisor reads the seconds between two runs of `zkboot recover`."""
     with _told():
         os.makedirs(settings.node.state_dir, mode=0o700, exist_ok=True)
         every = {"schema": 1, "recover_interval": settings.timing.recover_interval}

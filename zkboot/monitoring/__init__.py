@@ -1,1 +1,1 @@
-"""Monitoring: a node sends its metrics and its journal to CloudWatch."""
+"""Publishes a node's metrics to CloudWatch and Prometheus, and ships its journal to CloudWatch Logs."""

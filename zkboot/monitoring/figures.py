@@ -1,10 +1,12 @@
-"""Writes a turn's metrics into the journal, as one line, which `zkboot ship` sends to CloudWatch; for Prometheus into a file.
+"""Collects a cycle's metrics, and writes them as one line into the journal, and into a file for Prometheus.
+
+`zkboot ship` sends the journal's line to CloudWatch.
 
 Each node reports what it sees itself. Only the leader reports the metrics of the whole ensemble, because its own server knows
-which members are in step. So an alarm can use the best value that any node reports: a minority that is cut off does not hide a
+which members are in sync. So an alarm can use the best value that any node reports: a minority that is cut off does not hide a
 quorum, and if there is no leader, no node reports that all is well.
 
-The quick check of each minute writes the metrics, so this module imports nothing slow and asks nothing but the servers.
+The quick check of each minute writes the metrics, so this module imports nothing slow, and queries only the servers.
 """
 
 import contextlib
@@ -31,10 +33,10 @@ from zkboot.zookeeper.pulse import LONGEST
 
 JOURNAL = "/run/systemd/journal/socket"
 IDENTIFIER = "zkboot-metrics"
-NOTICED = 7  # the priority of a debugging message: `journalctl --priority=info` leaves it out
-NEW = 3600.0  # seconds for which a generation counts as new
-STALLED = 300.0  # seconds after which a voter's stream stands still
-ZNODE = 350  # bytes of the heap for a znode, without its path and data
+NOTICED = 7  # `journalctl --priority=info` leaves out messages of this priority
+NEW = 3600.0  # how long a generation counts as new
+STALLED = 300.0  # a voter's stream counts as stalled after this time without an upload
+ZNODE = 350  # without the znode's path and data
 LATENCIES = ("readlatency", "updatelatency")
 # The sum of milliseconds, and the number of requests. Each has two names: from ZooKeeper's default metrics provider, and from
 # PrometheusMetricsProvider.
@@ -42,7 +44,7 @@ SUMS = (("zk_sum_{}", "zk_{}_sum"), ("zk_cnt_{}", "zk_{}_count"))
 
 
 class Verdict(NamedTuple):
-    """The result of a turn. `quorum` is whether the turn found a leader that serves; None if this is unknown."""
+    """The outcome of a cycle. `quorum` is whether the cycle found a serving leader, or None if that is unknown."""
 
     row: int
     action: str
@@ -50,7 +52,7 @@ class Verdict(NamedTuple):
     halted: bool
     reason: str = ""  # for `zkboot status --cluster`; "" if the node is healthy
     record_unknown: bool = False
-    code: str = ""  # this and what follows: see `Decision`
+    code: str = ""  # `code`, `detail` and `choices` are copied from the cycle's decision
     detail: str = ""
     choices: tuple[str, ...] = ()
 
@@ -59,17 +61,18 @@ HEALTHY = Verdict(6, "healthy", quorum=True, halted=False)
 
 
 def write(settings: Settings, verdict: Verdict) -> None:
-    """Write the metrics into the journal, as one line, if the settings name a log group; and into a file, for Prometheus.
+    """Write the metrics into the journal if the settings name a log group, and into a file if they name a port for Prometheus.
 
-    If the journal is missing or full, nothing is written: a turn never waits for the journal.
+    If the journal is missing or full, the line is dropped: a cycle never waits for the journal.
     """
     if not settings.aws.log_group and not settings.zookeeper.metrics_port:
         return
     notes = state_file.read(settings.node)
     me = notes.get("me")
     if not me:
-        return  # no turn has stored this node's instance id and address yet
-    instance, address = me[0], me[1]
+        return  # no cycle has stored this node's instance id and address yet
+    instance = me[0]
+    address = me[1]
     values = {name: value for name, value in measure(settings, verdict, address) if value is not None}
     more = {"Decision": verdict.action, "Row": verdict.row, "Version": __version__}
     if verdict.reason:
@@ -89,7 +92,7 @@ def write(settings: Settings, verdict: Verdict) -> None:
 
 
 def last(settings: Settings) -> str:
-    """The path of the file with the last metrics."""
+    """Return the path of the file with the latest metrics."""
     return f"{settings.node.run_dir}/figures.json"
 
 
@@ -103,14 +106,18 @@ def to_journal(line: str, identifier: str, priority: int) -> None:
 
 
 def measure(settings: Settings, verdict: Verdict, address: str) -> Iterator[tuple[str, float | None]]:
-    """The value of each metric, for the node at `address`. An unknown value is None or left out."""
-    server, notes = _ask_own(settings, address), state_file.read(settings.node)
+    """Yield the name and the value of each metric, for the node at `address`. An unknown value is None, or is left out."""
+    server = _ask_own(settings, address)
+    notes = state_file.read(settings.node)
     mode = server.get("zk_server_state", "")
     serves = mode in SERVING
-    # A leader may continue for a while although it can commit nothing. So if the turn got no session, a server that says that it
+    # A leader may continue for a while although it can commit nothing. So if the cycle got no session, a server that says that it
     # serves does not prove a quorum.
     quorum = True if serves and verdict.quorum is not None else verdict.quorum
-    yield "Quorum", 0 if serves and notes.get("stalled") else None if quorum is None else int(quorum)
+    if serves and notes.get("stalled"):
+        yield "Quorum", 0
+    else:
+        yield "Quorum", None if quorum is None else int(quorum)
     yield "Halted", int(verdict.halted)
     yield "NewGeneration", int(clock.NodeClock().now() - notes.get("went_back", 0) < NEW)
     yield "Impaired", int(bool(notes.get("impaired")))
@@ -128,8 +135,10 @@ def measure(settings: Settings, verdict: Verdict, address: str) -> Iterator[tupl
         alive = number(server, "zk_num_alive_connections")
         yield "Connections", alive and alive - 1  # without the connection that asks
         yield "ZxidLag", 0 if mode == Mode.LEADER else _lag(settings, address)
-        yield from _since_before(settings, server) if "zk_version" in server else ()
-        yield from _stream(settings, server)  # without a leader there is nothing to send, and `Quorum` tells of that
+        if "zk_version" in server:  # the server has answered `mntr` in time
+            yield from _since_before(settings, server)
+        # Only a serving server reports the stream: without a leader there is nothing to upload, and `Quorum` shows that.
+        yield from _stream(settings, server)
         with contextlib.suppress(OSError):
             yield "SlowFailover", int(bool(silence.failure(settings)))
         with contextlib.suppress(OSError):
@@ -139,38 +148,45 @@ def measure(settings: Settings, verdict: Verdict, address: str) -> Iterator[tupl
 
 
 def _of_the_leader(server: Mapping[str, str], notes: Mapping[str, Any]) -> Iterator[tuple[str, float | None]]:
-    voters, followers = number(server, "zk_quorum_size"), number(server, "zk_synced_followers")
+    voters = number(server, "zk_quorum_size")
+    followers = number(server, "zk_synced_followers")
     strangers = number(server, "zk_synced_non_voting_followers")
     yield "Voters", voters
     if voters is not None and followers is not None:
-        working = min(followers - (strangers or 0) + 1, voters - notes.get("mute", 0))  # a dead voter may be in both counts
+        # A dead voter may be missing from both counts, so the lower count is used, and the losses are not added up.
+        working = min(followers - (strangers or 0) + 1, voters - notes.get("mute", 0))
         yield "Tolerance", working - (voters // 2 + 1)
     yield "Spares", number(server, "zk_synced_observers")
     if "crowded" in notes:
         yield "ZoneMajority", int(notes["crowded"])
     if "dns_failure" in notes:
-        yield "DnsFailure", max(round(clock.NodeClock().monotonic() - notes["dns_failed"]), 1) if notes["dns_failure"] else 0
+        if notes["dns_failure"]:
+            yield "DnsFailure", max(round(clock.NodeClock().monotonic() - notes["dns_failed"]), 1)
+        else:
+            yield "DnsFailure", 0
 
 
 def _heap_used(settings: Settings, server: Mapping[str, str]) -> float | None:
-    """The JVM's own number would count garbage too."""
-    data, znodes = number(server, "zk_approximate_data_size"), number(server, "zk_znode_count")
+    """Estimate the share of the heap that the tree needs. The JVM's own figure for the used heap would count garbage too."""
+    data = number(server, "zk_approximate_data_size")
+    znodes = number(server, "zk_znode_count")
     heap = sizing.bytes_of(settings.zookeeper.heap or sizing.heap(sizing.memory_of_machine()))
     return None if data is None or znodes is None else round(100 * (data + ZNODE * znodes) / heap, 1)
 
 
 def _ask_own(settings: Settings, address: str) -> Mapping[str, str]:
-    """The answer of this node's server to `mntr`; only its mode if that answer is late."""
-    endpoint, timeout = (address, settings.zookeeper.client_port), settings.timing.ask_timeout
+    """Return the values in this server's response to `mntr`, or only the server's mode if that response is late."""
+    endpoint = (address, settings.zookeeper.client_port)
+    timeout = settings.timing.ask_timeout
     mode = fourletter.parse_srvr(fourletter.send_word(b"srvr", [endpoint], timeout)[endpoint] or "").mode
     answer = fourletter.monitor([endpoint], timeout)[endpoint] if mode in SERVING else None
     return {"zk_server_state": mode, **fourletter.parse_mntr(answer or "")}
 
 
 def _lag(settings: Settings, address: str) -> float | None:
-    """How many transactions this server is behind the leader. All servers are asked at the same moment.
+    """Return by how many transactions this server is behind the leader. All servers are queried at the same time.
 
-    None if no leader answers, or if the leader is in another epoch.
+    Returns None if no leader answers, or if the leader is in another epoch.
     """
     try:
         members = configuration.committed(settings.node.conf_dir)
@@ -185,11 +201,13 @@ def _lag(settings: Settings, address: str) -> float | None:
 
 
 def _since_before(settings: Settings, server: Mapping[str, str]) -> Iterator[tuple[str, float | None]]:
-    """What the server has counted since the previous metrics.
+    """Yield the average latency and the number of refused connections since the metrics were last collected.
 
-    The previous sums are in a file that is kept until the next boot.
+    The server's previous totals are in a file that lasts until the next boot.
     """
-    time, requests = (sum(number(server, name.format(kind)) or 0 for name in names for kind in LATENCIES) for names in SUMS)
+    sum_names, count_names = SUMS
+    time = sum(number(server, name.format(kind)) or 0 for name in sum_names for kind in LATENCIES)
+    requests = sum(number(server, name.format(kind)) or 0 for name in count_names for kind in LATENCIES)
     now = {"milliseconds": time, "requests": requests, "refused": number(server, fourletter.REJECTED) or 0}
     path = f"{settings.node.run_dir}/counted.json"
     try:
@@ -205,8 +223,9 @@ def _since_before(settings: Settings, server: Mapping[str, str]) -> Iterator[tup
 
 
 def _disk_used(settings: Settings) -> float | None:
-    """How full the fullest disk is, in percent, as in df(1): the space reserved for root does not count as free."""
-    node, used = settings.node, []
+    """Return how full the fullest disk is. As in df(1), the space that is reserved for root does not count as free."""
+    node = settings.node
+    used = []
     for folder in {node.data_dir, node.log_dir, node.state_dir}:
         try:
             found = os.statvfs(folder)
@@ -218,12 +237,14 @@ def _disk_used(settings: Settings) -> float | None:
 
 
 def _backups(settings: Settings) -> Iterator[tuple[str, float | None]]:
-    """Seconds since the newest verified backup was known to hold all data, and how the last drill ended.
+    """Yield the age of the newest verified backup, whether the last drill failed, and whether the cluster has moved.
 
-    Without a verified backup, these are the seconds since zkboot has known that there is none.
+    The age is the seconds since that backup was known to hold all data. Without a verified backup, it is the seconds since zkboot
+    has known that there is none.
     """
     try:
-        known, elsewhere = age_file.read(settings.node.state_dir), moved.remembered(settings.node.state_dir)
+        known = age_file.read(settings.node.state_dir)
+        elsewhere = moved.remembered(settings.node.state_dir)
     except OSError:
         return
     yield "Moved", int(bool(elsewhere)) if settings.backup.copy_bucket else None
@@ -233,17 +254,20 @@ def _backups(settings: Settings) -> Iterator[tuple[str, float | None]]:
 
 
 def _stream(settings: Settings, server: Mapping[str, str]) -> Iterator[tuple[str, float | None]]:
-    """Nothing if the stream is off. A node that sends nothing has sent nothing since its boot."""
+    """Yield the stream's metrics, unless the stream is off. If the node has uploaded nothing, the age counts from its boot."""
     if settings.backup.stream == "off":
         return
     try:
-        known, age = age_file.read(settings.node.state_dir), sent.age(settings.node.run_dir)
+        known = age_file.read(settings.node.state_dir)
+        age = sent.age(settings.node.run_dir)
     except OSError:
         return
     silent = clock.NodeClock().monotonic() if age is None else age
     yield "StreamAge", round(silent)
-    if server["zk_server_state"] != Mode.OBSERVER and (serving := number(server, "zk_uptime")) is not None:
-        yield "StreamStalled", int(min(silent, serving / 1000) > STALLED)
+    if server["zk_server_state"] != Mode.OBSERVER:
+        serving = number(server, "zk_uptime")
+        if serving is not None:
+            yield "StreamStalled", int(min(silent, serving / 1000) > STALLED)
     yield "StreamGap", None if known is None or known.gap is None else int(bool(known.gap))
 
 

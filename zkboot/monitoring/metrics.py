@@ -1,7 +1,8 @@
-"""The metrics that a node sends to CloudWatch: their names, which the alarms of the stack use, and the document that has them.
+"""Defines the metrics that a node sends to CloudWatch, and builds the document that carries them.
 
-Format: "Embedded metric format specification" in the CloudWatch User Guide. Units are CloudWatch's. The quick check of each
-minute writes such a document, so this module imports nothing slow.
+The stack's alarms use the metrics' names. The document is in the embedded metric format (EMF), see "Embedded metric format
+specification" in the CloudWatch User Guide. The units are CloudWatch's. The quick check of each minute writes such a document, so
+this module imports nothing slow.
 """
 
 from collections.abc import Mapping
@@ -72,9 +73,9 @@ METRICS: Mapping[str, Metric] = {
 def document(
     cluster: str, instance: str, now: float, values: Mapping[str, float], more: Mapping[str, object]
 ) -> dict[str, object]:
-    """One log event with the metrics. `now` is in seconds since 1970.
+    """Build one log event that carries the metrics. `now` is in seconds since 1970.
 
-    Unknown metrics are not in `values`. `more` has further facts for an operator who reads the event.
+    Unknown metrics are not in `values`. `extra_fields` has further facts for an operator who reads the event.
     """
     ensemble = [name for name in values if not METRICS[name].each]
     each = [name for name in values if METRICS[name].each]

@@ -1,9 +1,9 @@
-"""Shows this instance's metrics to Prometheus, on one page: zkboot's metrics of the last minute, and all of ZooKeeper's own.
+"""Serves this instance's metrics to Prometheus, on one page: zkboot's metrics of the last minute, and all of ZooKeeper's own.
 
-The page is there without a server too, so that Prometheus learns that zkboot has halted. zookeeper.metrics_port is its port.
-Format: "Exposition formats" in Prometheus's documentation, version 0.0.4.
+The page is served at zookeeper.metrics_port even while ZooKeeper is down, so that Prometheus learns that zkboot has halted. Its
+format is version 0.0.4 of "Exposition formats" in Prometheus's documentation.
 
-    python -m zkboot.monitoring.prometheus     zkboot-metrics.service runs it
+    python -m zkboot.monitoring.prometheus     zkboot-metrics.service runs this command
 """
 
 import http.client
@@ -25,18 +25,18 @@ from zkboot.zookeeper.fourletter import Lines
 
 UNITS = {"Seconds": "_seconds", "Milliseconds": "_milliseconds", "Percent": "_percent"}
 WRITTEN = "zkboot_figures_timestamp_seconds"
-OLD = 5  # recover intervals after which metrics are not shown any more: they could say that all is well
-TIMEOUT = 5.0  # seconds, for the server's part and for each client
+OLD = 5  # older metrics are not served, because they could wrongly say that all is well
+TIMEOUT = 5.0  # for scraping ZooKeeper, and for each client
 
 
 def name_of(metric: str) -> str:
-    """Prometheus's name of a metric: zkboot_backup_age_seconds for BackupAge."""
+    """Return Prometheus's name of a metric, such as zkboot_backup_age_seconds for BackupAge."""
     words = re.sub("([A-Z])", "_\\1", metric).lower()
     return f"zkboot{words}{UNITS.get(METRICS[metric].unit, '')}"
 
 
 def page(settings: Settings) -> str:
-    """The whole page. A part that cannot be read is left out."""
+    """Return zkboot's metrics followed by ZooKeeper's. A part that cannot be read is left out."""
     return "".join(_own(settings)) + _of_server(metrics_properties.own_port(settings.zookeeper.metrics_port))
 
 
@@ -61,11 +61,15 @@ def _gauge(name: str, about: str, value: float) -> str:
 
 
 def _of_server(port: int) -> str:
-    """ZooKeeper's own page; "" if no server runs. Of very many top-level names it has only the first."""
+    """Return ZooKeeper's own metrics page, or "" if no server runs.
+
+    ZooKeeper has metrics for each top-level znode. If there are very many such znodes, only the first of them are kept.
+    """
     connection = http.client.HTTPConnection(metrics_properties.HOST, port, timeout=TIMEOUT)
     try:
         connection.request("GET", "/metrics")
-        response, lines = connection.getresponse(), Lines()
+        response = connection.getresponse()
+        lines = Lines()
         while piece := response.read(1 << 16):
             lines.add(piece)
         return lines.text() if response.status == http.client.OK and not response.length else ""
@@ -76,7 +80,7 @@ def _of_server(port: int) -> str:
 
 
 def server(settings: Settings) -> ThreadingHTTPServer:
-    """A server for the page, at all addresses of this machine."""
+    """Create the HTTP server for the metrics page, which listens at all addresses of this machine."""
 
     class Handler(BaseHTTPRequestHandler):
         timeout = TIMEOUT
@@ -93,7 +97,7 @@ def server(settings: Settings) -> ThreadingHTTPServer:
             self.wfile.write(body)
 
         def log_message(self, *_: object) -> None:
-            """Log nothing: each look would be a line."""
+            """Log nothing, because each scrape would add a line to the journal."""
 
     class Server(ThreadingHTTPServer):
         address_family = socket.AF_INET6 if socket.has_dualstack_ipv6() else socket.AF_INET

@@ -1,1 +1,1 @@
-"""The settings: all keys, reading the settings file, and checking it."""
+"""Defines all settings, and reads and validates the settings file."""

@@ -1,7 +1,7 @@
-"""AWS access keys in the settings, as an older tool had them: `backup.aws_access_key` and `backup.aws_secret_key`.
+"""Handles AWS access keys in the settings, as an older tool had them: `backup.aws_access_key` and `backup.aws_secret_key`.
 
-They become an AWS profile in `<state_dir>/credentials`, which only the owner of the settings can read. The rest of zkboot sees
-only the profile's name in `backup.profile`, so nothing can print the keys.
+The keys become an AWS profile in `<state_dir>/credentials`, which only the owner of the settings can read. The rest of zkboot
+sees only the profile's name in `backup.profile`, so nothing can print the keys.
 
 The quick check reads the settings every minute, so no slow module may be imported here.
 """
@@ -13,7 +13,9 @@ from typing import Any, NamedTuple
 
 from zkboot import files
 
-ACCESS, SECRET = NAMES = ("backup.aws_access_key", "backup.aws_secret_key")
+ACCESS = "backup.aws_access_key"
+SECRET = "backup.aws_secret_key"
+NAMES = (ACCESS, SECRET)
 PROFILE = "keys-of-the-settings"
 NAMED = "backup.profile"
 READ_BY_OTHERS = 0o077
@@ -34,9 +36,10 @@ class Keys(NamedTuple):
 
 
 def take(given: dict[str, Any], overrides: Mapping[str, Any]) -> tuple[Keys | None, dict[str, str]]:
-    """Remove the keys from a file's settings (values by dotted key) and put the profile in their place.
+    """Remove the access keys from `file_values` (values by dotted key), and put the generated profile's name in their place.
 
-    Returns the keys, and the problems by key, without values. `overrides` come from the command line, where keys are not allowed.
+    Returns the access keys, and the problems by setting. No problem quotes a value. `overrides` come from the command line, where
+    access keys are not allowed.
     """
     typed = {
         name: "everyone on this machine can see a command line: write the key into the settings file"
@@ -51,11 +54,14 @@ def take(given: dict[str, Any], overrides: Mapping[str, Any]) -> tuple[Keys | No
     if given.get(NAMED) or overrides.get(NAMED):
         wrong |= {NAMED: f"names other credentials than {ACCESS} and its secret key: remove one of the two"}
     given[NAMED] = PROFILE
-    return (None if wrong or typed else Keys(found[ACCESS], found[SECRET])), wrong | typed
+    problems = wrong | typed
+    if problems:
+        return None, problems
+    return Keys(found[ACCESS], found[SECRET]), problems
 
 
 def keep(state_dir: str, keys: Keys) -> None:
-    """Write the keys as a profile. Raises OSError."""
+    """Write the access keys as a profile into the credentials file in `state_dir`. Raises OSError."""
     text = FILE.format(profile=PROFILE, **keys._asdict())
     files.make_folder(state_dir)
     if files.read_text(path(state_dir)) != text:
@@ -63,7 +69,7 @@ def keep(state_dir: str, keys: Keys) -> None:
 
 
 def forget(state_dir: str) -> None:
-    """Delete the profile when the settings have no keys any more. If this user may not delete it, it stays."""
+    """Delete the credentials file, once the settings have no access keys. The file stays if this user may not delete it."""
     with suppress(OSError):
         files.remove(path(state_dir))
 
@@ -73,7 +79,7 @@ def path(state_dir: str) -> str:
 
 
 def warning(origin: str, state_dir: str) -> str:
-    """The warning for the operator. `origin` is the settings file."""
+    """Return the warning that the settings file has access keys, with better alternatives."""
     open_to = f"; other users can read {origin}: run chmod 600 {origin}" if os.stat(origin).st_mode & READ_BY_OTHERS else ""
     return (
         f"warning: {origin} has AWS access keys ({ACCESS}). zkboot keeps them as profile {PROFILE} in {path(state_dir)}, and uses"

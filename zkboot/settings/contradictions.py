@@ -16,7 +16,11 @@ PORTS = ("client_port", "quorum_port", "election_port")
 
 
 class Contradiction(NamedTuple):
-    """The values `a` and `b` must not be in this relation. Each is a key, or is computed from `keys` (see `_values`)."""
+    """A rule that the values `a` and `b` must not be in `relation`.
+
+    Each value is a setting, or is computed from the settings in `keys` (see `_collect_compared_values`). The fields' names are
+    the keys in terraform/contradictions.json.
+    """
 
     a: str
     relation: str
@@ -39,7 +43,8 @@ RELATIONS: Mapping[str, Callable[[Any, Any], Any]] = {
 
 
 def table() -> Iterator[Contradiction]:
-    data, stays = ("data_dir", "data_log_dir"), "zkboot archives the data folder as a whole, and the configuration must stay"
+    data = ("data_dir", "data_log_dir")
+    stays = "zkboot archives the data folder as a whole, and the configuration must stay"
     for inners, outers, why in (
         (data, ("conf_dir",), stays),
         (("conf_dir",), data, stays),
@@ -76,11 +81,14 @@ def table() -> Iterator[Contradiction]:
 
 
 def between(settings: Settings) -> Iterator[tuple[tuple[str, ...], str]]:
-    """The contradictions between keys: for each, the keys and the problem."""
-    values, zookeeper = _values(settings), settings.zookeeper
+    """Yield each contradiction between settings, as the keys involved and a description of the problem."""
+    values = _values(settings)
+    zookeeper = settings.zookeeper
     for row in table():
-        if RELATIONS[row.relation](a := values[row.a], b := values[row.b]):
-            yield row.keys or (row.a, row.b), row.problem.format(a=a, b=b)
+        left = values[row.a]
+        right = values[row.b]
+        if RELATIONS[row.relation](left, right):
+            yield row.keys or (row.a, row.b), row.problem.format(a=left, b=right)
     if zookeeper.tls in ("on", "required"):
         for key, written in by_hand(zookeeper):
             yield (key, "zookeeper.tls"), f'zkboot writes {written} itself with tls = "{zookeeper.tls}": remove it'
@@ -104,7 +112,8 @@ def _values(settings: Settings) -> dict[str, Any]:
 
 
 def _metrics(zookeeper: Zookeeper) -> Iterator[tuple[tuple[str, ...], str]]:
-    port, key = zookeeper.metrics_port, "zookeeper.metrics_port"
+    port = zookeeper.metrics_port
+    key = "zookeeper.metrics_port"
     for name in sorted(zookeeper.extra.keys() & metrics_properties.WRITTEN):
         yield (f"{EXTRA}.{name}", key), f"zkboot writes {name} itself with metrics_port: remove one of the two"
     for name in PORTS:

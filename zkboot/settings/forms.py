@@ -1,4 +1,4 @@
-"""The forms that the text of a setting must have: a path, a bucket's name, one of some words.
+"""The formats that string settings must have, such as a path, a bucket's name, or one of a few words.
 
 Terraform's plan checks the same patterns (terraform/settings.json), so they use only what Python and RE2 both have: no lookahead.
 The quick check of each minute reads the settings, so this module imports nothing slow.
@@ -10,7 +10,10 @@ from typing import NamedTuple
 
 
 class Form(NamedTuple):
-    """The form that a string must have: in words, and as a test. The whole string matches `pattern`, and not `never`."""
+    """A format that a string must have, as a description for messages and as a predicate.
+
+    The whole string must match `pattern`, and must not match `forbidden_pattern`.
+    """
 
     words: str
     fits: Callable[[str], bool]
@@ -54,13 +57,13 @@ PREFIX = _form(
 NO_DOMAIN = _optional(DOMAIN)
 NO_BUCKET = _optional(BUCKET)
 NO_PREFIX = _optional(PREFIX)
-# A password in it would be in the user data, which everyone on the instance can read.
+# A password in the proxy's URL would be in the user data, which everyone on the instance can read.
 NO_PROXY = _optional(_form("http://host:port, without a user or password", "http://[^ /@]+:[0-9]+/?"))
 NO_PATH = _optional(PATH)
 NO_URL = _optional(URL)
 NO_WORD = _optional(WORD)
 NO_HEAP = _optional(HEAP)
-# What ZooKeeper reads from zoo.cfg, a Java properties file, unchanged. ZooKeeper also rewrites the file.
+# ZooKeeper reads only such names and values unchanged from zoo.cfg, a Java properties file that ZooKeeper also rewrites.
 PROPERTY_NAME = _form("in ASCII, without spaces and without = : # ! \\", "[!-~]*", never=r".*[=:#!\\].*")
 PROPERTY_VALUE = _form(
     "one line of ASCII, without a backslash, and without a space at its beginning or end", "[ -~]*", never=r" .*|.* |.*\\.*"

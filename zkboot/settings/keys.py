@@ -39,7 +39,10 @@ Passed = str | int | bool
 
 
 class Rule(NamedTuple):
-    """The help and the limits of one key. `low` and `high` are allowed values themselves. A number is 0 or at least `least`."""
+    """The help text and the constraints of one setting.
+
+    The bounds `low` and `high` are inclusive. If `least` is set, a number must be either 0 or at least `least`.
+    """
 
     help: str
     low: float = 0
@@ -228,8 +231,10 @@ class Dns(NamedTuple):
 
 
 class Settings(NamedTuple):
-    """All settings. An empty `data_log_dir`, `secret`, `witness`, `backup.prefix` or `backup.bucket` is already replaced by its
-    default."""
+    """All settings.
+
+    An empty `data_log_dir`, `secret`, `witness`, `backup.prefix` or `backup.bucket` is already replaced by its default.
+    """
 
     cluster: Annotated[str, Rule("the ensemble's name", form=NAME)]
     aws: Aws
@@ -239,15 +244,15 @@ class Settings(NamedTuple):
     timing: Timing = Timing()
     backup: Backup = Backup()
     dns: Dns = Dns()
-    any_age: bool = False  # no key: `loading` sets it if the operator has not set ensemble.auto_restore
+    any_age: bool = False  # not a setting: `loading` makes it True if the operator has not set ensemble.auto_restore
 
     @property
     def staleness(self) -> float:
-        """Seconds for which a server can report an outdated role (measured: up to syncLimit + 2 ticks)."""
+        """The time for which a server can report an outdated role (measured: up to syncLimit + 2 ticks)."""
         return (self.zookeeper.sync_limit + 2) * self.zookeeper.tick_time / 1000
 
     def limits(self) -> Limits:
-        """The limits that the policy uses."""
+        """Return the limits that the decision table uses."""
         return Limits(
             max_voters=self.ensemble.max_voters,
             id_offset=self.ensemble.id_offset,
@@ -266,9 +271,9 @@ class Settings(NamedTuple):
 
 
 class Key(NamedTuple):
-    """One row of the reference.
+    """The definition of one setting, which is also one row of the settings' reference.
 
-    `type` is str, bool, int, float, tuple (a list of strings) or Mapping (a table); `default` is None for a required key.
+    `type` is str, bool, int, float, tuple (a list of strings) or Mapping (a table). `default` is None for a required key.
     """
 
     name: str
@@ -286,7 +291,8 @@ SECTIONS: Mapping[str, type] = {
     "backup": Backup,
     "dns": Dns,
 }
-EXTRA, FLAGS = "zookeeper.extra", "zookeeper.jvm_flags"
+EXTRA = "zookeeper.extra"
+FLAGS = "zookeeper.jvm_flags"
 
 
 def _rows() -> Iterator[Key]:

@@ -1,6 +1,6 @@
-"""Reads the settings from `/etc/zkboot/zkboot.toml` and from the values that override it, and checks all of them.
+"""Reads the settings from `/etc/zkboot/zkboot.toml` and from the values that override it, and validates all of them.
 
-`keys` defines the keys; `problems` and `contradictions` have the checks.
+The module `keys` defines the settings. The modules `validation` and `contradictions` have the checks.
 """
 
 import os
@@ -20,10 +20,10 @@ DEFAULT_PATH = "/etc/zkboot/zkboot.toml"
 
 
 class Loaded(NamedTuple):
-    """The settings, with their origin.
+    """The settings, with the origin of their values.
 
-    `origin` says where a key's value comes from: `default`, `--set`, or file and line. `file` is the settings file. `keys` are
-    the AWS access keys in it, if there are any.
+    `describe_origin` returns where a key's value comes from: `default`, `--set`, or a file and a line. `path` is the settings
+    file. `access_keys` are the AWS access keys in that file, if there are any.
     """
 
     settings: Settings
@@ -42,7 +42,7 @@ def load(path: str | None = None, overrides: Mapping[str, str] | None = None) ->
 
 
 def load_with_origins(path: str | None, overrides: Mapping[str, str]) -> Loaded:
-    """The same as `load`, but also returns the origin of each key."""
+    """Read the settings as `load_settings` does, and also return the origin of each key."""
     path, text = _read(path)
     given = _flatten(_parse(path, text))
     keys_of_aws, wrong_keys = aws_keys.take(given, overrides)
@@ -73,14 +73,15 @@ def load_with_origins(path: str | None, overrides: Mapping[str, str]) -> Loaded:
 
 
 def missing(path: str | None, overrides: Mapping[str, str]) -> tuple[str, ...]:
-    """The required keys that are neither in the file nor in the overrides. Raises SettingsError if the file cannot be read."""
+    """Return the required keys that neither the file nor the overrides set. Raises `SettingsError` if the file is unreadable."""
     given = _flatten(_parse(*_read(path)))
     return tuple(name for name, key in KEYS.items() if key.default is None and name not in given and name not in overrides)
 
 
 def line_of(text: str, key: str) -> int:
-    """The number of the line in a TOML text that sets a dotted key (or its table); 0 if there is no such line."""
-    table, above = "", 0
+    """Return the number of the line in a TOML text that sets a dotted key or its table, or 0 if there is no such line."""
+    table = ""
+    above = 0  # the line of an inline table that may contain the key
     for number, line in enumerate(map(str.strip, text.splitlines()), 1):
         if line.startswith("["):
             table = _bare(line.strip("[").partition("]")[0]) + "."
@@ -100,7 +101,7 @@ def _read(path: str | None) -> tuple[str, str]:
     path = named or DEFAULT_PATH
     try:
         with open(path, encoding="utf-8") as file:
-            return path, file.read().removeprefix("\ufeff")  # some editors begin a file with this invisible character
+            return path, file.read().removeprefix("\ufeff")  # some editors begin a file with a byte order mark
     except FileNotFoundError:
         if named:
             raise SettingsError(
@@ -121,7 +122,10 @@ def _parse(path: str, text: str) -> dict[str, Any]:
 
 
 def _flatten(table: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:
-    """The values of a TOML table by dotted key. An unknown section stays one value. Keys of zookeeper.extra may contain dots."""
+    """Return the values of a TOML table by dotted key.
+
+    An unknown section stays one value. The keys of zookeeper.extra may contain dots themselves.
+    """
     flat: dict[str, Any] = {}
     for name, value in table.items():
         key = prefix + name
@@ -133,7 +137,7 @@ def _flatten(table: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:
 
 
 def _from_text(key: str, text: str) -> Any:
-    """The value of a text from an override. For a string key the text itself is the value. Other texts are parsed as TOML."""
+    """Return the value of an override. For a string setting, the value is the text itself. Any other text is parsed as TOML."""
     if key in KEYS and KEYS[key].type is str:
         return text
     try:
@@ -143,11 +147,16 @@ def _from_text(key: str, text: str) -> Any:
 
 
 def _build(given: Mapping[str, Any], extra: Mapping[str, Any], problems: Mapping[str, str]) -> Settings:
-    """The settings with the given values. A wrong or missing value is replaced by its default."""
+    """Build the settings from the given values. An invalid or missing value is replaced by its default."""
     parts: dict[str, dict[str, Any]] = {section: {} for section in SECTIONS}
     for name, key in KEYS.items():
         section, _, field = name.rpartition(".")
-        value = extra if name == EXTRA else key.default if name in problems else given.get(name, key.default)
+        if name == EXTRA:
+            value: Any = extra
+        elif name in problems:
+            value = key.default
+        else:
+            value = given.get(name, key.default)
         if section:
             parts[section][field] = tuple(value) if isinstance(value, list) else value
     sections = {section: fields(**parts[section]) for section, fields in SECTIONS.items()}
@@ -155,13 +164,20 @@ def _build(given: Mapping[str, Any], extra: Mapping[str, Any], problems: Mapping
 
 
 def _resolve(settings: Settings, given: Container[str]) -> Settings:
-    """Put in the defaults that depend on other settings."""
-    timing, zookeeper, usual = settings.timing, settings.zookeeper, Zookeeper()
-    # An operator who has changed these has chosen how long the members wait for each other.
+    """Fill in the defaults that depend on other settings."""
+    timing = settings.timing
+    zookeeper = settings.zookeeper
+    usual = Zookeeper()
+    # An operator who has changed tickTime or syncLimit has chosen how long the members wait for each other.
     own_patience = (zookeeper.tick_time, zookeeper.sync_limit) != (usual.tick_time, usual.sync_limit)
-    node, aws, backup, prefix = settings.node, settings.aws, settings.backup, f"/zkboot/{settings.cluster}/"
+    if own_patience and "timing.silence_limit" not in given:
+        timing = timing._replace(silence_limit=0)
+    node = settings.node
+    aws = settings.aws
+    backup = settings.backup
+    prefix = f"/zkboot/{settings.cluster}/"
     return settings._replace(
-        timing=timing._replace(silence_limit=0) if own_patience and "timing.silence_limit" not in given else timing,
+        timing=timing,
         node=node._replace(data_log_dir=node.log_dir),
         aws=aws._replace(secret=aws.secret or prefix + "super", witness=aws.witness or prefix + "cluster-id"),
         backup=backup._replace(prefix=backup.prefix or f"backups/{settings.cluster}/", bucket=backup.bucket or aws.bucket),

@@ -1,4 +1,4 @@
-"""The lines of zoo.cfg for ZooKeeper's own metrics in Prometheus's format ("New Metrics System" in ZooKeeper's monitor guide).
+"""Builds the zoo.cfg properties for ZooKeeper's Prometheus provider ("New Metrics System" in ZooKeeper's monitor guide).
 
 The settings are checked against these keys, also in the quick check of each minute, so this module imports nothing slow.
 """
@@ -6,16 +6,16 @@ The settings are checked against these keys, also in the quick check of each min
 from collections.abc import Mapping
 
 PROVIDER = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"
-HOST = "127.0.0.1"  # zkboot reads ZooKeeper's page there, and adds its own figures (`zkboot.monitoring.prometheus`)
+HOST = "127.0.0.1"  # `zkboot.monitoring.prometheus` scrapes ZooKeeper here, and adds zkboot's own metrics
 
 
 def own_port(port: int) -> int:
-    """The port of ZooKeeper's own page, on this machine alone, if `port` is that of the whole page."""
+    """Return the loopback port of ZooKeeper's own metrics page. zkboot serves the combined page at `metrics_port`."""
     return port + 1
 
 
 def lines(port: int) -> Mapping[str, str]:
-    """The lines for the setting zookeeper.metrics_port; none if it is 0."""
+    """Return the zoo.cfg properties for the setting zookeeper.metrics_port. There are none if the port is 0."""
     if not port:
         return {}
     return {

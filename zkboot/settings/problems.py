@@ -1,4 +1,7 @@
-"""Checks the settings one by one: each key, and what is passed on to ZooKeeper. Each problem is a message for the operator."""
+"""Validates the settings one by one: each key, and each property that is passed on to ZooKeeper.
+
+Each problem is a message for the operator.
+"""
 
 import json
 import re
@@ -40,7 +43,7 @@ OLDER: Mapping[str, str] = {
 
 
 def of_keys(given: Mapping[str, Any], path: str) -> Iterator[tuple[str, str]]:
-    """The problems of single keys: a missing or unknown key, or a value with the wrong type, form or size."""
+    """Yield each key that is missing or unknown, or whose value has the wrong type, format or size, with its problem."""
     for name, key in KEYS.items():
         if key.default is None and name not in given:
             yield name, f"is required and missing ({key.rule.help}): write it into {path} or give --set {name}=..."
@@ -54,13 +57,14 @@ def of_keys(given: Mapping[str, Any], path: str) -> Iterator[tuple[str, str]]:
 
 
 def of_extra(extra: Mapping[str, Any], settings: Settings) -> Iterator[tuple[str, str]]:
-    """The problems in `[zookeeper.extra]`.
+    """Yield each invalid key in `[zookeeper.extra]`, with its problem.
 
-    Such a problem is a key that zkboot must set itself, or a text that zoo.cfg, a Java properties file, cannot contain.
+    A key is invalid if zkboot restricts the property, or if zoo.cfg, a Java properties file, cannot contain its name or value.
     """
     if not extra:
         return
-    refused, now = properties.refused(), in_force(settings)
+    refused = properties.refused()
+    now = in_force(settings)
     for name, value in extra.items():
         bare = name.removeprefix("zookeeper.")
         refusal = properties.named(refused, bare)
@@ -78,15 +82,17 @@ def of_extra(extra: Mapping[str, Any], settings: Settings) -> Iterator[tuple[str
 
 
 def of_flags(settings: Settings) -> Iterator[str]:
-    """The problems in `zookeeper.jvm_flags`: options that would have no effect or that are refused.
+    """Yield a problem for each option in `zookeeper.jvm_flags` that is refused, or would have no effect.
 
-    An option has no effect if zkboot or zoo.cfg overrides it. An option that `[zookeeper.extra]` refuses is refused here, too.
-    Only its name is said, because its value may be a password.
+    An option has no effect if zkboot or zoo.cfg overrides it. A property that `[zookeeper.extra]` refuses is refused here too.
+    A problem quotes only the option's name, because the value may be a password.
     """
     zookeeper = settings.zookeeper
     if not zookeeper.jvm_flags:
         return
-    refused, as_flags, now = properties.refused(), properties.refused_as_flags(), in_force(settings)
+    refused = properties.refused()
+    as_flags = properties.refused_as_flags()
+    now = in_force(settings)
     for flag in zookeeper.jvm_flags:
         name, _, value = flag.partition("=")
         bare = name.removeprefix("-Dzookeeper.")
@@ -101,8 +107,9 @@ def of_flags(settings: Settings) -> Iterator[str]:
 
 
 def in_force(settings: Settings) -> Mapping[str, str]:
-    """The values of the settings that become keys of zoo.cfg, as text."""
-    node, zookeeper = settings.node, settings.zookeeper
+    """Return the effective values of the settings that become properties in zoo.cfg, as text by dotted key."""
+    node = settings.node
+    zookeeper = settings.zookeeper
     shortest, longest = session_timeouts(zookeeper)
     said = {f"zookeeper.{name}": value for name, value in zookeeper._asdict().items()} | {
         "node.data_dir": node.data_dir,
@@ -115,12 +122,12 @@ def in_force(settings: Settings) -> Mapping[str, str]:
 
 
 def session_timeouts(zookeeper: Zookeeper) -> tuple[int, int]:
-    """The shortest and the longest session timeout that a client may have, in milliseconds."""
+    """Return the shortest and the longest session timeout that a client may have, in milliseconds."""
     return zookeeper.min_session_timeout or 2 * zookeeper.tick_time, zookeeper.max_session_timeout or 20 * zookeeper.tick_time
 
 
 def written_as(name: str) -> str:
-    """The key of zoo.cfg with this name, if zkboot writes this key itself; "" for any other name.
+    """Return the zoo.cfg spelling of `name` if zkboot writes that property itself, or "" for any other name.
 
     Upper and lower case, and a prefix `zookeeper.`, make no difference.
     """
@@ -152,16 +159,18 @@ def _of_value(key: Key, value: Any) -> str:
             return ""
         low = rule.least or rule.low
         bounds = f"at least {low:g}" if rule.high == float("inf") else f"from {low:g} to {rule.high:g}"
-        return f"must be {'0 or ' if rule.least else ''}{bounds}, not {value} ({rule.help})"
+        allowed = f"0 or {bounds}" if rule.least else bounds
+        return f"must be {allowed}, not {value} ({rule.help})"
     if rule.form is not None:
         for number, item in enumerate(value if key.type is tuple else [value], 1):
             if not rule.form.fits(item) or (key.type is str and not item.isprintable()):
-                return f"must be {rule.form.words}, not {f'item {number} of the list' if key.type is tuple else _shown(item)}"
+                invalid_item = f"item {number} of the list" if key.type is tuple else _shown(item)
+                return f"must be {rule.form.words}, not {invalid_item}"
     return ""
 
 
 def _unknown(name: str, value: Any) -> str:
-    """The problem of an unknown key or section, with a similar name that the operator may have meant."""
+    """Return the problem of an unknown key or section, with a similar name that the operator may have meant."""
     import difflib
 
     if (older := OLDER.get(name.rpartition(".")[2])) is not None:
@@ -170,9 +179,9 @@ def _unknown(name: str, value: Any) -> str:
         return f"is a section, not a setting: write [{name}], and its keys below that line"
     if isinstance(value, dict):
         near = difflib.get_close_matches(name, SECTIONS, 1)
-        return (
-            f"is an unknown section; did you mean [{near[0]}]?" if near else f"is an unknown section; use {', '.join(SECTIONS)}"
-        )
+        if near:
+            return f"is an unknown section; did you mean [{near[0]}]?"
+        return f"is an unknown section; use {', '.join(SECTIONS)}"
     last = name.rpartition(".")[2]
     near = [key for key in KEYS if key.endswith("." + last)] or difflib.get_close_matches(name, KEYS, 1)
     meant = f"; did you mean {near[0]}?" if near else "."

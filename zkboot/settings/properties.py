@@ -32,10 +32,10 @@ FROM_SETTINGS: Mapping[str, str] = {
 
 
 class Refusal(NamedTuple):
-    """The reason why zkboot does not pass a property on.
+    """The restriction on a property that zkboot does not pass on freely. `why` is the reason.
 
     Two kinds of values are accepted nevertheless: values that match `taken`, a regular expression in lower case, and the value
-    that the setting `setting` already has.
+    that the setting `setting` already has. The fields' names are keys in terraform/settings.json.
     """
 
     why: str
@@ -43,10 +43,13 @@ class Refusal(NamedTuple):
     setting: str = ""
 
     def concerns(self, value: str, in_force: Mapping[str, str]) -> bool:
-        return not (self.taken and re.fullmatch(self.taken, value.lower())) and in_force.get(self.setting) != value
+        if self.taken and re.fullmatch(self.taken, value.lower()):
+            return False
+        return in_force.get(self.setting) != value
 
 
-YES, NO = "yes|true", "no|false"
+YES = "yes|true"
+NO = "no|false"
 FOUR_LETTER_WORDS = "4lw.commands.whitelist"  # zkboot writes the words that it needs, and adds those of [zookeeper.extra]
 KNOWN_WORDS = "conf|cons|crst|dirs|dump|envi|gtmk|hash|isro|mntr|ruok|srst|srvr|stat|stmk|wchc|wchp|wchs"
 
@@ -194,12 +197,13 @@ UNLESS_GIVEN: Mapping[str, str] = {
 }
 # A server that looks for a leader doubles its wait between two votes, up to the longest wait. With `timing.silence_limit`, one
 # follower can begin 8 s before another one. Its wait would have grown so much by then that the election takes 10 s more.
-SHORTEST_WAIT, LONGEST_WAIT = "fastleader.minNotificationInterval", "fastleader.maxNotificationInterval"
+SHORTEST_WAIT = "fastleader.minNotificationInterval"
+LONGEST_WAIT = "fastleader.maxNotificationInterval"
 QUICK_VOTES: Mapping[str, str] = {LONGEST_WAIT: "500"}
 
 
 def refused() -> dict[str, Refusal]:
-    """The properties that are not passed on, from `[zookeeper.extra]` or as -Dzookeeper.NAME, by name in lower case."""
+    """Return the restrictions on properties in `[zookeeper.extra]` or in -Dzookeeper.NAME, by the name in lower case."""
     own = {name: Refusal(f"set {setting} instead", setting=setting) for name, setting in FROM_SETTINGS.items()}
     own |= {**FIXED, **IN_SERVER_LINES}
     found = {name: refusal._replace(why=f"zkboot writes {name} itself: {refusal.why}") for name, refusal in own.items()}
@@ -211,7 +215,7 @@ def refused() -> dict[str, Refusal]:
 
 
 def refused_as_flags() -> dict[str, Refusal]:
-    """Further options of the JVM that are refused, by the part before "=" in lower case."""
+    """Return the further restrictions on the JVM's options, by the part before "=" in lower case."""
     found = {
         f"-Dzookeeper.{name}": Refusal(f"ZooKeeper reads {name} only from zoo.cfg: write it into [zookeeper.extra]")
         for name in (*IN_ZOO_CFG, FOUR_LETTER_WORDS)
@@ -227,13 +231,13 @@ def refused_as_flags() -> dict[str, Refusal]:
 
 
 def named(table: Mapping[str, Refusal], name: str) -> Refusal | None:
-    """The row of `refused` or `refused_as_flags` for a name. "server.*" stands for all names that begin with "server."."""
+    """Return the restriction for `name`, or None. The key "server.*" stands for all names that begin with "server."."""
     name = name.lower()
     return table.get(name) or table.get(f"{name.rpartition('.')[0]}.*")
 
 
 def text_of(value: object) -> str:
-    """The text in zoo.cfg for a value of `[zookeeper.extra]`."""
+    """Return a value of `[zookeeper.extra]` as it is written in zoo.cfg."""
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
@@ -259,7 +263,7 @@ class Row(NamedTuple):
 
 
 def rows() -> list[Row]:
-    """All rows of the documentation's table, sorted by name."""
+    """Return all rows of the documentation's table of properties, sorted by name."""
     from zkboot.settings.tls_properties import WRITTEN as BY_TLS
 
     found = [Row(name, f"set `{setting}`", "") for name, setting in FROM_SETTINGS.items()]

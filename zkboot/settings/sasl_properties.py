@@ -1,4 +1,4 @@
-"""What a server needs for clients' SASL logins: its lines of zoo.cfg, and its JAAS file (the setting zookeeper.sasl).
+"""Derives what a server needs for clients' SASL logins (the setting zookeeper.sasl): zoo.cfg properties, and a JAAS file's path.
 
 The quick check of each minute reads the settings, so this module imports nothing slow.
 """
@@ -15,39 +15,43 @@ NEEDED_FOR_PASSWORDS = {"fips-mode": "false", "sasl.serverconfig": SECTION}
 
 
 def users_parameter(cluster: str) -> str:
-    """The name of the SSM parameter with the users and their passwords."""
+    """Return the name of the SSM parameter with the users and their passwords."""
     return f"/zkboot/{cluster}/sasl"
 
 
 def own_jaas_file(zookeeper: Zookeeper) -> str | None:
-    """The JAAS file that the operator names in the JVM's options; None without one."""
+    """Return the path of the JAAS file that the operator names in the JVM's options, or None if no option names a file."""
     return next((flag.partition("=")[2] for flag in reversed(zookeeper.jvm_flags) if flag.startswith(f"-D{JAAS}=")), None)
 
 
 def given_value(zookeeper: Zookeeper, name: str) -> str:
-    """The value that the operator has given to a property of ZooKeeper, in `extra` or as a JVM flag; "" without one."""
+    """Return the value that the operator has given to a ZooKeeper property, in `extra` or as a JVM flag, or "" if it is unset."""
     flags = dict(flag.partition("=")[::2] for flag in zookeeper.jvm_flags)
     return str(zookeeper.extra.get(name, flags.get(f"-Dzookeeper.{name}", "")))
 
 
 def jaas_file(settings: Settings) -> str:
-    """The path of the JAAS file that zkboot writes; "" without SASL, or if the operator names a file in the JVM's options."""
+    """Return the path of the JAAS file that zkboot writes.
+
+    Returns "" if SASL is off, or if the operator names a JAAS file in the JVM's options.
+    """
     own = own_jaas_file(settings.zookeeper) is not None
     return f"{settings.node.conf_dir}/tls/jaas.conf" if settings.zookeeper.sasl == "on" and not own else ""
 
 
 def find_login_blockers(settings: Settings) -> Iterator[tuple[str, str]]:
-    """The properties with which no user of the SSM parameter could log in: for each, its setting and the problem."""
+    """Yield the setting and the problem for each property with which no user of the SSM parameter could log in."""
     if not jaas_file(settings):
         return
     for name, needed in NEEDED_FOR_PASSWORDS.items():
-        if (given := given_value(settings.zookeeper, name)) and given.lower() != needed.lower():
+        configured = given_value(settings.zookeeper, name)
+        if configured and configured.lower() != needed.lower():
             key = f"zookeeper.extra.{name}" if name in settings.zookeeper.extra else "zookeeper.jvm_flags"
             yield key, f'with sasl = "on", no login with a password works unless {name} is {needed}: remove it'
 
 
 def lines(settings: Settings) -> dict[str, str]:
-    """In its FIPS mode, ZooKeeper refuses logins with a password."""
+    """Return the zoo.cfg properties for SASL. With zkboot's JAAS file they turn off FIPS mode, which refuses password logins."""
     if settings.zookeeper.sasl != "on":
         return {}
     return {"authProvider.sasl": SASL} | ({"fips-mode": "false"} if jaas_file(settings) else {})

@@ -1,4 +1,4 @@
-"""Hides passwords and other secrets in what zkboot prints of the settings, because logs and tickets get copies of it.
+"""Redacts passwords and other secrets when zkboot prints settings, because the output is copied into logs and tickets.
 
 The quick check of each minute reads the settings, so this module imports nothing slow.
 """
@@ -15,12 +15,12 @@ LOGIN = re.compile(r"://([^/@]*:.*|[^/@]+)@", re.DOTALL)
 
 
 def hidden(name: str, value: object) -> object:
-    """The value of a property or an option with this name, as zkboot may print it."""
+    """Return the value of the property or option `name` in a form that zkboot may print."""
     if IS_NAME.fullmatch(name):
         return HIDDEN
     return without(value) if isinstance(value, str) else value
 
 
 def without(text: str) -> str:
-    """A text without the secrets in it, such as in `password=...` or `http://user:password@host`."""
+    """Return `text` with its secrets redacted, such as those in `password=...` or `http://user:password@host`."""
     return LOGIN.sub("://***@", VALUE.sub(rf"\1{HIDDEN}", text))

@@ -1,4 +1,4 @@
-"""Calculates limits from the machine and the data: the heap, how long a follower may load, and how often snapshots are taken."""
+"""Calculates limits from the machine and the data: the heap, how long a follower may sync, and how often snapshots are taken."""
 
 import math
 import re
@@ -10,15 +10,16 @@ LARGEST_HEAP = 8192 * MIB
 HEAP_STEP = 64 * MIB
 
 OWN_RECORDS = 64 * MIB  # for records that ZooKeeper itself writes: enough for the paths of a million ephemeral nodes
-MOST = 2**31 - 1  # bytes: the most that ZooKeeper can read as one record or buffer
+MOST = 2**31 - 1  # ZooKeeper cannot read a longer record or buffer
 
 LEAST_HEAP = re.compile(r"-(?:Xms|XX:InitialHeapSize=|XX:MinHeapSize=)([0-9]+[kKmMgGtT]?)")
 
 BASE_TICKS = 10
-SLOWEST_TRANSFER = 10 * MIB  # bytes per second, from the leader's tree to a snapshot on the follower's disk
+SLOWEST_TRANSFER = 10 * MIB  # from the leader's tree to a snapshot on the follower's disk
 
-USUAL_SNAP_COUNT, LARGEST_SNAP_COUNT = 100_000, 1_000_000  # transactions
-ZNODES_PER_TRANSACTION = 3  # of snapCount: the log after a snapshot then stays smaller than the snapshot
+USUAL_SNAP_COUNT = 100_000  # transactions
+LARGEST_SNAP_COUNT = 1_000_000  # transactions
+ZNODES_PER_TRANSACTION = 3  # with this ratio of znodes to snapCount, the log after a snapshot stays smaller than the snapshot
 # A larger snapCount needs these properties too. They depend on each other, because ZooKeeper counts a log file's preallocated
 # size: with its usual 64 MiB, every transaction would begin a new file.
 WITH_RARER_SNAPSHOTS: Mapping[str, int] = {
@@ -31,7 +32,7 @@ WITH_RARER_SNAPSHOTS: Mapping[str, int] = {
 
 
 def heap(memory: int) -> str:
-    """The value of -Xmx for a machine with `memory` bytes: half the memory, in steps of 64 MiB, from 128 MiB to 8 GiB.
+    """Return the value of -Xmx for a machine's memory: half the memory, in steps of 64 MiB, from 128 MiB to 8 GiB.
 
     ZooKeeper holds the whole tree in the heap. The other half is for the JVM itself, for zkboot, and for the page cache that
     writes the logs. Above 8 GiB, a pause of the garbage collector can be nearly as long as a session's timeout: an operator with
@@ -42,72 +43,74 @@ def heap(memory: int) -> str:
 
 
 def init_limit(snapshot: int, tick_time: int) -> int:
-    """initLimit in ticks of `tick_time` ms: ZooKeeper's usual 10, plus the time to copy `snapshot` bytes at 10 MiB/s."""
+    """Return initLimit in ticks of `tick_time` ms: ZooKeeper's usual 10, plus the time to copy the snapshot at 10 MiB/s."""
     return BASE_TICKS + math.ceil(snapshot * 1000 / (SLOWEST_TRANSFER * tick_time))
 
 
 def snap_count(znodes: int) -> int:
-    """snapCount for a tree of so many znodes: a third of them, in steps of ZooKeeper's usual 100,000, up to a million.
+    """Return snapCount for a tree: a third of its znodes, in steps of ZooKeeper's default of 100,000, up to a million.
 
-    A snapshot costs CPU time for each znode. With the usual value, a busy server with a large tree is always writing one.
+    A snapshot costs CPU time for each znode. With the default, a busy server with a large tree is always writing a snapshot.
     """
     third = znodes // ZNODES_PER_TRANSACTION // USUAL_SNAP_COUNT * USUAL_SNAP_COUNT
     return min(max(third, USUAL_SNAP_COUNT), LARGEST_SNAP_COUNT)
 
 
 def largest_tree(heap_given: str) -> int:
-    """The largest size, in bytes, of a tree that this server has not received yet: the whole tree must fit into its heap.
+    """Return the upper bound for the size of a tree that this server has not received yet: the tree must fit into the heap.
 
     initLimit is calculated from this size. If initLimit is too small, a leader drops new servers while they write a large tree to
     their disks. A server that joined keeps its own limit when it later leads. If initLimit is too large, it costs time when a
-    machine stops answering during an election or a copy: the other servers wait for it that long. zkboot shortens this wait,
-    because it restarts a server that has not served for `timing.start_limit`.
+    machine stops answering during an election or a sync: the other servers wait for that machine so long. zkboot shortens this
+    wait, because it restarts a server that has not served for `timing.start_limit`.
     """
     return bytes_of(heap_given or heap(memory_of_machine()))
 
 
 def longest_record(jute_maxbuffer: int) -> int:
-    """The longest record, and the longest data of a znode, that a server loads if it has enough memory. In bytes.
+    """Return the size of the longest record, and of the longest znode data, that a server with enough memory loads.
 
     Requests are limited to `jute_maxbuffer`. ZooKeeper itself writes longer records: the end of a session is one record with the
-    paths of all its ephemeral nodes. If a server cannot read such a record, from its own disk or from its leader, it ends at each
-    start.
+    paths of all its ephemeral nodes. If a server cannot read such a record, from its own disk or from its leader, the server
+    exits at each start.
     """
     return min(jute_maxbuffer + max(OWN_RECORDS, jute_maxbuffer), MOST)
 
 
 def least_limit(record: int) -> int:
-    """The smallest `jute_maxbuffer` with which a server loads a record of `record` bytes."""
+    """Return the smallest `jute_maxbuffer` with which a server loads a record of `record_bytes`."""
     return max(min(record - OWN_RECORDS, math.ceil(record / 2)), 0)
 
 
 def extra_size(jute_maxbuffer: int, heap: int) -> int:
-    """ZooKeeper's `jute.maxbuffer.extrasize`: by how many bytes a record may be longer than a request.
+    """Return ZooKeeper's `jute.maxbuffer.extrasize`: by how many bytes a record may be longer than a request.
 
     A connection announces how much it will send, and the server reserves that much memory, up to the sum of both limits. So a
     small heap gets a smaller value: an eighth of the heap is more than the longest record that a server with this heap could
-    write. The value is never below ZooKeeper's own value, `jute_maxbuffer`.
+    write. The value is never below ZooKeeper's own default, `jute_maxbuffer`.
     """
     return max(min(OWN_RECORDS, heap // 8), jute_maxbuffer)
 
 
 def memory_of_machine() -> int:
-    """The machine's memory in bytes, from /proc/meminfo. Raises OSError."""
+    """Return the machine's memory, from /proc/meminfo. Raises OSError."""
     return _meminfo("MemTotal")
 
 
 def available_memory() -> int:
-    """The memory in bytes that can be used without swapping, from /proc/meminfo. Raises OSError."""
+    """Return the memory that can be used without swapping, from /proc/meminfo. Raises OSError."""
     return _meminfo("MemAvailable")
 
 
 def bytes_of(size: str) -> int:
-    """The number of bytes in a size that is written as in the JVM's options, such as "512m", "2g" or "1048576"."""
-    return int(size[:-1]) * 1024 ** (1 + "kmgt".index(size[-1].lower())) if size[-1].isalpha() else int(size)
+    """Return the number of bytes in a size that is written as in the JVM's options, such as "512m", "2g" or "1048576"."""
+    if not size[-1].isalpha():
+        return int(size)
+    return int(size[:-1]) * 1024 ** (1 + "kmgt".index(size[-1].lower()))
 
 
 def is_above(flag: str, heap: str) -> bool:
-    """Whether this JVM option asks for a larger initial heap than `heap`. With such an option the JVM does not start."""
+    """Whether the JVM option `flag` asks for a larger initial heap than `max_heap`, with which the JVM does not start."""
     least = LEAST_HEAP.fullmatch(flag)
     return least is not None and bytes_of(least[1]) > bytes_of(heap)
 

@@ -1,4 +1,4 @@
-"""The lines of zoo.cfg that switch TLS on ("Quorum TLS" and "Client TLS" in ZooKeeper's administrator's guide).
+"""Builds the zoo.cfg properties that switch TLS on ("Quorum TLS" and "Client TLS" in ZooKeeper's administrator's guide).
 
 The settings are checked against these keys, also in the quick check of each minute, so this module imports nothing slow.
 """
@@ -13,21 +13,23 @@ NETTY = "org.apache.zookeeper.server.NettyServerCnxnFactory"
 
 
 def lines(level: Level, folder: str, required: bool, sasl: bool = False) -> Mapping[str, str]:
-    """The lines for a server with this TLS level. `folder` has its certificate files.
+    """Return the zoo.cfg properties for a server at this TLS stage. `folder` has the server's certificate files.
 
-    If `required` is true, the server refuses clients without a certificate; with `sasl`, only those that have no SASL login
-    either. The scheme `digest` must never count as a login: it accepts any password.
+    If `required` is true, the server refuses clients without a certificate. With `sasl`, it refuses only those that have no SASL
+    login either. The scheme `digest` must never count as a login, because it accepts any password.
     """
     if level is Level.PLAIN:
         return {}
-    own, members, everybody = f"{folder}/node.pem", f"{folder}/members.pem", f"{folder}/everybody.pem"
+    key_store = f"{folder}/node.pem"
+    quorum_trust_store = f"{folder}/members.pem"
+    client_trust_store = f"{folder}/everybody.pem"
     schemes = "x509,sasl" if sasl else "x509"
     return {
         "sslQuorum": _truth(level >= Level.SPEAKS),
         "portUnification": _truth(level < Level.ALONE),
         "sslQuorumReloadCertFiles": "true",
         "fips-mode": "false",  # in this mode, a server would not verify the names of other members
-        **_stores("ssl.quorum", own, members),
+        **_stores("ssl.quorum", key_store, quorum_trust_store),
         "ssl.quorum.allowReverseDnsLookup": "false",
         # Closing a TLS connection may take long. A leader that waits for this does not serve meanwhile.
         "leader.closeSocketAsync": "true",
@@ -39,7 +41,7 @@ def lines(level: Level, folder: str, required: bool, sasl: bool = False) -> Mapp
         "ssl.authProvider": "x509",
         "ssl.clientAuth": "want",
         "ssl.enabledProtocols": "TLSv1.3,TLSv1.2",
-        **_stores("ssl", own, everybody),
+        **_stores("ssl", key_store, client_trust_store),
         **({"enforce.auth.enabled": "true", "enforce.auth.schemes": schemes} if required and level is Level.ALONE else {}),
     }
 
@@ -58,7 +60,8 @@ def _truth(value: bool) -> str:
 
 
 WRITTEN = frozenset(lines(Level.ALONE, "", required=True))
-# Servers without TLS have these too. With zkboot's own value, they are no sign of TLS set up by hand. In lower case.
+# Servers without TLS may have these properties too. With zkboot's own value, they are no sign that TLS was set up by hand.
+# The names and the values are in lower case.
 HARMLESS = {
     name.lower(): lines(Level.ALONE, "", required=False)[name].lower()
     for name in ("fips-mode", "serverCnxnFactory", "leader.closeSocketAsync", "learner.closeSocketAsync")
@@ -66,7 +69,7 @@ HARMLESS = {
 
 
 def by_hand(zookeeper: Zookeeper) -> Iterator[tuple[str, str]]:
-    """The properties for TLS that the operator has set: the setting with the property, and the property's name."""
+    """Yield each TLS property that the operator has set, as the setting that holds the property and the property's name."""
     own = {name.lower(): name for name in WRITTEN}
     given = [(f"zookeeper.extra.{name}", f"{name}={value}") for name, value in zookeeper.extra.items()]
     given += [("zookeeper.jvm_flags", flag.removeprefix("-D")) for flag in zookeeper.jvm_flags]

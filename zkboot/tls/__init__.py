@@ -1,1 +1,1 @@
-"""TLS between the members, and between members and clients."""
+"""The certificates and CAs for TLS between members and with clients, and the clients' SASL passwords."""

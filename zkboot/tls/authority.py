@@ -1,7 +1,7 @@
-"""Makes CAs, and signs certificates with them. This module never writes to a disk.
+"""Creates CAs, and issues certificates with them. This module never writes to a disk.
 
-The keys are P-256: they are so small that two CAs and their successors fit into one SSM parameter. Each certificate is
-valid from one hour before it was made, because another member's clock may be behind.
+The keys are P-256, which is so small that two CAs and their successors fit into one SSM parameter. Each certificate is valid from
+one hour before it was issued, because another member's clock may be behind.
 """
 
 import ipaddress
@@ -20,7 +20,7 @@ BACK = timedelta(hours=1)
 
 
 class Authority(NamedTuple):
-    """A CA with its key and certificate. `of` is `members` or `clients`: the certificates that it signs."""
+    """A CA with its private key and certificate. `purpose` is its common name, `members` or `clients`: whom the CA signs for."""
 
     of: str
     cluster: str
@@ -42,14 +42,17 @@ class Authority(NamedTuple):
 
 
 class Signed(NamedTuple):
-    """A new certificate with its key, as one PEM text that ends with its CA's certificate."""
+    """A newly issued certificate. `pem` has the private key, the certificate, and the certificate of the issuing CA."""
 
     pem: str
     ends: float  # seconds since 1970
 
 
 def make(of: str, cluster: str, now: float, days: float = AUTHORITY_DAYS, below: int | None = 0) -> Authority:
-    """`below` is the number of CAs that may stand between this one and a certificate; None means any."""
+    """Create a self-signed CA.
+
+    `path_length` is the number of intermediate CAs that may stand between this CA and a certificate. None allows any number.
+    """
     key = ec.generate_private_key(ec.SECP256R1())
     usage = x509.KeyUsage(
         digital_signature=False,
@@ -71,9 +74,9 @@ def make(of: str, cluster: str, now: float, days: float = AUTHORITY_DAYS, below:
 
 
 def sign(authority: Authority, name: str, names: Iterable[str], now: float, days: float) -> Signed:
-    """Sign a new certificate, which both a server and a client can use.
+    """Issue a certificate with a new key, which both a server and a client can use.
 
-    `names` are the IP addresses and host names in the certificate. It never ends later than its CA.
+    `alternative_names` are the IP addresses and host names in the certificate. The certificate never expires later than its CA.
     """
     key = ec.generate_private_key(ec.SECP256R1())
     days = min(days, (authority.ends - now) / 86_400)
@@ -97,7 +100,7 @@ def cross_sign(
     now: float,
     days: float,
 ) -> x509.Certificate:
-    """Sign the name and the key of another CA."""
+    """Return a cross-certificate, in which `authority` signs the subject and the public key of `other_ca`."""
     builder = _builder(other.subject, authority.certificate.subject, other.public_key(), now, days)
     for extension in extensions:
         builder = builder.add_extension(extension.value, extension.critical)
@@ -110,7 +113,7 @@ def pem_of(certificate: x509.Certificate) -> str:
 
 
 def pem_of_key(key: ec.EllipticCurvePrivateKey) -> str:
-    """The key as PEM text in the format PKCS 8, which ZooKeeper can read."""
+    """Return the key as PEM text in the format PKCS 8, which ZooKeeper can read."""
     plain = serialization.NoEncryption()
     return key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, plain).decode()
 

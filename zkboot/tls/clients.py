@@ -1,10 +1,10 @@
-"""The client certificates that the servers accept: `control/CLUSTER/clients.json` in the bucket. It holds no secret.
+"""Maintains the trust list: the client certificates that the servers accept, in the bucket's `control/CLUSTER/clients.json`.
 
-Each application has a CA of its own, whose key signed one certificate and was then forgotten. Servers trust the CAs in this
-list, and read their trust store again when it changes. So a certificate is revoked by dropping its CA.
+The list holds no secret. Each application has a CA of its own, whose key signed one certificate and was then discarded. Servers
+trust the CAs in this list, and reload their trust store when it changes. So a certificate is revoked by removing its CA.
 
-A missing list proves nothing. It is rebuilt from SSM: the ledger has the names and the revocations, and each application's file
-has its CA. What the ledger calls revoked stays revoked, also if an older list comes back.
+A missing list does not mean an empty list. It is rebuilt from SSM: the ledger has the names and the revocations, and each
+application's bundle has its CA. A revocation in the ledger stays in force, even if an older version of the list comes back.
 """
 
 import json
@@ -23,23 +23,25 @@ from zkboot.tls.authority import pem_of
 from zkboot.world import Store
 
 SCHEMA = 1
-SHARED = "shared"  # the name for the certificate that every cluster with TLS has
-REVOKED = "revoked:"  # begins a word of the ledger; the other words are names
+SHARED = "shared"  # every cluster with TLS has this client certificate
+REVOKED = "revoked:"  # a ledger entry without this prefix is an application's name
 
 
 class Accepted(NamedTuple):
+    """The client certificates that the servers accept."""
+
     cas: Mapping[str, x509.Certificate] = {}  # by the application's name
     shared: bool = True  # the certificate that all clients can share
     etag: str = ""  # "" if the bucket has no list
 
     @property
     def words(self) -> set[str]:
-        """What the ledger must have, so that this list can be rebuilt."""
+        """The entries that the ledger must have, so that this list can be rebuilt."""
         return {*self.cas} if self.shared else {*self.cas, REVOKED + SHARED}
 
     @property
     def marks(self) -> dict[str, str]:
-        """A short text for each name, which changes with its certificate."""
+        """The fingerprint of each application's CA, by name. A fingerprint changes when the certificate is issued again."""
         return {name: _mark(ca) for name, ca in self.cas.items()} | ({SHARED: SHARED} if self.shared else {})
 
     def without_revoked(self, words: Collection[str]) -> "Accepted":
@@ -48,7 +50,7 @@ class Accepted(NamedTuple):
 
 
 class File(NamedTuple):
-    """An application's file in SSM, without the servers' CAs at its end."""
+    """An application's PEM bundle in SSM, without the servers' CAs at its end."""
 
     pem: str
     ca: x509.Certificate
@@ -63,12 +65,12 @@ def parameter_of(cluster: str, name: str) -> str:
 
 
 def revocation(ca: x509.Certificate) -> str:
-    """The word of the ledger that revokes what this CA has signed."""
+    """Return the ledger entry that revokes the certificate that `ca` has signed."""
     return REVOKED + _mark(ca)
 
 
 def read(store: Store, cluster: str) -> Accepted:
-    """The bucket's list, or else the one that SSM gives. Raises UnknownFact."""
+    """Return the trust list in the bucket, or rebuild it from SSM if the bucket has none. Raises `UnknownFact`."""
     if (stored := _stored(store, cluster)) is not None:
         return stored
     try:
@@ -78,18 +80,24 @@ def read(store: Store, cluster: str) -> Accepted:
 
 
 def read_from_ssm(store: Store, cluster: str) -> Accepted:
-    """The list that the ledger and the applications' files give, for a caller without the bucket. Raises UnknownFact."""
+    """Rebuild the trust list from the ledger and the applications' bundles, without using the bucket. Raises `UnknownFact`."""
     return _rebuilt(store, cluster, ledger.read(store, cluster).words)
 
 
 def write(store: Store, cluster: str, accepted: Accepted) -> str:
-    """Returns the new ETag. Raises Stale if the list has changed since it was read, and UnknownFact."""
+    """Write the trust list by compare-and-set, and return the new ETag.
+
+    Raises `StaleState` if the list has changed since it was read, and `UnknownFact` if the write fails.
+    """
     body = {"schema": SCHEMA, "shared": accepted.shared, "cas": {name: pem_of(ca) for name, ca in accepted.cas.items()}}
     return records.put_own(store, key_of(cluster), json.dumps(body, indent=1, sort_keys=True).encode(), accepted.etag)
 
 
 def file_of(store: Store, cluster: str, name: str) -> File | None:
-    """None if the parameter does not exist. Raises UnknownFact, also if it holds something else."""
+    """Return an application's bundle, or None if its SSM parameter does not exist.
+
+    Raises `UnknownFact` if the parameter cannot be read, or does not hold that application's certificate.
+    """
     at = parameter_of(cluster, name)
     if (text := store.secret(at)) is None:
         return None
@@ -97,52 +105,60 @@ def file_of(store: Store, cluster: str, name: str) -> File | None:
         try:
             certificate = x509.load_pem_x509_certificate(block.group().encode())
         except ValueError:
-            continue  # the key
+            continue  # this block is the private key
         if certificate.subject.rfc4514_string() == f"CN=CA of {name},O={cluster}":
             return File(text[: block.end()], certificate)
     raise UnknownFact(f"the parameter {at} does not hold the certificate of {name}", "put its value back, or delete it")
 
 
 def follow(store: Store, cluster: str, memory: str) -> tuple[Accepted, str]:
-    """What a member accepts now, and an addition to its turn's sentence. Raises UnknownFact if that is unknown.
+    """Return the current trust list, and a suffix for the cycle's log message. Repair the list and the ledger from each other.
 
-    It also mends the list and the ledger from each other. The file `memory` has what this member saw last, so that it reads the
-    ledger only after a change, and only its new pages. Raises OSError.
+    The file at `cache_path` has the state of this member's last sync. So the ledger is read only after a change of the list, and
+    then only its new pages. Raises `UnknownFact` if the list is unknown, and OSError if the cache file cannot be used.
     """
-    last, stored = _remembered(memory), _stored(store, cluster)
+    last = _remembered(memory)
+    stored = _stored(store, cluster)
     if stored is not None and stored.etag == last.etag:
         return stored, ""
     known = _ledger(store, cluster, last, stored)
     words = known.words.union(last.words)
     accepted = _rebuilt(store, cluster, words) if stored is None else stored.without_revoked(words)
-    words, said, etag = words | accepted.words, _changes(last.marks, accepted.marks), accepted.etag
+    words = words | accepted.words
+    said = _changes(last.marks, accepted.marks)
+    etag = accepted.etag
     try:
         if accepted != stored and words:
             etag = write(store, cluster, accepted)
-            said += (
-                f"; WARNING: {key_of(cluster)} {'had a revoked certificate' if stored else 'was missing'}, and is written again"
-            )
+            problem = "had a revoked certificate" if stored else "was missing"
+            said += f"; WARNING: {key_of(cluster)} {problem}, and is written again"
         ledger.add(store, cluster, known, words)
     except (Stale, UnknownFact) as error:
-        etag, said = "", f"{said}; could not copy the list of client certificates: {error}"
+        etag = ""  # no list matches this ETag, so the next sync tries again
+        said += f"; could not copy the list of client certificates: {error}"
     if words or etag:
         files.make_folder(os.path.dirname(memory))
-        files.write(memory, json.dumps(_Seen(etag, sorted(words), accepted.marks, known.pages, known.last)._asdict()))
+        sync_state = _Seen(etag, sorted(words), accepted.marks, known.pages, known.last)
+        files.write(memory, json.dumps(sync_state._asdict()))
     return accepted, said
 
 
 class _Seen(NamedTuple):
-    etag: str = ""  # of a list that agrees with the ledger
-    words: Collection[str] = ()
-    marks: Mapping[str, str] = {SHARED: SHARED}
-    pages: int = 0  # of the ledger
+    """What a member saw at its last sync of the trust list. The fields' names are the keys of the cache file."""
+
+    etag: str = ""  # the ETag of a trust list that agrees with the ledger
+    words: Collection[str] = ()  # the ledger's entries
+    marks: Mapping[str, str] = {SHARED: SHARED}  # the fingerprints, by the application's name
+    pages: int = 0  # the number of the ledger's pages
     last_page: str = ""
 
 
 def _ledger(store: Store, cluster: str, last: _Seen, stored: Accepted | None) -> ledger.Ledger:
-    """The new pages are enough if the ledger had all words at the last look, and they explain each change of the list.
+    """Read the ledger, if possible only the pages that were added since the last sync.
 
-    Otherwise a page may be lost, or written in the place of a lost one. Then all are read, so that the ledger can be mended.
+    The new pages are enough if the ledger had all entries at the last sync, and the new pages explain each change of the list.
+    Otherwise a page may be lost, or written in the place of a lost page. Then all pages are read, so that the ledger can be
+    repaired.
     """
     if stored is not None and last.etag and last.pages:
         known = ledger.read(store, cluster, ledger.Ledger(frozenset(last.words), last.pages, last.last_page))
@@ -156,7 +172,7 @@ def _remembered(memory: str) -> _Seen:
     try:
         return _Seen(**json.loads(files.read_text(memory) or "{}"))
     except (ValueError, TypeError):
-        return _Seen()  # then the list and the ledger are read whole
+        return _Seen()  # the list and the whole ledger are then read again
 
 
 def _changes(before: Mapping[str, str], now: Mapping[str, str]) -> str:
@@ -166,7 +182,10 @@ def _changes(before: Mapping[str, str], now: Mapping[str, str]) -> str:
 
 def _stored(store: Store, cluster: str) -> Accepted | None:
     key = key_of(cluster)
-    if not store.list(key) or (stored := store.get(key)) is None:  # `get` alone asks S3 twice for a missing object
+    if not store.list(key):  # without this listing, a missing object would cost two requests to S3
+        return None
+    stored = store.get(key)
+    if stored is None:
         return None
     try:
         found = json.loads(stored.body)

@@ -1,9 +1,9 @@
-"""Lets clients use certificates of a CA that zkboot did not make, such as their company's.
+"""Lets clients use certificates of an external CA, such as their company's.
 
-An ACL knows only a certificate's subject, and such a CA can sign any subject, also a member's. So servers do not trust it
-directly: Java ignores the name constraints of a trusted CA. They trust a CA of zkboot's, whose key has signed one
-cross-certificate for the company's CA and was then forgotten. Clients send that along with their own certificate. Its name
-constraints (RFC 5280, 4.2.1.10) exclude each subject that begins with `O=CLUSTER`, as all of zkboot's do.
+An ACL knows only a certificate's subject, and an external CA can sign any subject, also a member's. So servers do not trust that
+CA directly: Java ignores the name constraints of a trusted CA. They trust a bridge CA that zkboot creates, whose key has signed
+one cross-certificate for the external CA and was then discarded. Clients send the cross-certificate along with their own
+certificate. Its name constraints (RFC 5280, 4.2.1.10) exclude each subject that begins with `O=CLUSTER`, as all of zkboot's do.
 """
 
 import os
@@ -21,9 +21,14 @@ from zkboot.tls import authority, containers
 from zkboot.tls.clients import File
 from zkboot.tls.containers import ADVICE
 
-CURVES, FEWEST_BITS = ("secp256r1", "secp384r1", "secp521r1"), 1024  # of the keys that Java takes
+CURVES = ("secp256r1", "secp384r1", "secp521r1")
+FEWEST_BITS = 1024  # Java refuses shorter RSA and DSA keys
 FOR_CLIENTS = frozenset({ExtendedKeyUsageOID.CLIENT_AUTH, ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE})
-SEQUENCE, SET, EXCLUDED, DIRECTORY_NAME = 0x30, 0x31, 0xA1, 0xA4  # tags of DER
+# These are tags of the encoding DER.
+SEQUENCE = 0x30
+SET = 0x31
+EXCLUDED = 0xA1
+DIRECTORY_NAME = 0xA4
 ORGANIZATION = bytes.fromhex("060355040a")  # the attribute O
 # Java prints a name alike in each of these types of strings, but its constraints tell them apart: UTF8 (the same as Printable),
 # T61, IA5, General and BMP. Java 17 takes the bytes of a BMP string for UTF-8.
@@ -31,15 +36,20 @@ SPELLINGS = ((0x0C, "utf-8"), (0x14, "utf-8"), (0x16, "utf-8"), (0x1B, "utf-8"),
 
 
 def read(named: str, cluster: str, now: float) -> x509.Certificate:
-    """The CA's certificate in a file, or with FILE:2 the second one there. Raises UsageError."""
+    """Read and check the external CA's certificate. Raises `UsageError`.
+
+    `file_argument` is a path, or FILE:N for the Nth certificate in a file.
+    """
     numbered = None if os.path.exists(named) else re.fullmatch(r"(.+):([0-9]{1,4})", named)
     path = numbered[1] if numbered else named
     found = dict(enumerate(containers.certificates(path), 1))
     ca = found.get(int(numbered[2]) if numbered else 1)
     try:
-        if ca is None or (len(found) > 1 and not numbered):  # a root lets more clients in than the CA below it
+        # The operator must choose from a chain, because a root CA admits more clients than an intermediate CA.
+        if ca is None or (len(found) > 1 and not numbered):
             listed = "".join(f"\n  {shlex.quote(f'{path}:{number}')}  {_title(one)}" for number, one in found.items())
-            raise UsageError(f"{path} holds {len(found)} certificate{'s' * (len(found) > 1)}", f"give --ca one of these:{listed}")
+            noun = "certificates" if len(found) > 1 else "certificate"
+            raise UsageError(f"{path} holds {len(found)} {noun}", f"give --ca one of these:{listed}")
         problem = _problem(ca, cluster, now)
     except (ValueError, UnsupportedAlgorithm, x509.DuplicateExtension) as error:
         raise UsageError(f"{path} holds a certificate that zkboot cannot read ({error})", ADVICE) from error
@@ -49,8 +59,9 @@ def read(named: str, cluster: str, now: float) -> x509.Certificate:
 
 
 def _problem(ca: x509.Certificate, cluster: str, now: float) -> str:
-    """Why no client could get in by this CA, or why none may; "" if all is well."""
-    key, first = ca.public_key(), next(iter(ca.subject), None)
+    """Return why clients of this CA could not connect, or must not be admitted. Returns "" if the CA is usable."""
+    key = ca.public_key()
+    first = next(iter(ca.subject), None)
     usages = [one.value for one in ca.extensions if isinstance(one.value, x509.ExtendedKeyUsage)]
     if not _signs(ca) or first is None:
         return "is not that of a CA"
@@ -72,12 +83,17 @@ def _signs(certificate: x509.Certificate) -> bool:
 
 
 def _title(certificate: x509.Certificate) -> str:
-    kind = "no CA" if not _signs(certificate) else "root CA" if certificate.issuer == certificate.subject else "intermediate CA"
+    if not _signs(certificate):
+        kind = "no CA"
+    elif certificate.issuer == certificate.subject:
+        kind = "root CA"
+    else:
+        kind = "intermediate CA"
     return f"{kind}, {readable(certificate.subject.rfc4514_string())}"
 
 
 def cross_signed(ca: x509.Certificate, name: str, cluster: str, now: float) -> File:
-    """The cross-certificate for `ca`, and the new CA that has signed it. Both end when `ca` does."""
+    """Return the cross-certificate for `ca`, with the new bridge CA that has signed it. Both expire when `ca` does."""
     days = (ca.not_valid_after_utc.timestamp() + 0.5 - int(now)) / 86_400  # certificates drop parts of a second
     own = authority.make(f"CA of {name}", cluster, now, days, below=None)
     kept = [one for one in ca.extensions if one.oid in (ExtensionOID.BASIC_CONSTRAINTS, ExtensionOID.SUBJECT_KEY_IDENTIFIER)]
@@ -87,25 +103,30 @@ def cross_signed(ca: x509.Certificate, name: str, cluster: str, now: float) -> F
 
 
 def is_companys(ca: x509.Certificate) -> bool:
-    """Whether a CA of the list has signed a cross-certificate, and not an application's own."""
+    """Whether a CA in the trust list has signed a cross-certificate, and not an application's own certificate."""
     return ca.extensions.get_extension_for_class(x509.BasicConstraints).value.path_length is None
 
 
 def is_for(file: File, ca: x509.Certificate) -> bool:
-    """Whether the file has a cross-certificate for this CA."""
+    """Whether the bundle has a cross-certificate for `ca`."""
     cross = x509.load_pem_x509_certificate(file.pem.encode())
     return (cross.subject, cross.public_key(), cross.not_valid_after_utc) == (ca.subject, ca.public_key(), ca.not_valid_after_utc)
 
 
 def _excluding(cluster: str) -> bytes:
-    """`NameConstraints` in DER. The library cannot write a name in another type of string."""
+    """Return the DER encoding of `NameConstraints` that exclude `O=CLUSTER` in each string type.
+
+    The library `cryptography` cannot write a name in all these string types.
+    """
     names = (_der(ORGANIZATION + _der(cluster.encode(codec), tag), SEQUENCE, SET, SEQUENCE) for tag, codec in SPELLINGS)
     return _der(b"".join(_der(name, DIRECTORY_NAME, SEQUENCE) for name in names), EXCLUDED, SEQUENCE)
 
 
 def _der(content: bytes, *tags: int) -> bytes:
-    """The content inside each of the tags, the innermost first."""
+    """Wrap `content` in one DER element for each tag, the innermost first."""
     for tag in tags:
         size = len(content).to_bytes(2).lstrip(b"\0")
-        content = bytes([tag]) + (size if len(content) < 0x80 else bytes([0x80 + len(size)]) + size) + content
+        # From 128 bytes on, DER uses the long form, whose first byte counts the bytes of the length.
+        length_field = size if len(content) < 0x80 else bytes([0x80 + len(size)]) + size
+        content = bytes([tag]) + length_field + content
     return content

@@ -1,4 +1,7 @@
-"""Reads certificates from a file as companies hand it out: PEM, DER or bare base64, alone or in PKCS 7, also saved by Windows."""
+"""Reads certificate files in the formats that companies hand out.
+
+These are PEM, DER or bare base64, alone or in PKCS 7, also in the text encodings that Windows saves.
+"""
 
 import base64
 import codecs
@@ -13,7 +16,7 @@ from cryptography.hazmat.primitives.serialization import pkcs7
 
 from zkboot.errors import UsageError
 
-LONGEST = 1 << 20  # bytes of a file that are read
+LONGEST = 1 << 20  # the rest of a longer file is ignored
 BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 #]+)-----(.*?)(?:-----END|\Z)", re.DOTALL)
 WITH_CERTIFICATES = re.compile(r"(X509 )?CERTIFICATE|PKCS ?#?7.*|CMS")  # Windows labels PKCS 7 as CERTIFICATE
 PKCS_12 = re.compile(rb"\x30(\x80|\x82..|\x83...)\x02\x01\x03\x30", re.DOTALL)  # a sequence that begins with the version, 3
@@ -22,14 +25,15 @@ ADVICE = "name a file with the certificate of the CA that signs the clients' cer
 
 
 def certificates(path: str) -> list[x509.Certificate]:
-    """Each certificate once, in the file's order. There is at least one. Raises UsageError."""
+    """Return the file's certificates in their order, without duplicates. Raises `UsageError` if the file has no certificate."""
     try:
         with open(path, "rb") as file:
             content = file.read(LONGEST)
     except OSError as error:
         raise UsageError(f"{path} cannot be read: {error.strerror}", ADVICE) from error
     wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    text = content.decode("utf-16" if wide else "utf-8-sig", errors="replace").replace("\\r", "").replace("\\n", "\n")  # of JSON
+    decoded = content.decode("utf-16" if wide else "utf-8-sig", errors="replace")
+    text = decoded.replace("\\r", "").replace("\\n", "\n")  # PEM that was copied from JSON has escaped line breaks
     blocks = BLOCK.findall(text)
     with suppress(ValueError):
         content = base64.b64decode("".join(text.split()), validate=True)
@@ -43,12 +47,17 @@ def certificates(path: str) -> list[x509.Certificate]:
     except (ValueError, UnsupportedAlgorithm, x509.InvalidVersion) as error:
         raise UsageError(f"{path} holds no certificate that zkboot can read, or a damaged one", ADVICE) from error
     if not found:
-        raise UsageError(f"{path} holds no certificate{f', but a {blocks[0][0].lower()}' if blocks else ''}", ADVICE)
+        other_content = f", but a {blocks[0][0].lower()}" if blocks else ""
+        raise UsageError(f"{path} holds no certificate{other_content}", ADVICE)
     return list(dict.fromkeys(found))
 
 
 def _expect_no_key_store(path: str, content: bytes) -> None:
-    """A store needs a password, and may hold keys. Without -legacy, OpenSSL 3 refuses the ciphers of older Windows and Java."""
+    """Raise `UsageError`, with a command that converts the file, if `content` is a Java or PKCS 12 key store.
+
+    A key store needs a password, and may hold private keys. The command has -legacy, because OpenSSL 3 otherwise refuses the
+    ciphers of older Windows and Java.
+    """
     name = shlex.quote(path)
     if content.startswith(JAVA_STORES):
         raise UsageError(f"{path} is a Java key store (JKS)", f"convert it: keytool -list -rfc -keystore {name} > ca.pem")
@@ -58,8 +67,9 @@ def _expect_no_key_store(path: str, content: bytes) -> None:
 
 
 def _in_der(der: bytes) -> list[x509.Certificate]:
-    """Raises ValueError."""
-    with warnings.catch_warnings(action="ignore"):  # of old habits, such as the serial number 0, or PKCS 7 in BER
+    """Parse a PKCS 7 container or a single certificate in DER. Raises ValueError."""
+    # The library warns of outdated practices, such as the serial number 0, or PKCS 7 in BER.
+    with warnings.catch_warnings(action="ignore"):
         with suppress(ValueError):
             return pkcs7.load_der_pkcs7_certificates(der)
         return [x509.load_der_x509_certificate(der)]

@@ -1,8 +1,8 @@
-"""What SSM knows of the clients' certificates, so that a lost bucket undoes no issue and no revocation. It holds no secret.
+"""Records in SSM which client certificates were issued and revoked, so that a lost bucket undoes neither.
 
-The ledger is a set of words that only grows: each name that was issued, and each certificate that was revoked. Its pages are the
-parameters `/zkboot/CLUSTER/clients/ledger.1`, `.2` and so on. SSM has no compare-and-set, and nodes may not overwrite a
-parameter. So each page is written once, and of two writers one is refused and takes the next number.
+The ledger holds no secret. It is an append-only set of entries: each name that was issued, and each certificate that was revoked.
+Its pages are the parameters `/zkboot/CLUSTER/clients/ledger.1`, `.2` and so on. SSM has no compare-and-set, and nodes may not
+overwrite a parameter. So each page is written once. Of two concurrent writers, one is refused and takes the next number.
 """
 
 from collections.abc import Iterable
@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from zkboot.world import Store
 
-PAGE = 4096  # characters in a parameter
+PAGE = 4096  # SSM's limit for the value of a standard parameter
 
 
 class Ledger(NamedTuple):
@@ -25,7 +25,10 @@ UNREAD = Ledger()
 
 
 def read(store: Store, cluster: str, known: Ledger = UNREAD) -> Ledger:
-    """Read on after the `known` pages. If the last of them has changed, all are read: the ledger was lost. Raises UnknownFact."""
+    """Return `known` extended by the pages that follow it. Raises `UnknownFact`.
+
+    If the last page of `known` has changed, the ledger was lost in the meantime, and all pages are read.
+    """
     if known.pages and store.secret(_parameter(cluster, known.pages)) != known.last:
         known = UNREAD
     while (page := store.secret(_parameter(cluster, known.pages + 1))) is not None:
@@ -34,7 +37,7 @@ def read(store: Store, cluster: str, known: Ledger = UNREAD) -> Ledger:
 
 
 def add(store: Store, cluster: str, known: Ledger, words: Iterable[str]) -> None:
-    """Write the words that `known` lacks. Raises UnknownFact."""
+    """Write the entries that `known` lacks into new pages. Raises `UnknownFact`."""
     numbers = count(known.pages + 1)
     for page in wrap(" ".join(sorted({*words} - known.words)), PAGE, break_on_hyphens=False):
         for number in numbers:

@@ -1,7 +1,7 @@
-"""The TLS levels of a member's server.
+"""Chooses among the TLS stages of a member's server.
 
-Two servers understand each other if their levels differ by at most 1. So a running ensemble can change to TLS and back: its
-members are replaced or restarted, and each time changes the level by 1 ("Upgrading existing non-TLS cluster" in ZooKeeper's
+Two servers understand each other if their stages differ by at most 1. So a running ensemble can switch to TLS and back: its
+members are replaced or restarted, and each round changes the stage by 1 ("Upgrading existing non-TLS cluster" in ZooKeeper's
 administrator's guide).
 """
 
@@ -13,9 +13,9 @@ WANTED_LEVEL = {"off": Level.PLAIN, "on": Level.ALONE, "required": Level.ALONE} 
 
 
 def for_new_member(wish: Level, others: Collection[Level]) -> Level:
-    """The level for a new member: the nearest to `wish` that differs by at most 1 from the levels of all others.
+    """Return the TLS stage that is nearest to `desired`, and differs by at most 1 from each of `member_stages`.
 
-    The levels of the others differ by at most 1 from each other.
+    The members' stages differ by at most 1 from each other.
     """
     if not others:
         return wish
@@ -23,5 +23,5 @@ def for_new_member(wish: Level, others: Collection[Level]) -> Level:
 
 
 def speaks(level: Level) -> bool:
-    """Whether a member with this level makes TLS connections. If it does, all other members accept them."""
+    """Whether a member at this stage opens its connections with TLS. If it does, all other members accept TLS."""
     return level >= Level.SPEAKS

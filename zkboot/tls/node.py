@@ -1,5 +1,6 @@
-"""Manages TLS on this node: makes and renews its certificate, stores its server's level, and lets zkboot itself connect.
-It also fetches the clients' SASL passwords, at the same moments.
+"""Manages TLS on this node: issues and renews its certificate, stores its server's TLS stage, and lets zkboot itself connect.
+
+It also fetches the clients' SASL passwords whenever it updates the certificate.
 
 The CAs' keys are only in the memory of this process, and only while it signs a certificate. They are never on the disk.
 """
@@ -34,15 +35,16 @@ LOCAL = ("127.0.0.1", "localhost")  # for connections from the same machine
 
 
 def load_balancer(region: str) -> str:
-    """A name for every load balancer of the region, because the cluster's own one has no name yet when the first node boots.
+    """Return a wildcard name that matches every load balancer of the region.
 
-    Clients trust only certificates of their cluster, so the name lets in no other server.
+    The cluster's own load balancer has no name yet when the first node boots. Clients trust only certificates of their cluster,
+    so the wildcard admits no other server.
     """
     return f"*.elb.{region}.amazonaws.com{'.cn' if region.startswith('cn-') else ''}"
 
 
 class NodeTls(Tls):
-    """See zkboot.world.Tls."""
+    """The manager of this node's certificate, trust stores and SASL users. It implements `zkboot.world.TlsApi`."""
 
     def __init__(self, settings: Settings, store: Store, metadata: Metadata, clock: Clock) -> None:
         self._settings = settings
@@ -62,7 +64,8 @@ class NodeTls(Tls):
         return said + _as_warnings(failures)
 
     def refresh_secrets(self) -> str:
-        said, failures = "", list[str]()
+        said = ""
+        failures: list[str] = []
         with _collecting(failures):
             said += self._prepare_certificate(None, failures)
         with _collecting(failures):
@@ -73,7 +76,10 @@ class NodeTls(Tls):
         return said + _as_warnings([*failures, *self._find_ignored_logins()])
 
     def check_secrets(self) -> None:
-        """A success is not remembered: only `refresh_secrets` can tell that the server's files are up to date again."""
+        """Raise `UnknownFact`, and save the failure, if one of the secrets cannot be used.
+
+        A success does not clear a saved failure: only a refresh of the secrets brings the server's files up to date again.
+        """
         try:
             if self.level():
                 self._check_certificates()
@@ -93,24 +99,29 @@ class NodeTls(Tls):
         clients.read(self._store, self._settings.cluster)
 
     def _check_super_password(self) -> None:
-        if self._store.secret(name := self._settings.aws.secret) is None:
+        name = self._settings.aws.secret
+        if self._store.secret(name) is None:
             raise UnknownFact(
                 f"the parameter {name} is missing, and without the super password no member can join or leave",
                 "create it again as a SecureString, with its former value if you have it",
             )
 
     def _find_ignored_logins(self) -> Iterator[str]:
-        """This is only a warning, because the operator's JAAS file may be meant for the logins between members."""
+        """Yield a warning if a login by the operator's JAAS file admits no client.
+
+        This is not an error, because that JAAS file may be meant for the logins between members.
+        """
         zookeeper = self._settings.zookeeper
         if own_jaas_file(zookeeper) and zookeeper.tls == "required" and zookeeper.sasl != "on":
             yield 'with tls = "required", a login by the JAAS file lets no client in; if it should, set zookeeper.sasl = "on"'
 
     def _prepare_sasl_users(self, failures: list[str]) -> str:
-        """Write the JAAS file. If the parameter cannot be used, the present file stays, and `failures` gets the reason.
+        """Write the JAAS file. If the SSM parameter cannot be used, keep the current file and append the reason to `failures`.
 
-        Without a file this raises UnknownFact, so that no server starts and then refuses the applications.
+        If there is no current file, `UnknownFact` is raised, so that no server starts and then refuses the applications.
         """
-        if not (path := jaas_file(self._settings)):
+        path = jaas_file(self._settings)
+        if not path:
             return ""
         with files.unknown_on_error():
             try:
@@ -123,7 +134,11 @@ class NodeTls(Tls):
             return sasl.write_jaas_file(path, users)
 
     def _prepare_certificate(self, level: Level | None, failures: list[str]) -> str:
-        """If the present files must stay, `failures` gets the reason. Raises UnknownFact without a valid certificate."""
+        """Prepare the certificate and the trust stores for a server at `stage`. None means the current stage.
+
+        If the files cannot be updated, the current files stay, and the reason is appended to `failures`. Raises `UnknownFact` if
+        the node then has no valid certificate.
+        """
         with files.unknown_on_error():
             held = tls_folder.read(self._conf_dir)
             if level is None:
@@ -160,7 +175,7 @@ class NodeTls(Tls):
         return {"use_ssl": True, "check_hostname": True, "ca": f"{place}/members.pem", "certfile": own, "keyfile": own}
 
     def _of_newcomer(self) -> Level:
-        """The level that this node would get if it joined now. zkboot connects to the members with this level."""
+        """Return the TLS stage that this node would get if it joined now. zkboot connects to the members at this stage."""
         found = records.read(self._store, self._settings.cluster)
         if found is None:
             return Level.PLAIN
@@ -172,8 +187,8 @@ class NodeTls(Tls):
     def _certify(self, level: Level | None, held: Held | None) -> str:
         """Update the files on the disk: renew the certificate if necessary, and write the CAs that are trusted now.
 
-        Without a `level`, this node only wants to reach members that speak TLS already.
-        Returns an addition to the turn's sentence: which clients' certificates have changed, and whether the CAs must be renewed.
+        `stage` is None if this node only needs to connect to members that use TLS already. Returns a suffix for the cycle's log
+        message: which client certificates have changed, and whether the CAs must be renewed.
         """
         from zkboot.tls import authority, clients, parameters
 
@@ -186,7 +201,8 @@ class NodeTls(Tls):
         present = files.read_text(f"{tls_folder.place(self._conf_dir)}/node.pem")
         if held is None or present is None or held.made_for != made_for or held.ends - now < parameters.LIFE / 2:
             signed = authority.sign(signing, "member", names, now, parameters.LIFE / 86_400)
-            present, held = signed.pem, Held(level, signed.ends, made_for)
+            present = signed.pem
+            held = Held(level, signed.ends, made_for)
         held = held._replace(level=level, renew_by=authorities.renew_by)
         members = parameters.bundle(authorities.trusted(parameters.MEMBERS, now))
         accepted, said = clients.follow(self._store, self._settings.cluster, f"{tls_folder.place(self._conf_dir)}/clients.json")
@@ -198,15 +214,16 @@ class NodeTls(Tls):
         return said + (f"; WARNING: the CAs expire on {_date(signing.ends)}: run `zkboot authority renew`" if due else "")
 
     def _names(self) -> tuple[str, ...]:
-        """This server's names in DNS."""
-        name, server_id = self._settings.dns.name, configuration.own_id(self._settings.node.data_dir)
+        """Return the DNS names of this server."""
+        name = self._settings.dns.name
+        server_id = configuration.own_id(self._settings.node.data_dir)
         return names_of(name, server_id) if name else ()
 
     def _authorities(self, held: Held | None, now: float, in_use: bool) -> "Authorities":
-        """The CAs from SSM. If there are none, this node creates them.
+        """Return the cluster's CAs from SSM, and create them if there are none.
 
-        But if this cluster already uses certificates, the CAs must have existed before. Then this raises UnknownFact,
-        because an operator must put them back or renew them.
+        If this cluster already uses certificates, missing CAs were lost. Then `UnknownFact` is raised, because an operator must
+        put the CAs back or renew them.
         """
         from zkboot.tls import parameters
 
@@ -219,7 +236,7 @@ class NodeTls(Tls):
                     f"the parameter {at} is missing, which has the CAs: put its value back, or run `zkboot authority renew`"
                 )
             self._store.create_secret(at, parameters.to_text(parameters.new(self._settings.cluster, now)))
-            text = self._store.secret(at)  # read them back: another node may have been first
+            text = self._store.secret(at)  # another node may have created the CAs first
         if text is None:
             raise Stale(f"the parameter {at} was written just now and cannot be read yet", "zkboot reads it again")
         found = parameters.of_text(text, self._settings.cluster, at)
@@ -229,7 +246,7 @@ class NodeTls(Tls):
 
 
 def _signing_authority(authorities: "Authorities", now: float) -> "Authority":
-    """The CA that signs for members. Raises UnknownFact if it has expired."""
+    """Return the CA that signs for members. Raises `UnknownFact` if that CA has expired."""
     from zkboot.tls import parameters
 
     signing = authorities.signing(parameters.MEMBERS, now)
@@ -247,7 +264,7 @@ def _date(seconds: float) -> str:
 
 @contextmanager
 def _collecting(failures: list[str]) -> Iterator[None]:
-    """One secret that cannot be used must not keep the others from being refreshed."""
+    """Append an `UnknownFact` from the block to `failures`, so that one unusable secret does not block the other secrets."""
     try:
         yield
     except UnknownFact as error:

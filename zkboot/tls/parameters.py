@@ -1,8 +1,8 @@
-"""Reads and writes the texts of two SSM parameters: the CAs with their keys, and the file for clients.
+"""Parses and builds the values of two SSM parameters: the CAs with their keys, and the PEM bundle that all clients can share.
 
-Only nodes may read the parameter with the CAs. It contains PEM blocks: each key is followed by its certificate, the
-oldest CA first. A new CA is trusted at once. It signs certificates for members only after every client had enough
-time to learn of it. The old CA is trusted until the last certificate that it signed has ended.
+Only nodes may read the parameter with the CAs. It contains PEM blocks: each key is followed by its certificate, the oldest CA
+first. A new CA is trusted at once. It signs certificates for members only after every client had enough time to learn of it. The
+old CA is trusted until the last certificate that it signed has expired.
 """
 
 import re
@@ -18,10 +18,11 @@ from zkboot.errors import UnknownFact
 from zkboot.tls import authority
 from zkboot.tls.authority import Authority
 
-MEMBERS, CLIENTS = "members", "clients"
-CLIENT = "client"  # the name in a client's certificate; ACLs of the scheme x509 contain it
-LIFE = 30 * 86_400.0  # seconds for which a member's certificate is valid
-SPREAD = 30 * 86_400.0  # seconds until a new CA signs for members; the first CA signs at once
+MEMBERS = "members"
+CLIENTS = "clients"
+CLIENT = "client"  # ACLs of the scheme x509 contain this name
+LIFE = 30 * 86_400.0
+SPREAD = 30 * 86_400.0  # a new CA signs for members only after this time; the first CA signs at once
 BLOCK = re.compile("-----BEGIN ([A-Z ]+)-----.*?-----END \\1-----\n?", re.DOTALL)
 
 
@@ -34,17 +35,20 @@ class Authorities(NamedTuple):
         return tuple(one for one in self.known if one.of == whose)
 
     def signing(self, whose: str, now: float) -> Authority:
-        """The CA that signs now: the newest one that all members and clients trust by now."""
+        """Return the CA that signs now: the newest CA that all members and clients trust by now."""
         first, *more = self.of(whose)
         return next((one for one in reversed(more) if one.begins + SPREAD <= now), first)
 
     @property
     def renew_by(self) -> float:
-        """When the newest CAs need successors, which must have spread before these end. Seconds since 1970."""
+        """The time by which the newest CAs need successors, in seconds since 1970.
+
+        The successors must have reached all members and clients before the newest CAs expire.
+        """
         return min(self.of(whose)[-1].ends for whose in (MEMBERS, CLIENTS)) - SPREAD - LIFE
 
     def trusted(self, whose: str, now: float) -> tuple[Authority, ...]:
-        """The trusted CAs: all except those whose signed certificates have all ended."""
+        """Return the CAs that are trusted now. A CA is dropped once all certificates that it has signed have expired."""
         known = self.of(whose)
         successors = (*known[1:], None)
         return tuple(
@@ -55,7 +59,7 @@ class Authorities(NamedTuple):
 
 
 def names(cluster: str) -> tuple[str, str]:
-    """The names of both parameters: the one with the CAs, and the one with the file for clients."""
+    """Return the name of the SSM parameter with the CAs, and the name of the parameter with the clients' bundle."""
     return f"/zkboot/{cluster}/ca", f"/zkboot/{cluster}/client"
 
 
@@ -68,7 +72,7 @@ def to_text(authorities: Authorities) -> str:
 
 
 def of_text(text: str, cluster: str, parameter: str) -> Authorities:
-    """Parse the text of the parameter. Raises UnknownFact if the text is not valid, or if it belongs to another cluster."""
+    """Parse the parameter with the CAs. Raises `UnknownFact` if the text is not valid, or belongs to another cluster."""
     advice = "put the right value back, or delete the parameter and run `zkboot authority renew`"
     try:
         known = tuple(_pairs(text))
@@ -84,7 +88,7 @@ def of_text(text: str, cluster: str, parameter: str) -> Authorities:
 
 
 def client_file(authorities: Authorities, now: float, by: Authority | None = None) -> str:
-    """The file for clients: a client's key and certificate, and the CAs that it trusts.
+    """Return a PEM bundle for clients: a new key, its certificate, and the members' CAs that the client must trust.
 
     The certificate is valid as long as its CA.
     """
@@ -98,7 +102,7 @@ def bundle(trusted: Iterable[Authority]) -> str:
 
 
 def _pairs(text: str) -> Iterable[Authority]:
-    """The CAs in a text. Raises ValueError if the text is not valid."""
+    """Yield the CAs in a PEM text. Raises ValueError if the text is not valid."""
     blocks = [match.group().encode() for match in BLOCK.finditer(text)]
     if not blocks or len(blocks) % 2:
         raise ValueError(f"it has {len(blocks)} PEM blocks, and each key must be followed by its certificate")

@@ -1,6 +1,6 @@
 """Finds out why a member's server does not accept exactly the logins that the operator has configured.
 
-The quick check of each minute reads this, so the module imports nothing slow.
+The quick check of each minute uses this module, so the module imports nothing slow.
 """
 
 import os
@@ -16,7 +16,10 @@ FAILURE_FILE = "secret-failure"  # in node.run_dir
 
 
 def remember_secret_failure(settings: Settings, failure: str) -> None:
-    """Store why this member cannot use a secret, or "" if it can use all. The log has the failure in any case."""
+    """Store why this member cannot use a secret. An empty `failure` clears the stored reason.
+
+    A write error is ignored, because the log has the failure in any case.
+    """
     path = f"{settings.node.run_dir}/{FAILURE_FILE}"
     with suppress(OSError):
         if not failure:
@@ -26,18 +29,23 @@ def remember_secret_failure(settings: Settings, failure: str) -> None:
 
 
 def read_secret_failure(settings: Settings) -> str:
-    """Why this member could not use a secret when it last tried; "" if it could. Raises OSError."""
+    """Return why this member could not use a secret when it last tried, or "" if it could. Raises OSError."""
     return files.read_text(f"{settings.node.run_dir}/{FAILURE_FILE}") or ""
 
 
 def find_auth_problem(settings: Settings) -> str:
-    """The problem and what to do about it, or "". Raises OSError."""
+    """Return the first problem with this member's authentication, together with advice, or "". Raises OSError."""
     return read_secret_failure(settings) or _find_unloaded_users(settings) or _find_unusable_jaas_file(settings)
 
 
 def _find_unloaded_users(settings: Settings) -> str:
-    """A server reads its JAAS file only at its start, and zkboot writes the JVM's arguments right before each start."""
-    if not (jaas := sasl_properties.jaas_file(settings)):
+    """Return a problem if the JAAS file has changed since the server started, or "".
+
+    A server reads its JAAS file only at its start. zkboot writes the JVM's arguments right before each start, so the time of that
+    file is the time of the start.
+    """
+    jaas = sasl_properties.jaas_file(settings)
+    if not jaas:
         return ""
     with suppress(FileNotFoundError):
         if os.stat(jaas).st_mtime_ns > os.stat(f"{settings.node.run_dir}/java.arguments").st_mtime_ns:
@@ -47,7 +55,10 @@ def _find_unloaded_users(settings: Settings) -> str:
 
 
 def _find_unusable_jaas_file(settings: Settings) -> str:
-    """ZooKeeper starts with such a file of the operator's, and then refuses every SASL login."""
+    """Return why no SASL login can work with the operator's JAAS file, or "".
+
+    ZooKeeper starts with such a file, and then refuses every SASL login.
+    """
     zookeeper = settings.zookeeper
     path = sasl_properties.own_jaas_file(zookeeper)
     if zookeeper.sasl != "on" or not path or not os.path.isfile(path):

@@ -14,16 +14,17 @@ from zkboot.settings.sasl_properties import SECTION, users_parameter
 from zkboot.world import Store
 
 LINE = re.compile(r"([A-Za-z0-9._-]+) *= *([!-~]+)")
-SPECIAL = re.compile(r'["\\]|\$\{')  # in a JAAS file, also in the client's
+SPECIAL = re.compile(r'["\\]|\$\{')  # these are special in the client's JAAS file too
 # Such a password is valid, but its line was probably meant otherwise: kafka='secret', or kafka=one,solr=two.
 SUSPICIOUS = re.compile(r"'.*'|.*,[A-Za-z0-9._-]+=.+")
 MODULE = "org.apache.zookeeper.server.auth.DigestLoginModule"
 
 
 def write_jaas_file(path: str, users: Mapping[str, str]) -> str:
-    """Write the file if the users have changed. Returns an addition to the turn's message. Raises OSError."""
+    """Write the JAAS file if the users have changed. Returns a suffix for the cycle's log message. Raises OSError."""
     options = "".join(f'\n    user_{name}="{password}"' for name, password in sorted(users.items()))
-    if (text := f"{SECTION} {{\n  {MODULE} required{options};\n}};\n") == files.read_text(path):
+    text = f"{SECTION} {{\n  {MODULE} required{options};\n}};\n"
+    if text == files.read_text(path):
         return ""
     files.make_folder(os.path.dirname(path))
     files.write(path, text)
@@ -34,22 +35,25 @@ def write_jaas_file(path: str, users: Mapping[str, str]) -> str:
 
 
 def read_users(store: Store, cluster: str) -> dict[str, str]:
-    """The passwords by user name. Raises UnknownFact, whose message never quotes the parameter."""
+    """Return the passwords by user name. Raises `UnknownFact`, whose message never quotes the parameter's value."""
     parameter = users_parameter(cluster)
     advice = 'put a line NAME=PASSWORD for each user into it; to remove the last user, set zookeeper.sasl = "off"'
     users: dict[str, str] = {}
-    for number, line in enumerate((store.secret(parameter) or "").removeprefix("\ufeff").splitlines(), 1):
+    text = (store.secret(parameter) or "").removeprefix("\ufeff")
+    for number, line in enumerate(map(str.strip, text.splitlines()), 1):
         where = f"line {number} of the parameter {parameter}"
-        if not (line := line.strip()) or line.startswith("#"):
+        if not line or line.startswith("#"):
             continue
-        if not (found := LINE.fullmatch(line)) or SPECIAL.search(line):
+        match = LINE.fullmatch(line)
+        if not match or SPECIAL.search(line):
             rules = 'a name has letters, digits, ".", "_" and "-"; a password is ASCII without spaces, ", \\ and ${'
             raise UnknownFact(f"{where} is not NAME=PASSWORD", f"correct it: {rules}")
-        if found[1] == "super":
+        user, password = match.groups()
+        if user == "super":
             raise UnknownFact(f"{where} names the user super, for whom ZooKeeper checks no ACL", "choose another name")
-        if found[1] in users:
+        if user in users:
             raise UnknownFact(f"{where} names a user for the second time", "keep one of the two lines")
-        users[found[1]] = found[2]
+        users[user] = password
     if not users:
         raise UnknownFact(f'zookeeper.sasl is "on", but the parameter {parameter} is missing or has no user', advice)
     return users

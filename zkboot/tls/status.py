@@ -1,4 +1,4 @@
-"""The lines about TLS in `zkboot status`: the members' TLS levels, and how long this node's certificate is valid."""
+"""Formats the lines about TLS in `zkboot status`: the members' TLS stages, and how long this node's certificate is valid."""
 
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
@@ -13,34 +13,35 @@ SPEAKS = {
     Level.ALONE: "TLS alone (mTLS)",
 }
 
-RENEWED = 15  # days: a certificate is renewed at the latest this long before its end, or slightly later if a turn is late
+# A certificate is renewed this long before it expires, or slightly later if a cycle is late.
+RENEWED = 15
 
 
 def is_late(days: float | None) -> bool:
-    """Whether a renewal is late, if so many days are left: that of the node's certificate, or of the CAs."""
+    """Whether the renewal of the node's certificate, or of the CAs, is overdue when `days_left` days are left."""
     return days is not None and days < RENEWED - 1
 
 
 class TlsStatus(NamedTuple):
-    """The facts for these lines.
+    """The state of TLS that `zkboot status` shows.
 
-    `levels` has the level of each server by its id. `wish` is what the setting zookeeper.tls asks for. `certificate_days` is None
-    if this node has no certificate.
+    `stages` has the TLS stage of each server by its id. `desired_mode` is the mode that the setting zookeeper.tls asks for.
+    `certificate_days_left` is None if this node has no certificate.
     """
 
     levels: Mapping[int, int]
     wish: str
     certificate_days: float | None
-    why_off: str = ""  # see `wish.why_off`
-    auth_problem: str = ""  # see `problems.find_auth_problem`
+    why_off: str = ""  # see `stage_selection.explain_why_tls_is_off`
+    auth_problem: str = ""  # see `auth_problems.find_auth_problem`
 
     @property
     def refreshes(self) -> int:
-        """How many more rounds of restarts, or instance refreshes, until all servers have the level that the setting asks for."""
+        """The number of rolling restarts or replacements until all servers have the stage that the setting asks for."""
         return max((abs(WANTED_LEVEL[self.wish] - level) for level in self.levels.values()), default=0)
 
     def lines(self) -> Iterator[str]:
-        """The lines. There are none about TLS if the settings switch it off and no server uses it."""
+        """Yield the lines of the status. No line is about TLS if the settings switch TLS off and no server uses it."""
         if self.auth_problem:
             yield f"WARNING: on this member, {self.auth_problem}"
         if self.why_off:

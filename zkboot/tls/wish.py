@@ -1,4 +1,4 @@
-"""The TLS level that the settings ask for."""
+"""Derives the desired TLS stage from the settings and from the stages that the members have."""
 
 from collections.abc import Collection
 
@@ -9,30 +9,38 @@ from zkboot.tls.levels import WANTED_LEVEL
 
 
 def wished(zookeeper: Zookeeper, known: Collection[int]) -> Level:
-    """The level that the settings ask for. `known` are the levels of all members, and this node's own former level.
+    """Return the TLS stage that the settings ask for. `known_stages` has all members' stages, and this node's former stage.
 
-    Without the setting, an ensemble keeps what it has. A new ensemble uses TLS, unless the operator has set properties for TLS by
-    hand.
+    Without the setting zookeeper.tls, an existing ensemble keeps its mode. A new ensemble uses TLS, unless the operator has set
+    TLS properties by hand.
     """
     if zookeeper.tls:
         return WANTED_LEVEL[zookeeper.tls]
-    plain = not any(known) if known else any(by_hand(zookeeper))
-    return Level.PLAIN if plain else Level.ALONE
+    if known:
+        return Level.ALONE if any(known) else Level.PLAIN
+    return Level.PLAIN if any(by_hand(zookeeper)) else Level.ALONE
 
 
 def of_newcomer(zookeeper: Zookeeper, claims: Collection[Claim], restarting: str) -> Level:
-    """The level that a new member aims at. It does not pass a member that is `restarting`, which may still run a level behind."""
+    """Return the TLS stage that a joining member aims at.
+
+    During a rolling restart, this is the stage in the restarting member's claim, because that member's server may still run one
+    stage behind its claim.
+    """
     same = (Level(claim.tls) for claim in claims if claim.instance_id == restarting)
     return next(same, wished(zookeeper, [claim.tls for claim in claims]))
 
 
 def named(zookeeper: Zookeeper, known: Collection[int]) -> str:
-    """The setting, or what it stands for where it is not given: `on` or `off`."""
+    """Return the setting zookeeper.tls, or the mode that applies if the setting is empty: `on` or `off`."""
     return zookeeper.tls or ("on" if wished(zookeeper, known) else "off")
 
 
 def why_off(zookeeper: Zookeeper, known: Collection[int]) -> str:
-    """Why TLS is off although the settings do not say so; "" if it is on, or was switched off. `known` is as for `wished`."""
+    """Return why TLS is off although the settings do not switch it off. Returns "" if TLS is on, or was switched off.
+
+    `known_stages` has the same meaning as for `choose_desired_stage`.
+    """
     if zookeeper.tls or wished(zookeeper, known):
         return ""
     if own := ", ".join(sorted({name for _, name in by_hand(zookeeper)})):

@@ -1,1 +1,1 @@
-"""Sends the instance's journal to CloudWatch Logs, and reads it from there."""
+"""Ships the instance's journal to CloudWatch Logs."""

@@ -1,6 +1,6 @@
 """Reads the journal with `journalctl --output=json`, and decides which entries are sent to CloudWatch Logs.
 
-Format: "Journal JSON Format" of systemd, and systemd.journal-fields(7).
+The format is described in systemd's "Journal JSON Format", and in systemd.journal-fields(7).
 """
 
 import json
@@ -14,27 +14,32 @@ from typing import Any, NamedTuple
 from zkboot.errors import ZkbootError
 from zkboot.monitoring import figures
 
-METRICS = "metrics"  # the stream of the metrics, which operators do not read line by line
-KERNEL, SYSTEM = "kernel", "system"
+METRICS = "metrics"  # operators do not read this stream line by line
+KERNEL = "kernel"
+SYSTEM = "system"
 OURS = ("zkboot-", "zookeeper", "cloud-")  # all entries of these units are sent
-NOTICE, WARNING, INFO = 5, 4, 6  # syslog(3)
+# These are priorities of syslog(3): a lower number is more severe.
+WARNING = 4
+NOTICE = 5
+INFO = 6
 FIELDS = ("MESSAGE", "PRIORITY", "SYSLOG_IDENTIFIER", "UNIT", "_SYSTEMD_UNIT", "_TRANSPORT", "_PID")
-PIECE = 1 << 16  # bytes
+PIECE = 1 << 16
 
 
 class Place(NamedTuple):
-    """The place in the journal at which reading continues.
+    """The position in the journal at which reading continues. The fields' names are the keys of the position file.
 
-    `cursor` names an entry. `number` is the entry's number: journald numbers all entries that it ever wrote (since systemd 254).
+    `cursor` names an entry. `number` is the entry's sequence number: since systemd 254, journald numbers all entries that it ever
+    wrote.
     """
 
     cursor: str
     number: int = 0
-    numbers: str = ""  # the id of this numbering
+    numbers: str = ""  # the id of the sequence that `number` belongs to (__SEQNUM_ID)
 
 
 class Entry(NamedTuple):
-    """An entry of the journal. `stream` is "" if the entry is not sent. `time` is in milliseconds since 1970."""
+    """An entry of the journal. `stream` is "" if the entry is not sent. `timestamp_ms` is in milliseconds since 1970."""
 
     place: Place
     stream: str
@@ -43,7 +48,7 @@ class Entry(NamedTuple):
 
 
 def stream_of(fields: Mapping[str, Any]) -> str:
-    """The stream for an entry; "" if the entry is not sent.
+    """Return the name of the log stream for an entry, or "" if the entry is not sent.
 
     These entries are sent: all entries of zkboot, the server and cloud-init, systemd's notices about them, and the warnings and
     errors of everything else.
@@ -73,7 +78,7 @@ def entry_of(line: bytes) -> Entry:
 
 
 def text_of(value: Any) -> str:
-    """The text of a field. Its value is a string, a list of bytes if it is not text, or a list of such values."""
+    """Return the text of a field. Its value is a string, a list of bytes if the field is not text, or a list of such values."""
     if isinstance(value, str):
         return value
     if isinstance(value, list) and value and isinstance(value[0], int):
@@ -82,16 +87,17 @@ def text_of(value: Any) -> str:
 
 
 def missing(before: Place, now: Place) -> int:
-    """How many entries are missing between two places; 0 if journald does not number the entries."""
+    """Return how many entries are missing between two positions, or 0 if the entries are not numbered in the same sequence."""
     return max(now.number - before.number - 1, 0) if before.numbers and before.numbers == now.numbers else 0
 
 
 class Journal:
-    """Runs journalctl, which prints the journal from a place on. None is the journal's beginning.
+    """A reader of the journal, which runs journalctl from `position` on. None is the journal's beginning.
 
-    If it does not `follow` the journal, it has `ended` after the last entry.
+    Without `follow`, `has_ended` becomes True after the last entry.
 
-    While nothing can be sent, journalctl must be stopped: if nothing reads its output, it keeps files open that journald deletes.
+    The reader must be closed while nothing can be sent: if nobody reads its output, journalctl keeps files open that journald
+    deletes.
     """
 
     def __init__(self, place: Place | None, follow: bool = True) -> None:
@@ -111,9 +117,9 @@ class Journal:
         self.ended = False
 
     def read(self, seconds: float) -> Iterator[Entry]:
-        """The entries that arrive within `seconds`. May return earlier, even without an entry.
+        """Yield the entries that arrive within `timeout_seconds`. This may return earlier, even without an entry.
 
-        Raises ZkbootError if journalctl has ended although it follows the journal.
+        Raises `ZkbootError` if journalctl has exited although it follows the journal.
         """
         end = time.monotonic() + seconds
         while b"\n" not in self._rest:

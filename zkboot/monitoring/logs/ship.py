@@ -1,4 +1,4 @@
-"""Sends the journal to CloudWatch Logs: the new entries, then stores the place that it has reached.
+"""Ships the journal to CloudWatch Logs: it sends the new entries, and then saves the position that it has reached.
 
 If zkboot is killed between these two steps, it sends the entries again: each event arrives at least once. The journal is the
 buffer, and journald limits its size on the disk. While AWS does not answer, zkboot waits and holds one batch in memory. If
@@ -16,9 +16,10 @@ from zkboot.monitoring.logs.batches import LARGEST_BATCH, MOST_EVENTS, Event, ba
 from zkboot.monitoring.logs.journal import Entry, Journal, Place, missing
 from zkboot.steps import step
 
-GATHER = 2.0  # seconds for which entries are collected, from the first entry until the batch is sent
-LOOK = 0.5  # seconds between two checks whether to stop
-FIRST_PATIENCE, LAST_PATIENCE = 1.0, 60.0  # seconds between two attempts
+GATHER = 2.0  # from the first entry until the batch is sent
+LOOK = 0.5  # between two checks whether to stop
+FIRST_PATIENCE = 1.0
+LAST_PATIENCE = 60.0
 
 Tell = Callable[[str], None]
 Stopped = Callable[[], bool]
@@ -26,21 +27,21 @@ Stopped = Callable[[], bool]
 
 class Target(Protocol):
     def put(self, stream: str, events: Sequence[Event]) -> int:
-        """Send events. Returns how many of them were refused. Raises UnknownFact."""
+        """Send the events, and return how many of them were rejected. Raises `UnknownFact`."""
 
 
 class Gathered(NamedTuple):
-    """Collected entries in the journal's order, and the place after them."""
+    """The collected entries in the journal's order, and the position after them."""
 
     entries: tuple[Entry, ...]
     place: Place | None
 
 
 class Shipper:
-    """Ships the journal until `stopped` returns True.
+    """The shipper that sends the journal to `sink` until `should_stop` returns True.
 
-    The name of each stream begins with `prefix`. The place is stored in the file `path`. `stopped` is called at least once per
-    second, except during a call to AWS.
+    The name of each log stream begins with `stream_prefix`. The position is saved in the file `position_path`. `should_stop` is
+    called at least once per second, except during a call to AWS.
     """
 
     def __init__(self, target: Target, prefix: str, path: str, tell: Tell, stopped: Stopped) -> None:
@@ -51,31 +52,34 @@ class Shipper:
         self._stopped = stopped
         self._place = read_place(path, tell)
         self._journal: Journal | None = None
-        self._begins = True  # no entry has arrived from journalctl yet
-        self._not_kept = ""  # why the place could not be stored the last time
+        self._begins = True  # True until journalctl has printed an entry
+        self._not_kept = ""  # why the position could not be saved the last time
 
     def run(self) -> None:
-        """Ship until it is stopped.
+        """Ship entries until `should_stop` returns True, and then try once to send the remaining entries.
 
-        Then it tries once to send the remaining entries. Raises ZkbootError if there is no journal.
+        Raises `ZkbootError` if there is no journal.
         """
         try:
             while not self._stopped():
                 self._ship(self._gather())
             self._close()
-            self._open(follow=False)  # only the end of this journalctl shows that no entry is left, however slow the machine is
+            # On a slow machine, a timeout would not prove that no entry is left. The exit of journalctl does.
+            self._open(follow=False)
             while self._journal and not self._journal.ended:
                 self._ship(self._gather())
         finally:
             self._close()
 
     def _gather(self) -> Gathered:
-        """Collect entries for GATHER seconds after the first entry that must be sent, but at most one batch.
+        """Collect entries for `BATCH_WINDOW_SECONDS` after the first entry that must be sent, but at most one batch.
 
-        When it is stopped, it returns the entries that are there.
+        Once the shipper must stop, this returns as soon as no more entries are waiting.
         """
         found: list[Entry] = []
-        place, size, end = self._place, 0, None
+        place = self._place
+        size = 0
+        end: float | None = None
         while end is None or time.monotonic() < end:
             read = 0
             for entry in self._read():
@@ -93,20 +97,25 @@ class Shipper:
 
     def _read(self) -> Iterator[Entry]:
         for entry in (self._journal or self._open()).read(LOOK):
-            if self._begins and self._place and (lost := missing(self._place, entry.place)):
-                self._tell(f"{lost} entries of the journal were deleted before they could be sent, and are lost")
+            if self._begins and self._place:
+                lost = missing(self._place, entry.place)
+                if lost:
+                    self._tell(f"{lost} entries of the journal were deleted before they could be sent, and are lost")
             self._begins = False
             yield entry
 
     def _open(self, follow: bool = True) -> Journal:
-        self._journal, self._begins = Journal(self._place, follow), True
+        self._journal = Journal(self._place, follow)
+        self._begins = True
         return self._journal
 
     def _ship(self, gathered: Gathered) -> None:
         waiting = list(self._batches(gathered.entries))
         if not waiting:
             return
-        began, patience, refused = time.monotonic(), FIRST_PATIENCE, 0
+        began = time.monotonic()
+        patience = FIRST_PATIENCE
+        refused = 0
         while waiting:
             stream, batch = waiting[0]
             try:
@@ -129,7 +138,7 @@ class Shipper:
             self._keep_place()
 
     def _keep_place(self) -> None:
-        """Store the place. If that fails, shipping goes on: the metrics that tell of a full disk are sent this way, too."""
+        """Save the position. If that fails, shipping continues, because it also carries the metrics that report a full disk."""
         try:
             keep_place(self._path, self._place)
             self._not_kept = ""
@@ -148,7 +157,7 @@ class Shipper:
                 yield stream, batch
 
     def _wait(self, seconds: float) -> bool:
-        """Wait before the next attempt. Returns False if it was stopped meanwhile."""
+        """Sleep before the next attempt. Returns False if the shipper must stop meanwhile."""
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             if self._stopped():
@@ -163,7 +172,10 @@ class Shipper:
 
 
 def read_place(path: str, tell: Tell) -> Place | None:
-    """The place at which shipping continues. None is the journal's beginning: it is better to send entries twice than never."""
+    """Return the saved position, or None for the journal's beginning.
+
+    A damaged file gives None too, because it is better to send entries twice than never.
+    """
     try:
         text = files.read_text(path)
     except OSError as error:
@@ -179,7 +191,7 @@ def read_place(path: str, tell: Tell) -> Place | None:
 
 
 def keep_place(path: str, place: Place | None) -> None:
-    """Store the place that was reached. Raises ZkbootError."""
+    """Save the position that was reached. Raises `ZkbootError`."""
     if place is None:
         return
     try:
