@@ -11,6 +11,8 @@ from functools import wraps
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import ModuleType
 
+from zkboot.legacy.members import add_aliases
+
 __version__ = "0.10.0"
 
 # Kept names that took other arguments in a release, and never moved: the table of former names is not asked for them.
@@ -26,7 +28,7 @@ CHANGED_IN_PLACE = {
 
 
 def old_names(module: str) -> Callable[[str], object]:
-    """The `__getattr__` of a module: it finds the former names. zkboot's own imports never load their table."""
+    """Return a module's `__getattr__`, which finds the former names. zkboot's own imports never load their table."""
 
     def find(name: str) -> object:
         # Python asks a package for a submodule before it imports the submodule.
@@ -54,7 +56,8 @@ def _with_former_arguments(present: Callable[..., object], name: str) -> Callabl
         except TypeError:
             from zkboot.legacy import names
 
-            if (variant := names.variant_in_place(name, present, arguments, named)) is present:
+            variant = names.variant_in_place(name, present, arguments, named)
+            if variant is present:
                 raise
         return variant(*arguments, **named)
 
@@ -80,6 +83,7 @@ class _Importer(SourceFileLoader):
     def exec_module(self, module: ModuleType) -> None:
         super().exec_module(module)
         vars(module).setdefault("__getattr__", old_names(module.__name__))
+        add_aliases(module)
         for name in CHANGED_IN_PLACE.get(module.__name__, ()):
             target = getattr(module, name)
             owner, attribute = (target, constructor_name(target)) if isinstance(target, type) else (module, name)

@@ -9,6 +9,7 @@ from functools import wraps
 from typing import Any, get_args, get_origin
 
 from zkboot import constructor_name
+from zkboot.legacy.parameters import former_parameter_names
 
 Function = Callable[..., Any]
 
@@ -56,6 +57,8 @@ def _has_type(value: object, annotation: Any) -> bool:
 
 def overloaded(*variants: Function) -> Function:
     """One function that takes the arguments of each variant. The newest variant comes first."""
+    if former_parameter_names(variants[0]):
+        variants = (variants[0], renamed(variants[0]), *variants[1:])
 
     @wraps(variants[0])
     def call(*arguments: Any, **named: Any) -> Any:
@@ -67,12 +70,41 @@ def overloaded(*variants: Function) -> Function:
 
 def extend_constructor(cls: type, *former: Function) -> None:
     """Add variants to a class itself, so that its former path and its present path give the same class."""
-    constructor, name = overloaded(*variants_of(cls), *former), constructor_name(cls)
+    with_former_keywords(cls)
+    _set_constructor(cls, overloaded(*variants_of(cls), *former))
+
+
+def _set_constructor(cls: type, constructor: Function) -> None:
+    name = constructor_name(cls)
     setattr(cls, name, staticmethod(constructor) if name == "__new__" else constructor)
 
 
+def with_former_keywords(target: Any) -> Any:
+    """Return a function or class that also takes the former names of its parameters. A class is changed, and returned itself."""
+    former_names = former_parameter_names(target)
+    if not former_names or len(variants_of(target)) > 1:
+        return target
+    [present] = variants_of(target)
+    former = renamed(target)
+    former_keywords = set(former_names.values()) - set(inspect.signature(present).parameters)
+
+    @wraps(present)
+    def call(*arguments: Any, **named: Any) -> Any:
+        return (present if former_keywords.isdisjoint(named) else former)(*arguments, **named)
+
+    call.variants = (present, former)  # type: ignore[attr-defined]
+    if isinstance(target, type):
+        _set_constructor(target, call)
+        return target
+    return call
+
+
 def renamed(target: Function, **former_names: str) -> Function:
-    """The variant of a function or a constructor in which parameters have their former names: `view="words"`."""
+    """The variant of a function or a constructor in which parameters have their former names.
+
+    These are the names in `legacy.parameters`, and still older ones that the caller gives, as in `view="words"`.
+    """
+    former_names = former_parameter_names(target) | former_names
     present = variants_of(target)[0]
     signature = inspect.signature(present)
     present_names = {former: name for name, former in former_names.items()}
@@ -86,8 +118,8 @@ def renamed(target: Function, **former_names: str) -> Function:
 
 
 def ignoring(target: Function, *removed: str) -> Function:
-    """The variant of a function or a constructor whose last optional parameters were removed. They have no effect."""
-    present = variants_of(target)[0]
+    """The former variant of a function or a constructor whose last optional parameters were removed. They have no effect."""
+    present = renamed(target)
     kept = inspect.signature(present)
     further = [inspect.Parameter(name, inspect.Parameter.POSITIONAL_OR_KEYWORD, default=None) for name in removed]
 

@@ -12,7 +12,7 @@ from zkboot.backup.repository import Repository, Usable
 from zkboot.backup.store import ObjectStore, ReadOnly
 from zkboot.cli import past
 from zkboot.cli.hints import Hints
-from zkboot.legacy.arguments import extend_constructor, overloaded
+from zkboot.legacy.arguments import extend_constructor, overloaded, renamed
 from zkboot.migrate import importing
 from zkboot.model import Identity
 from zkboot.restore import drill as drills
@@ -30,15 +30,17 @@ from zkboot.world import World
 
 def _former(function: Callable[..., Any], parameters: str) -> Callable[..., Any]:
     """Today's function with its former parameters. One that ends with `=` may be left out."""
-    kind, wanted = inspect.Parameter.POSITIONAL_OR_KEYWORD, inspect.signature(function).parameters
+    forwards_to = renamed(function)
+    kind = inspect.Parameter.POSITIONAL_OR_KEYWORD
+    wanted = inspect.signature(forwards_to).parameters
     defaults = {name.rstrip("="): None if name.endswith("=") else inspect.Parameter.empty for name in parameters.split()}
     signature = inspect.Signature([inspect.Parameter(name, kind, default=default) for name, default in defaults.items()])
 
     def call(*arguments: Any, **named: Any) -> Any:
         given = signature.bind(*arguments, **named).arguments
-        return function(**{name: value for name, value in (given | _repositories(given, wanted)).items() if name in wanted})
+        return forwards_to(**{name: value for name, value in (given | _repositories(given, wanted)).items() if name in wanted})
 
-    vars(call).update(__signature__=signature, forwards_to=function)
+    vars(call).update(__signature__=signature, forwards_to=forwards_to)
     return call
 
 

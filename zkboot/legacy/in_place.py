@@ -2,8 +2,10 @@
 
 import time
 from collections.abc import Callable, Mapping
+from importlib import import_module
 from typing import Any
 
+from zkboot import CHANGED_IN_PLACE
 from zkboot.actions import writing
 from zkboot.actions.context import ActionContext
 from zkboot.backup.archive import Written
@@ -34,7 +36,7 @@ def _session(self: Session, client: Any, address: str, port: int, deadline: floa
     Session.__init__(self, client, address, port, deadline, deadline - time.monotonic())
 
 
-IN_PLACE: Mapping[str, Function] = {
+_OLDER_VARIANTS: Mapping[str, Function] = {
     "own_claim": _own_claim,
     "put_report": renamed(writing.put_report, view="words"),
     "report_membership": renamed(writing.report_membership, view="words"),
@@ -44,4 +46,9 @@ IN_PLACE: Mapping[str, Function] = {
     "Observation": renamed(Observation, terminating="taken", condition_ages="held"),
     "Row": _row,
     "Session": _session,
+}
+IN_PLACE: Mapping[str, list[Function]] = {
+    name: [renamed(getattr(import_module(module), name)), *([_OLDER_VARIANTS[name]] if name in _OLDER_VARIANTS else [])]
+    for module, names in CHANGED_IN_PLACE.items()
+    for name in names
 }

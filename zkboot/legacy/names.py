@@ -1,6 +1,7 @@
 """The import paths and names of 0.1.0 to 0.7.0 that have changed since. The former ones still work, through this table.
 
-If the parameters of a kept name change, point its line at a function in `legacy` that also takes the former ones (`arguments`).
+A renamed parameter goes into `legacy.parameters`, and a renamed method or field into `legacy.members`. If the parameters of a
+kept name change in another way, point its line at a function in `legacy` that also takes the former ones (`legacy.arguments`).
 """
 
 from collections.abc import Mapping, Sequence
@@ -9,7 +10,7 @@ from importlib.abc import Loader
 from importlib.machinery import ModuleSpec
 from types import ModuleType
 
-from zkboot.legacy.arguments import Function, accepts
+from zkboot.legacy.arguments import Function, accepts, with_former_keywords
 
 # Each line has the former module, the present module, and the names that went there: NAME, FORMER=PRESENT, or * for all others.
 TABLE = """\
@@ -254,8 +255,7 @@ def find(module: str, name: str) -> object:
     home, _, new = NAMES.get(f"{old}.{name}", f"{MODULES.get(old, old)}.{name}").rpartition(".")
     if name.startswith("__") or (home, new) == (old, name) or f"{old}.{name}" in MODULES:
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
-    found: object = getattr(import_module(f"zkboot.{home}"), new)
-    return found
+    return with_former_keywords(getattr(import_module(f"zkboot.{home}"), new))
 
 
 def variant_in_place(name: str, present: Function, arguments: Sequence[object], named: Mapping[str, object]) -> Function:
@@ -264,7 +264,7 @@ def variant_in_place(name: str, present: Function, arguments: Sequence[object], 
         return present
     from zkboot.legacy.in_place import IN_PLACE
 
-    return IN_PLACE[name] if accepts(IN_PLACE[name], arguments, named) else present
+    return next((variant for variant in IN_PLACE[name] if accepts(variant, arguments, named)), present)
 
 
 def find_spec(module: str) -> ModuleSpec | None:

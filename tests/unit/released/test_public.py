@@ -61,7 +61,7 @@ def signatures_of(target):
     """The signature of each variant, as a caller sees it."""
     variants = list(variants_of(target))
     if getattr(target, "__name__", "") in CHANGED_IN_PLACE.get(target.__module__, ()):
-        variants.append(IN_PLACE[target.__name__])
+        variants += IN_PLACE[target.__name__]
     if len(variants) == 1:
         return [inspect.signature(target)]
     signatures = map(inspect.signature, variants)
