@@ -153,7 +153,7 @@ def _of_the_leader(server: Mapping[str, str], notes: Mapping[str, Any]) -> Itera
     strangers = number(server, "zk_synced_non_voting_followers")
     yield "Voters", voters
     if voters is not None and followers is not None:
-        # A dead voter may be missing from both counts, so the lower count is used, and the losses are not added up.
+        # A dead voter may be both out of sync and "mute" (it answers no write). `min` avoids subtracting that voter twice.
         working = min(followers - (strangers or 0) + 1, voters - notes.get("mute", 0))
         yield "Tolerance", working - (voters // 2 + 1)
     yield "Spares", number(server, "zk_synced_observers")

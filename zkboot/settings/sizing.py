@@ -106,7 +106,8 @@ def bytes_of(size: str) -> int:
     """Return the number of bytes in a size that is written as in the JVM's options, such as "512m", "2g" or "1048576"."""
     if not size[-1].isalpha():
         return int(size)
-    return int(size[:-1]) * 1024 ** (1 + "kmgt".index(size[-1].lower()))
+    unit_bytes: int = 1024 ** (1 + "kmgt".index(size[-1].lower()))
+    return int(size[:-1]) * unit_bytes
 
 
 def is_above(flag: str, heap: str) -> bool:
