@@ -44,8 +44,8 @@ PERIOD = "${60 * ceil(local.recover_interval / 60)}"
 class Alarm(NamedTuple):
     """An alarm for the whole cluster.
 
-    It rings if `periods` of its last `periods + gaps` periods breach the threshold. A period without a value breaches too, unless
-    the alarm is `bearable`.
+    The alarm fires if `periods` of its last `periods + gaps` periods breach the threshold. A period without a value breaches
+    too, unless `ignores_missing_data` is set.
     """
 
     name: str
@@ -67,7 +67,7 @@ class Alarm(NamedTuple):
         return min(5, math.ceil(self.periods / 2)) if worst else 0
 
     def rings(self, cluster: str, minutes: Sequence[Iterable[Document]]) -> bool:
-        """Return whether the alarm rings after these minutes. Each minute has its events, and the last minute is now."""
+        """Whether the alarm fires after these minutes. Each minute has its log events, and the last minute is now."""
         assert len(minutes) >= self.minutes
         ends = range(len(minutes), self.period - 1, -self.period)[: self.periods + self.gaps]
         return sum(self._breaches(cluster, minutes[end - self.period : end]) for end in ends) >= self.periods
@@ -80,7 +80,7 @@ class Alarm(NamedTuple):
 
 
 class Figures(NamedTuple):
-    """The group's own figures in one minute: the desired capacity, and the number of instances in each state."""
+    """The Auto Scaling group's metrics in one minute: the desired capacity, and the number of instances in each state."""
 
     desired: int
     serving: int

@@ -3,9 +3,9 @@
 It steers moto's own groups and instances, so that every API gives the same answers.
 The rules come from the EC2 Auto Scaling User Guide, if the guide states them:
 - Launch: the instance is Pending, with a launch hook Pending:Wait and, once all hooks are completed, Pending:Proceed, then
-  InService. It is launched in the zone with the fewest instances, at an address that no instance had before. A story can ask
+  InService. It is launched in the zone with the fewest instances, at an address that no instance had before. A scenario can ask
   for another with `reused`. Of several such zones it takes the first by name; a refresh takes one with an old instance, unless
-  a story sets `unkind`.
+  a scenario sets `refresh_ignores_zones`.
 - Rebalancing (the process AZRebalance): if one zone has two instances more than another, one more instance is launched. Once it
   is in service, the group scales in. A refresh goes first.
 - Termination: the instance is Terminating, with a termination hook Terminating:Wait and Terminating:Proceed. Then it is shut
@@ -23,7 +23,7 @@ The rules come from the EC2 Auto Scaling User Guide, if the guide states them:
   policies. With one launch template, AWS's default policy picks the oldest instance closest to its billing hour. Protected
   instances are never picked.
 - A deleted hook no longer waits. The result is ABANDON for launching instances and CONTINUE for terminating instances.
-- A group that cannot launch reports this in its activities and tries again after `try_again` seconds. AWS takes about a minute.
+- A group that cannot launch reports this in its activities and retries after `launch_retry_seconds`. AWS takes about a minute.
 - With a load balancer, a terminating instance is drained before its hook begins, and a refresh lets each new instance warm up.
 - A group with a mixed instances policy also launches spot instances (tests.lab.spot).
 """

@@ -1,4 +1,4 @@
-"""A break-in: when it begins, what the intruder does with all rights in the cluster's account, and what is lost by it."""
+"""A break-in scenario: its start, the actions of an intruder with all rights in the cluster's account, and the lost writes."""
 
 import json
 import time
@@ -24,14 +24,14 @@ class Beginning(NamedTuple):
     seconds: float  # the same moment, since the ledger's beginning
 
     def lost_seconds(self, restored: Group) -> float:
-        """Return how long before the break-in the oldest write was acknowledged that this ensemble lacks."""
+        """Return the age, at the break-in, of the oldest acknowledged write that the restored ensemble lacks, in seconds."""
         with ensemble.client(restored.leader().address, **restored.client_options) as session:
             kept = set(map(int, session.get_children(f"{ROOT}/{self.ledger.name}")))
         return self.seconds - self.ledger.when(min(set(self.ledger.numbers) - kept))
 
 
 def under_writes(zk: Group) -> Beginning:
-    """Choose the worst second while a client writes: the one in which a voter begins to send the stream."""
+    """Start the break-in while a client writes, at the worst second: the second in which a voter begins to upload a segment."""
     with Ledger(zk) as ledger:
         ledger.wait_writing()
         second = int((time.time() // STEP + 4) * STEP)
@@ -62,7 +62,7 @@ def delete_bucket(region: Region, bucket: str) -> None:
 
 
 def spoil_copies(region: Region, role: str, bucket: str, cluster: str) -> None:
-    """Give the instances' role all rights, and with it overwrite and delete all that can be in the locked bucket."""
+    """Give the instances' role all rights, and use the role to overwrite and delete all that the locked bucket permits."""
     region.client("iam").put_role_policy(RoleName=role.rpartition("/")[2], PolicyName="intruder", PolicyDocument=EVERYTHING)
     s3, key = as_role(region, role), f"backups/{cluster}/a"
     for prefix in (f"backups/{cluster}/", f"streams/{cluster}/"):

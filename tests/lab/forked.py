@@ -1,6 +1,6 @@
 """zkboot processes that are forks of their machine's init.
 
-The init has already imported zkboot's modules, because imports take most of the time of a short turn.
+The init has already imported zkboot's modules, because imports take most of the time of a short cycle.
 The init forks the zkboot processes that it starts itself. Scripts (cloud-init's commands) and typed commands run this file as a
 program, in place of zkboot on the machine's path. This program sends its arguments and open files to the init through a socket.
 It ends with the exit code of the zkboot process. If this program is killed, the init kills that zkboot process too.
@@ -33,7 +33,7 @@ def socket_of(init: int) -> str:
 
 
 def preload() -> None:
-    """Import zkboot's modules, and load AWS's descriptions of the services that a turn calls."""
+    """Import zkboot's modules, and load AWS's descriptions of the services that a cycle calls."""
     import pkgutil
 
     import boto3.session
@@ -100,7 +100,7 @@ def run(program: Callable[[], int | None]) -> int:
 def end(code: int) -> NoReturn:
     """End the process as the interpreter does, but without freeing the init's imported modules.
 
-    Freeing them took ten times as long as a short turn.
+    Freeing them took ten times as long as a short cycle.
     """
     import atexit
     import threading

@@ -84,7 +84,10 @@ class Gateway:
         return answer.pieces or [answer.body]
 
     def _once(self, environ: dict[str, Any]) -> Answer:
-        """On a busy machine, Go's SDK may drop an answer and repeat the call. That must not create anything twice."""
+        """Answer a repeated call with the stored answer, so that the call creates nothing twice.
+
+        On a busy machine, Go's SDK may drop an answer and repeat the call.
+        """
         call = environ.get("HTTP_AMZ_SDK_INVOCATION_ID", "") if "aws-sdk-go" in environ.get("HTTP_USER_AGENT", "") else ""
         answer = self._answered.get(call) or self._answer(environ)
         if call and answer.status.startswith("2"):

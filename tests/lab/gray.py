@@ -1,4 +1,4 @@
-"""Makes a test's real server half dead: one of its threads stands still or crawls, or its election port closes.
+"""Gray failures of a test's real server: one of its threads is stalled or slow, or its election port closes.
 
 The thread is held as a debugger holds it (ptrace(2)), so the server needs no option. A fault ends with its block or server.
 """
@@ -35,7 +35,10 @@ LIBC = ctypes.CDLL(None, use_errno=True)
 
 @contextmanager
 def stuck(pid: int, name: str, seconds: float | None = None) -> Iterator[None]:
-    """The thread stands still. With `seconds`, each of its system calls takes that long instead. Raises PermissionError."""
+    """Stall the server's thread of this name inside the block. Raises PermissionError.
+
+    With `seconds`, the thread goes on, but each of its system calls takes that long.
+    """
     held, over = Future[None](), threading.Event()
     holder = threading.Thread(target=_hold, args=(_thread_of(pid, name), seconds, held, over), daemon=True)
     holder.start()
@@ -56,7 +59,10 @@ def _thread_of(pid: int, name: str) -> int:
 
 
 def _hold(thread: int, seconds: float | None, held: Future[None], over: threading.Event) -> None:
-    """Stop it in a system call: stopped in Java's code, it would soon stop the whole JVM. It goes on when this one ends."""
+    """Stop the thread in a system call. The thread continues when the calling thread ends.
+
+    A thread that is stopped in Java code would soon stop the whole JVM.
+    """
     if LIBC.ptrace(SEIZE, thread, 0, MARK_SYSCALLS):
         held.set_exception(PermissionError(f"ptrace: {os.strerror(ctypes.get_errno())}"))
         return
@@ -78,7 +84,10 @@ def _hold(thread: int, seconds: float | None, held: Future[None], over: threadin
 
 
 def create_container_as_go_does(client: KazooClient, path: str) -> None:
-    """go-zookeeper sends a plain `create` with the flag of a container. The leader's digest of that write matches no tree."""
+    """Create a container znode as go-zookeeper does: by a plain `create` with the flag of a container.
+
+    The leader's digest of that write matches no server's tree.
+    """
     answer = client.handler.async_result()
     client._call(Create(path, b"", OPEN_ACL_UNSAFE, 4), answer)
     answer.get(timeout=20)
@@ -86,7 +95,7 @@ def create_container_as_go_does(client: KazooClient, path: str) -> None:
 
 @contextmanager
 def containers_as_go_makes_them(address: str) -> Iterator[None]:
-    """A client creates and deletes containers without a break, so that the leader predicts wrong digests all the time."""
+    """Create and delete containers throughout the block, so that the leader predicts wrong digests all the time."""
     over = threading.Event()
 
     def write(client: KazooClient, path: str) -> None:
@@ -108,7 +117,7 @@ def containers_as_go_makes_them(address: str) -> Iterator[None]:
 
 
 def falsify(data: Path, truth: bytes) -> None:
-    """In a stopped server's log, the write of these bytes gets other ones, and a right checksum."""
+    """Change the data of the log entry that contains `truth`, and give the entry a valid checksum. The server must be stopped."""
     true = next(one.payload for one in records(data) if truth in one.payload)
     false = true.replace(truth, truth.upper())
     for log in data.glob("version-2/log.*"):
@@ -117,7 +126,7 @@ def falsify(data: Path, truth: bytes) -> None:
 
 @contextmanager
 def deaf(pid: int, port: int = 3888) -> Iterator[None]:
-    """The server no longer listens on its election port. The connections that it has stay."""
+    """Make the server stop listening on its election port. Its established connections stay open."""
     with stuck(pid, "ListenerHandler"):
         process = LIBC.syscall(PIDFD_OPEN, pid, 0)
         for number in os.listdir(f"/proc/{pid}/fd"):

@@ -116,7 +116,10 @@ LIST_PARAMETERS = {
 
 
 def _route53(environ: Mapping[str, Any], body: bytes) -> tuple[str, tuple[str, ...], dict[str, str]]:
-    """The calls on a zone's record sets. A condition key with several values has them in one text, with commas between."""
+    """Return the action, the resources and the condition keys of a call on a hosted zone's record sets.
+
+    The values of a multivalued condition key are joined with commas.
+    """
     zone = re.fullmatch(r"/[\d-]+/hostedzone/(\w+)/rrset/?", environ["PATH_INFO"])
     if zone is None:
         return "Unknown", ("*",), {}
@@ -181,7 +184,7 @@ class Caller(NamedTuple):
 
     @property
     def principal(self) -> str:
-        """aws:PrincipalArn: of a session, its role."""
+        """The value of aws:PrincipalArn. For an assumed-role session, this is the role's ARN."""
         return re.sub(r":sts:(.*):assumed-role/([^/]+)/.*", r":iam:\1:role/\2", self.arn)
 
 

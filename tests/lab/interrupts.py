@@ -1,4 +1,4 @@
-"""Ctrl-C counts once. The first one starts the end, and later ones change nothing during the cleanup."""
+"""Handling of Ctrl-C: the first interrupt starts the cleanup, and later interrupts are ignored."""
 
 import os
 import signal

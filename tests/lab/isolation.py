@@ -112,7 +112,11 @@ def ip(*commands: str, prefix: Sequence[str] = ()) -> str:
 
 
 def _why_not() -> str:
-    """Try it in a fork, because there is no way back: Ubuntu, for example, gives users a namespace without any right in it."""
+    """Return why this process cannot be isolated, or "" if it can.
+
+    A fork makes the attempt, because a process cannot leave its new namespace. Ubuntu, for example, gives users a namespace
+    without any right in it.
+    """
     if sys.platform != "linux":
         return "this is not Linux"
     read, write = os.pipe()
@@ -136,7 +140,7 @@ def _unshare() -> None:
         for name, text in (("setgroups", "deny"), ("uid_map", f"{user} {user} 1"), ("gid_map", f"{group} {group} 1")):
             Path("/proc/self", name).write_text(text)
         _keep_only(CAP_NET_ADMIN, CAP_SYS_ADMIN)
-    # VOID leads to a bridge without ports. Its rules must come before the rule for the machine's own addresses.
+    # BLACKHOLE_RULE leads to a bridge without ports. Such rules must come before the rule for the machine's own addresses.
     ip("link set lo up", "link add name void type bridge", "link set void arp off up")
     Path("/proc/sys/net/ipv4/conf/void/route_localnet").write_text("1")
     ip("route add default dev void src 127.0.0.1 table 1", "rule add priority 2 table local", "rule delete priority 0")

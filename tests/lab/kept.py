@@ -1,4 +1,4 @@
-"""What is left of a failure: the last words of the machines, and a copy of their folders in .lab/kept/."""
+"""The artifacts of a failure: excerpts of the machines' logs, and a copy of their folders in .lab/kept/."""
 
 import os
 import re
@@ -17,9 +17,10 @@ scenes: list["Scene"] = []  # those of this process, whose machines exist now
 
 
 class Scene:
-    """The folder of some machines: `with Scene(folder, last_words):`.
+    """A context manager that collects the artifacts of the machines in one folder.
 
-    If the block fails, the error says what is left. If a test fails inside the block, tests/conftest.py says it.
+    If the block fails, the error gets a note with the artifacts. If a test fails inside the block, tests/conftest.py
+    reports them.
     """
 
     def __init__(self, folder: Path, last_words: Callable[[], str]) -> None:
@@ -36,7 +37,7 @@ class Scene:
             error.add_note(self.left())
 
     def left(self) -> str:
-        """Return the machines' last words, and the path of a new copy of their folders."""
+        """Return the excerpts of the machines' logs, and the path of a new copy of their folders."""
         words = tried(self.last_words)
         copy = tried(lambda: self.keep(running_test() or self.folder.name))
         return f"{words}\nthe machines' folders: {copy}"

@@ -67,7 +67,7 @@ CONFLUENT = Layout(
 
 
 class Old:
-    """One server, on a machine whose zkboot does nothing before `install`."""
+    """A server that was started without zkboot. On its machine, zkboot does nothing before `install`."""
 
     def __init__(self, machine: Machine, root: Path, layout: Layout, number: int, lines: str, flags: str) -> None:
         self.machine, self.root, self.layout = machine, root, layout
@@ -107,7 +107,10 @@ class Old:
         self.process.wait()
 
     def install(self) -> None:
-        """Write the settings that the old server cannot tell. Its data folder tells it from the lab's other servers."""
+        """Write the settings that zkboot cannot read from the unmanaged server.
+
+        The data folder distinguishes this server from the lab's other servers.
+        """
         given = self.machine.settings
         node = {"state_dir": given["node"]["state_dir"], "run_dir": f"{self.root}.run", "data_dir": str(self.data.resolve())}
         if not self.layout.jars.endswith("/lib"):
@@ -137,7 +140,7 @@ class Old:
 
 @contextmanager
 def shared_folder() -> Iterator[Path]:
-    """A folder that the servers' user can reach, with Apache's distribution in it."""
+    """Yield a folder with Apache's distribution that the servers' user can read."""
     with tempfile.TemporaryDirectory() as folder:
         shutil.copytree(zookeeper_home(), f"{folder}/apache", ignore=shutil.ignore_patterns("*.jsa"))
         subprocess.run(["chmod", "-R", "a+rX", folder], check=True)
@@ -148,7 +151,7 @@ def shared_folder() -> Iterator[Path]:
 def old_ensemble(
     region: Region, folder: Path, layouts: Sequence[Layout], lines: str = "", flags: str = ""
 ) -> Iterator[list[Old]]:
-    """Servers that serve, on instances of no group. Their server lines have host names."""
+    """Yield a serving ensemble that zkboot did not build, outside zkboot's group. Its server lines have host names."""
     idle = (
         "/bin/sh",
         "-c",
@@ -188,6 +191,6 @@ def await_all(region: Region, servers: Sequence[Old]) -> None:
 
 
 def name_of(address: str) -> str:
-    """Both Java and Python look up `127.1.515` as they look up a name, and find 127.1.2.3."""
+    """Return a form of the address that counts as a host name: Java and Python both resolve `127.1.515` to 127.1.2.3."""
     one, two, three, four = address.split(".")
     return f"{one}.{two}.{int(three) * 256 + int(four)}"

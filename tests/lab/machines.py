@@ -191,7 +191,7 @@ class Machine:
         return {pid for pid in pids if Path(processes.command_line(pid)[0]).name != "java"}
 
     def freeze_zkboot(self) -> None:
-        """Stop all zkboot processes and the init. No new turn starts until `thaw_zkboot`."""
+        """Stop all zkboot processes and the init. No new cycle starts until `thaw_zkboot`."""
         assert self._init is not None
         processes.freeze([self._init.pid])
         while moving := processes.moving(self.zkboot_pids()):  # a process may have started another one before it stopped

@@ -8,9 +8,9 @@ QUORUM_PORT = f":{2888:04X}"
 
 
 def watched_connections(machine: Machine) -> int:
-    """Return how many of the machine's quorum connections send keep-alive probes. It needs a network namespace of its own.
+    """Return how many of the machine's quorum connections send keep-alive probes. The machine needs its own network namespace.
 
-    A connection does not count in the moment in which it waits for an acknowledgement.
+    A connection does not count while it waits for an acknowledgement.
     """
     tables = (Path(f"/proc/{machine.server_pid}/net/{name}") for name in ("tcp", "tcp6"))
     rows = [line.split() for table in tables if table.exists() for line in table.read_text().splitlines()[1:]]

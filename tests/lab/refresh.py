@@ -6,7 +6,7 @@ ten instances is one more). Once the new instance is in service, Auto Scaling te
 launch template: the oldest in the zone with the most instances. Instances of the wanted version are skipped. At a checkpoint,
 nothing is replaced during the delay. A cancelled refresh launches no more instances. By default it ends only when no instance is
 being launched or terminated ("CancelInstanceRefresh" in the API reference).
-The guide does not say in which zone a new instance is launched. With `AutoScaling.unkind`, the launch does not know which
+The guide does not say in which zone a new instance is launched. With `refresh_ignores_zones`, the launch does not know which
 instance will go: three instances in three zones then end in two zones, until rebalancing replaces one more.
 """
 

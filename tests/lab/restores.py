@@ -1,4 +1,4 @@
-"""Helpers for stories that restore a backup: which znodes the backup holds, and how all data is lost."""
+"""Helpers for scenarios that restore a backup: which znodes the backup holds, and how all data is lost."""
 
 import random
 

@@ -1,4 +1,4 @@
-"""Holds the output of a command with --json against docs/json.schema.json."""
+"""Validation of a command's --json output against docs/json.schema.json."""
 
 import json
 from pathlib import Path

@@ -26,10 +26,10 @@ FASTER = {
 }
 # Without TLS a server starts in half the time, so a group has it only with these settings.
 WITH_TLS = {"zookeeper": {"tls": Zookeeper().tls}}
-# For a story about the choice that is left to an operator, and for one about what a backup alone holds.
+# For a scenario about the choice that is left to an operator, and for one about what a backup alone holds.
 NO_AUTO_RESTORE = {"ensemble": {"auto_restore": 0}}
 NO_STREAM = {"backup": {"stream": "off"}}
-# For a story that an extra election or an abandoned server start would change. Both can happen on a busy machine.
+# For a scenario that an extra election or an abandoned server start would change. Both can happen on a busy machine.
 PATIENT = {"zookeeper": {"sync_limit": 20}, "timing": {"start_limit": 120, "ask_timeout": 5}}
 # None of them is ZooKeeper's default.
 PORTS = {"client_port": 12181, "quorum_port": 12888, "election_port": 13888}

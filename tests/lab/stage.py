@@ -1,4 +1,4 @@
-"""The stage: one region at a time. Stories reuse the region as long as its ensemble is healthy."""
+"""The pool of regions: one region is open at a time. Scenarios reuse the region as long as its ensemble is healthy."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -12,20 +12,20 @@ from tests.lab.story import Orders
 from tests.lab.told import told
 
 # EC2 lists terminated instances for an hour, and the record lists the former holders of server ids. After a hundred other
-# stories, each turn would have to check all of them.
+# scenarios, each cycle would have to check all of them.
 MOST_MACHINES = 24
 
 
 class Stage:
-    """The stage opens the regions for the stories.
+    """The stage opens the regions for the scenarios.
 
     `region()` returns a new region, on loopback if no network is given. `three()` returns an ensemble of three: the former
-    story's, if it is healthy and has used only a few machines. `settings` change the lab's own settings of the machines.
+    scenario's, if it is healthy and has used only a few machines. `settings` change the lab's own settings of the machines.
     """
 
     def __init__(self, settings: Mapping[str, Any] | None = None) -> None:
         self.settings = settings or {}
-        self.ledgers: list[Ledger] = []  # of the ensemble that the stories share
+        self.ledgers: list[Ledger] = []  # of the ensemble that the scenarios share
         self._region: Region | None = None
         self._three: Group | None = None
 
@@ -48,7 +48,7 @@ class Stage:
         return self._three
 
     def close(self, keep_as: str = "") -> str:
-        """End the region. If `keep_as` names a story, first copy the machines' folders, and return the copy's path."""
+        """End the region. If `keep_as` names a scenario, first copy the machines' folders, and return the copy's path."""
         region, self._region, self._three = self._region, None, None
         self.ledgers.clear()
         if region is None:
@@ -58,5 +58,5 @@ class Stage:
         return kept
 
     def told(self, since: float) -> str:
-        """Return the events and each node's sentences since this time (Unix time)."""
+        """Return the region's events and each node's log lines since this Unix time."""
         return told(self._region, since) if self._region else ""

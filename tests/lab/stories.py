@@ -1,4 +1,4 @@
-"""The stories that are played twice: with processes in tests/scenarios, and with booted instances by `make lab`."""
+"""The scenarios that are played twice: with processes in tests/scenarios, and with booted instances by `make lab`."""
 
 from tests.lab.group import Group
 from tests.lab.story import LONG, created_once, every_write_kept, holder, launched, looked_again, record, says, serves_again
@@ -6,9 +6,9 @@ from tests.lab.survivors import RESEEDS, all_reported, end, only_on, replaced, r
 
 
 def leader_killed(zk: Group) -> None:
-    """The killed server restarts only after another leader was elected.
+    """Kill the leader's server, and let it restart only after another leader was elected.
 
-    On a slow machine, it could otherwise be elected again.
+    On a slow machine, the killed server could otherwise be elected again.
     """
     leader = zk.leader()
     with every_write_kept(zk) as ledger:
@@ -40,7 +40,7 @@ def an_instance_is_terminated_and_replaced(zk: Group, reused: bool) -> None:
 
 
 def two_of_three_lose_power_and_return(zk: Group) -> None:
-    """Some other tools end with an empty ensemble after this failure."""
+    """Cut the power of two of three members, and boot them again. Some other tools end with an empty ensemble after this."""
     staying, *gone = zk.living
     before = zk.tree_count()
     with every_write_kept(zk) as ledger:
@@ -66,7 +66,7 @@ def aws_is_away_while_a_member_reboots(zk: Group) -> None:
 
 
 def the_leader_is_cut_off(zk: Group) -> None:
-    """The others go on without the leader. It follows them when the network is connected again."""
+    """Partition the leader from the other members, which elect a new leader. The old leader follows when the partition ends."""
     generation = record(zk)["generation"]
     leader = zk.leader()
     others = [machine for machine in zk.living if machine is not leader]

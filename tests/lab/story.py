@@ -1,4 +1,4 @@
-"""Helpers that the stories share: for every write, for the record, and for the sentences of a machine."""
+"""Helpers that the scenarios share: checks of the acknowledged writes, of the cluster record and of the machines' logs."""
 
 import json
 import re
@@ -17,7 +17,7 @@ from zkboot.host.clock import NodeClock
 from zkboot.loop.lock import node_lock
 
 NOTES = "var/zkboot/state.json"  # below a machine's root
-LONG = 400.0  # seconds: the deadline of steps that take several generations or many machines; no story depends on its length
+LONG = 400.0  # seconds: the deadline of steps that take several generations or many machines; no scenario depends on its length
 
 
 # --- the ledger
@@ -88,7 +88,7 @@ def forget_zkboot(zk: Group) -> None:
 
     Only running servers are left, like an ensemble that was built without zkboot.
     """
-    for machine in zk.living:  # otherwise a turn that is running would write the record again
+    for machine in zk.living:  # otherwise a cycle that is running would write the record again
         machine.freeze_zkboot()
         machine.kill_zkboot()
     s3, ssm = zk.region.client("s3"), zk.region.client("ssm")
@@ -118,7 +118,7 @@ def hear(machine: Machine, pattern: str, region: Region, deadline: float = DEADL
 
 @contextmanager
 def says(region: Region, pattern: str, *machines: Machine, deadline: float = DEADLINE) -> Iterator[None]:
-    """Wait until each of the machines says the pattern again, during the block or after it."""
+    """Wait until each of the machines logs a new line that matches the pattern, during the block or after it."""
     before = {machine.instance_id: count_said(machine, pattern) for machine in machines}
     yield
     for machine in machines:
@@ -131,7 +131,7 @@ def says(region: Region, pattern: str, *machines: Machine, deadline: float = DEA
 
 @contextmanager
 def one_says(region: Region, pattern: str, *machines: Machine, deadline: float = DEADLINE) -> Iterator[None]:
-    """Wait until at least one of the machines says the pattern again, during the block or after it."""
+    """Wait until at least one of the machines logs a new line that matches the pattern, during the block or after it."""
 
     def count() -> int:
         return sum(count_said(machine, pattern) for machine in machines)
@@ -143,15 +143,15 @@ def one_says(region: Region, pattern: str, *machines: Machine, deadline: float =
 
 @contextmanager
 def between_turns(machine: Machine) -> Iterator[None]:
-    """Let no turn run on the machine inside this block. A turn would write zkboot's files again, as it has read them before."""
+    """Let no cycle run on the machine inside this block. A cycle would overwrite zkboot's files with what it has read before."""
     with node_lock(str((machine.root / NOTES).parent), DEADLINE, lambda waiting: None, NodeClock()):
         yield
 
 
 def have_it_look(machine: Machine) -> None:
-    """Make the machine's next turn a whole one, which asks AWS and reads the disk.
+    """Make the machine's next cycle a full check, which reads from AWS and from the disk.
 
-    A healthy member otherwise runs none for a long time. If a turn is stopped at a step, it is a whole one already.
+    A healthy member otherwise runs no full check for a long time. A cycle that is stopped at a step is already a full check.
     """
     if processes.stat(processes.pid_of((machine.root / NOTES).with_name("lock")))[0] == "T":
         return
@@ -161,13 +161,13 @@ def have_it_look(machine: Machine) -> None:
 
 
 def notes_of(machine: Machine) -> dict[str, Any]:
-    """Return the notes that the machine's zkboot keeps between turns, or {} before the first turn."""
+    """Return the machine's node state, or {} before the first cycle."""
     notes = machine.root / NOTES
     return json.loads(notes.read_text()) if notes.exists() else {}
 
 
 def looked_again(region: Region, *machines: Machine) -> None:
-    """Wait until zkboot on each machine has made enough AWS calls for at least one whole turn."""
+    """Wait until zkboot on each machine has made enough AWS calls for at least one full check."""
     before = calls(region, *machines)
     region.wait_until(lambda: whole_turns_since(region, before), f"{machines} take whole turns")
 

@@ -27,7 +27,7 @@ LARGEST = 2 << 20
 
 
 class Bucket:
-    """See zkboot.backup.store.Store."""
+    """A bucket in memory that implements the store of the backups."""
 
     def __init__(self) -> None:
         self.objects: dict[str, bytes] = {}
@@ -103,7 +103,7 @@ def back_up(bucket: Bucket, data: Path, identity: Identity = IDENTITY) -> Manife
 
 
 def records(data: Path, after: int = 0) -> list[formats.Record]:
-    """The transactions in a server's logs."""
+    """Return the entries of a server's transaction logs that follow the zxid `after`."""
     logs = formats.named(str(data / "version-2"), formats.LOG)
     return [record for log in logs for record in txnlog.read_log(log.path, LARGEST) if record.zxid > after]
 

@@ -1,4 +1,4 @@
-"""What the stream of an ensemble has stored, and what a restore has kept of it."""
+"""Checks of which writes an ensemble's stream has stored, and which writes a restore has kept."""
 
 import re
 import time
@@ -16,7 +16,7 @@ STREAM = {"backup": {"stream": "on"}}
 
 
 class Killed(Exception):
-    """There is no ensemble to read the writes back from."""
+    """Raised to leave a ledger's block without its final check, because no ensemble is left to read the writes from."""
 
 
 def stored(zk: Group, bucket: str = "") -> list[Segment]:

@@ -1,6 +1,6 @@
-"""Helpers for stories in which too few voters remain.
+"""Helpers for scenarios in which too few voters remain.
 
-They say which machines are lost, which holds the newest data, and what its sentence says.
+They terminate machines, and read from the logs which survivor has the newest data and reseeds.
 """
 
 import json
@@ -111,7 +111,7 @@ def written(zk: Group) -> set[str]:
 
 
 class Account(NamedTuple):
-    """The sentence of the reseeding node: its own data, and the known data of each other voter."""
+    """The content of the reseeding node's log line: its own data, and the known data of each other voter."""
 
     epoch: int
     zxid: int
@@ -124,16 +124,16 @@ class Account(NamedTuple):
 
 
 def awaits(machine: Machine, silent: Machine, remaining: str, region: Region) -> None:
-    """Wait until the machine says that too few voters remain.
+    """Wait until the machine logs that too few voters remain.
 
-    Its sentence must name the lost ones, and must miss only the report of `silent`.
+    The line must name the lost voters, and only the report of `unresponsive` may be missing.
     """
     text = rf"waiting: too few voters remain \({remaining}; lost: server .*\); reports are missing from {silent.instance_id}"
     hear(machine, text, region, LONG)
 
 
 def reseed_told(machine: Machine, region: Region) -> Account:
-    """Wait until the machine says that it reseeds, and return its last such sentence."""
+    """Wait until the machine logs that it reseeds, and return the content of its last such line."""
     line = hear(machine, RESEEDS, region, LONG)
     found = re.search(
         rf"{machine.instance_id} has the newest data, (0x\w+) of epoch (\d+) on its disk: it starts the next generation\. (.*)",
@@ -145,11 +145,11 @@ def reseed_told(machine: Machine, region: Region) -> Account:
 
 
 def reseeded(*machines: Machine) -> int:
-    """Return how often these machines have said that they reseed."""
+    """Return how often these machines have logged that they reseed."""
     return sum(count_said(machine, RESEEDS) for machine in machines)
 
 
 def archived(machine: Machine) -> dict[str, int]:
-    """Return the machine's archives: name and last zxid."""
+    """Return the last zxid of each entry in the machine's quarantine, by the entry's name."""
     manifests = (machine.root / "vol/archive").glob("*/archive.json")
     return {path.parent.name: int(json.loads(path.read_text())["zxid"], 16) for path in manifests}

@@ -24,7 +24,7 @@ CLIENT_PORT, ELECTION_PORT = 2181, 3888
 
 
 def levels(zk: Group) -> list[int]:
-    """Return the TLS level of each living member, from the record."""
+    """Return the TLS stage of each living member, from the cluster record."""
     living = {machine.instance_id for machine in zk.living}
     return [claim.get("tls", 0) for claim in record(zk)["members"].values() if claim["instance_id"] in living]
 
@@ -65,9 +65,9 @@ def parameter(zk: Group, name: str) -> str:
 
 
 def presents(machine: Machine, signer: Authority) -> bool:
-    """Return whether the running server shows the certificate on its disk to clients and members, and the signer has made it.
+    """Whether the running server presents the certificate on its disk to clients and members, and `signer` has issued it.
 
-    A server that does not answer, for example during an election, shows none.
+    A server that does not answer, for example during an election, presents no certificate.
     """
     file = machine.root / "etc/zookeeper/tls/node.pem"
     certificate = x509.load_pem_x509_certificate(file.read_bytes())

@@ -21,7 +21,7 @@ SETTINGS = {"zookeeper": {"sync_limit": 20}, "timing": {"start_limit": 30, "ask_
 
 
 class Lines:
-    """A replacement for journald that receives zkboot's figures. It keeps the newest figures of each instance."""
+    """A replacement for journald that receives zkboot's metrics, and keeps the newest metrics of each instance."""
 
     def __init__(self, path: Path) -> None:
         self.path = path

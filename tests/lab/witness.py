@@ -1,4 +1,4 @@
-"""The important sentences of the region and its machines, as they appear."""
+"""The important events of the region and log lines of its machines, as they appear."""
 
 import re
 from collections.abc import Iterator
@@ -11,7 +11,7 @@ LOGS = ("cloud-init-output.log", "recover.log", "shutdown.log")
 STAMP = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ (.*)")
 
 # These sentences are left out: waiting is normal, and the demo itself looks for health and the timers. After a lost race, zkboot
-# tries again at once. A turn ends when its machine is shut down.
+# tries again at once. A cycle ends when its machine is shut down.
 LEFT_OUT = re.compile(
     r"waiting|healthy|recovery every|serving as|not serving|gave up|no ensemble to join was found|nobody leads yet"
     r"|.*(looking|checking) again$|.*changed meanwhile$|zkboot: ended by|no last report|zkboot \S+ sets up"
@@ -22,7 +22,7 @@ OF_THE_REGION = re.compile(
 
 
 class Sentence(NamedTuple):
-    """One sentence. `who` is an instance. `quoted` is True for a sentence of zkboot, and False for an event of the region."""
+    """One event of the instance `who`. `quoted` is True for a log line of zkboot, and False for an event of the region."""
 
     who: str
     text: str
@@ -30,7 +30,7 @@ class Sentence(NamedTuple):
 
 
 class Witness:
-    """A reader of the region's events and the machines' logs. `news()` returns what is new since the last call."""
+    """A reader of the region's events and the machines' logs. `new_events()` yields what is new since the last call."""
 
     def __init__(self, region: Region) -> None:
         self._region = region

@@ -48,7 +48,7 @@ LARGE_TREE = 15  # znodes
 
 
 def large_tree() -> bytes:
-    """Return a tree whose snapshot zkboot walks only once."""
+    """Return a tree whose snapshot is so large that zkboot verifies it only once."""
     return tree(*own(b""), *(znode(f"/made/{number}", bytes(500_000)) for number in range(LARGE_TREE - 5)))
 
 

@@ -34,9 +34,9 @@ class Written(NamedTuple):
 
 
 class State(NamedTuple):
-    """What was there before a transaction: by the transactions, and by the clock.
+    """The data before a transaction: `history` goes by the zxids, and `until_then` by the clock.
 
-    They differ after a restore: what it had given up was there until the new generation wrote.
+    The two differ after a restore. The writes that the restore discarded count as present until the new generation writes.
     """
 
     one: Written
@@ -68,7 +68,7 @@ class Cluster:
             self.log.append(one)
 
     def ship(self) -> None:
-        """Three servers send the same transactions, each in segments of its own. All together nothing is missing."""
+        """Upload the same transactions from three servers, each in segments of its own. Together the segments have no gap."""
         for server in (1, 2, 3):
             begin = 0
             while begin < len(self.log):
@@ -92,7 +92,7 @@ class Cluster:
         self.bucket.put(f"{BACKUPS}{name}{MANIFEST}", manifests.to_json(made))
 
     def lose_leader(self) -> None:
-        """The next leader has not got the last proposals of the former one, which sent them at its shutdown."""
+        """Elect a new leader. It may lack the old leader's last proposals, which that server uploaded as its log tail."""
         self.ship()
         last = self.history[-1].zxid
         if last >> 32 == self.epoch and self.random.random() < 0.5:
@@ -115,7 +115,7 @@ class Cluster:
 
     @property
     def backed_up(self) -> int:
-        """How many transactions each later history has at least."""
+        """The number of transactions that the first backup holds. Every restore keeps at least these."""
         return next(number for number, one in enumerate(self.history, 1) if one.instant + 1 >= self.first_backup)
 
     first_backup = 0

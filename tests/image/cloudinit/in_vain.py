@@ -1,4 +1,4 @@
-"""Boots that wait in vain."""
+"""The expected log lines of boots that end with a timeout."""
 
 from tests.image.cloudinit.members import EVERY, WRITING
 from tests.image.cloudinit.story import Line, any_of, says

@@ -72,7 +72,10 @@ def told(lines: list[str]) -> Iterator[Said]:
 
 
 def hold_to(machine: Machine, *story: Line) -> None:
-    """The boot begins with zkboot's version, unless the settings cannot be read."""
+    """Check the machine's boot log against the expected lines.
+
+    The log begins with zkboot's version, unless the settings cannot be read.
+    """
     lines = log_of(machine)
     hold(lines, *([] if COMPLAINT.fullmatch(lines[0]) else [says(BEGINS)]), *story)
 

@@ -7,9 +7,9 @@ TIMER, RECOVER, SERVER = "zkboot-recover.timer", "zkboot-recover.service", "zook
 
 
 def stop_turns(zk: Group, machine: FullMachine) -> None:
-    """Stop all turns, and wait until none is running or about to start.
+    """Stop all cycles, and wait until none is running or about to start.
 
-    If the end of a server has asked for a turn, systemd always has a job for it.
+    If the end of a server has asked for a cycle, systemd always has a job for it.
     """
     machine.run("systemctl", "stop", TIMER)
     zk.wait_until(lambda: "zkboot" not in jobs_of(machine), "no turn is under way")

@@ -43,7 +43,10 @@ def commands(text: str) -> Iterator[str]:
 
 
 class Terminal:
-    """Raises NotPossibleHere if a tool is missing. `answers` has what the newcomer types after each prompt."""
+    """A terminal in which the manual's commands are typed. `answers` has what the newcomer types after each prompt.
+
+    Raises NotPossibleHere if a tool is missing.
+    """
 
     def __init__(self, region: FullRegion, home: Path, answers: Mapping[str, str]) -> None:
         version = shutil.which("aws") and subprocess.run(["aws", "--version"], capture_output=True, text=True, check=False).stdout
@@ -134,7 +137,7 @@ class Terminal:
         return shown
 
     def _install(self, command: str) -> str:
-        """This needs the whole checkout, and the package registry."""
+        """Run a `uv` command in the real checkout, with access to the package registry."""
         done = isolation.download([Path(sys.executable).with_name("uv"), *shlex.split(command)[1:]], CHECKOUT, self.environment)
         assert done.returncode == 0, done.stderr
         return done.stderr

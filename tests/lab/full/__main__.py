@@ -1,8 +1,8 @@
-"""Build a region of booted instances and play stories in it: `python -m tests.lab.full`.
+"""Build a region of booted instances and play scenarios in it: `python -m tests.lab.full`.
 
 `make lab`, `make lab-shell` and `make lab-down` use this program.
 
-Exit codes: 0 every story succeeded, 1 a story failed or the lab cannot run here, 130 interrupted.
+Exit codes: 0 every scenario succeeded, 1 a scenario failed or the lab cannot run here, 130 interrupted.
 """
 
 import argparse

@@ -133,7 +133,7 @@ class FullMachine(Machine):
         return {pid for pid in pids if any("/zkboot" in word for word in processes.command_line(pid)[:2])}
 
     def freeze_zkboot(self) -> None:
-        """Stop all zkboot processes. No new turn starts until `thaw_zkboot`."""
+        """Stop all zkboot processes. No new cycle starts until `thaw_zkboot`."""
         self.run("sh", "-c", f"mkdir -p {FROZEN} && echo '[Unit]\nConditionPathExists=/frozen' >{FROZEN}/frozen.conf")
         self.run("systemctl", "daemon-reload")
         processes.freeze(self.zkboot_pids())

@@ -35,7 +35,7 @@ class Told(Service):
 
 
 class InstanceMetadata(Metadata):
-    """The metadata that only cloud-init asks for, besides the metadata that zkboot asks for."""
+    """An instance's metadata, with the additional entries that only cloud-init reads."""
 
     def _assume(self) -> dict[str, str]:
         return super()._assume() if self.role else {}

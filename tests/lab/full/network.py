@@ -27,7 +27,7 @@ class Bridge(Namespaces):
         return METADATA, 80
 
     def wire(self, init: int, address: str) -> None:
-        """Connect an instance to the bridge. Its security groups hold as they are now."""
+        """Connect an instance to the bridge, and install the present rules of its security groups."""
         super().wire(init, address)
         ip(f"route add default via {self.PREFIX}.0.2", prefix=self.typed(init, ()))
         firewall.install(self.groups[address], f"{self.PREFIX}.0.0/16", self.typed(init, ()))

@@ -69,7 +69,7 @@ class FullRegion(Region):
         return str(self._instance(machine).image_id)
 
     def subnet(self) -> str:
-        """Return a subnet for builders."""
+        """Return the id of a subnet for the instances that build images."""
         return self._subnets(REGION)[0]
 
     # Launches

@@ -1,4 +1,4 @@
-"""The stories that `make lab` plays. Most are the same functions that tests/scenarios runs."""
+"""The scenarios that `make lab` plays. Most are the same functions that tests/scenarios runs."""
 
 from collections.abc import Callable
 from typing import NamedTuple
@@ -10,7 +10,7 @@ from zkboot.errors import DONE
 
 
 class Story(NamedTuple):
-    """One story. `tell` gets a serving ensemble of three and leaves a serving ensemble of three."""
+    """One scenario. `tell` gets a serving ensemble of three and leaves a serving ensemble of three."""
 
     name: str
     title: str
@@ -18,7 +18,10 @@ class Story(NamedTuple):
 
 
 def all_are_terminated(zk: Group) -> None:
-    """This needs the image's order of units: the server stops, then the end of its log is sent, then the volume goes."""
+    """Terminate all instances at once, and expect a lossless restore.
+
+    This depends on the order of the image's units: the server stops, the log tail is uploaded, and then the volume is unmounted.
+    """
     generation = record(zk)["generation"]
     zk.wait_until(lambda: zk.leader().zkboot("backup").returncode == DONE, "a backup is made")
     with every_write_kept(zk) as ledger:

@@ -1,4 +1,4 @@
-"""Tags in EC2 end with what had them. moto would keep them, and DescribeTags would list things that are gone."""
+"""Removal of an EC2 resource's tags with the resource. moto would keep them, and DescribeTags would list deleted resources."""
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
@@ -25,7 +25,7 @@ def ending() -> Iterator[None]:
 
 
 def forgetting(remove: Callable[..., Any], prefix: str) -> Callable[..., Any]:
-    """Let `remove` end the tags of everything that it names or returns, and whose id begins so."""
+    """Wrap `remove` so that it also deletes the tags of each resource that it names or returns and whose id has this prefix."""
 
     def removed(backend: EC2Backend, *arguments: Any, **options: Any) -> Any:
         result = remove(backend, *arguments, **options)

@@ -1,4 +1,4 @@
-"""The full lab's stories, printed while they happen."""
+"""The full lab's scenarios, printed while they happen."""
 
 import logging
 import re
@@ -32,7 +32,7 @@ INSTEAD = "the logs of its instances are kept: {}"
 
 
 class Told(NamedTuple):
-    """The result of one story: a row of the final table."""
+    """The result of one scenario: a row of the final table."""
 
     title: str
     seconds: float
@@ -40,8 +40,8 @@ class Told(NamedTuple):
 
 
 def tell(only: str, keep: bool, base: Base = PLAIN) -> bool:
-    """Build the image, launch the instances and play the stories. Returns whether every story succeeded."""
-    # kazoo warns of every lost connection, and these stories lose many connections.
+    """Build the image, launch the instances and play the scenarios. Returns whether every scenario succeeded."""
+    # kazoo warns of every lost connection, and these scenarios lose many connections.
     logging.getLogger("kazoo").setLevel(logging.CRITICAL)
     chosen = choose(only)
     ends = not keep and (not only or STACK in only.split(","))
@@ -83,7 +83,7 @@ class Telling:
             return None
 
     def run(self, stories: list[Story], ends: bool, keep: bool) -> bool:
-        """Play the stories. `ends` says whether Terraform also scales and destroys the stack at the end."""
+        """Play the scenarios. `ends` says whether Terraform also scales and destroys the stack at the end."""
         faster = ", ".join(f"{key} {value:g}" for table in FASTER.values() for key, value in table.items())
         self.narrator.plain(f"Faster here than in production: {faster} (ms and s).", "dim")
         if self.region.no_volumes:
@@ -135,7 +135,7 @@ class Telling:
         assert stack.destroyed() == [stack.BUCKET], "destroy leaves what it must not, or takes what it must keep"
 
     def one(self, title: str, tell: Callable[[], None]) -> bool:
-        """Play one story and return whether it succeeded. Print the error if it failed."""
+        """Play one scenario and return whether it succeeded. Print the error if it failed."""
         began = self.narrator.seconds
         well = False
         try:

@@ -1,4 +1,4 @@
-"""Stories of an ensemble that was built without zkboot, and that an operator lets zkboot adopt."""
+"""Scenarios of an ensemble that was built without zkboot, and that an operator lets zkboot adopt."""
 
 import math
 from functools import partial
@@ -14,8 +14,8 @@ from zkboot.model import Configuration, Server
 def adopt(sim: Simulation, unlisted: int = 0) -> None:
     """An operator adopts three serving servers that were built without zkboot.
 
-    The operator stops one server after the other and, some turns of the node's timer later, types `zkboot adopt` on its node. EC2
-    does not list the last `unlisted` instances while the first node writes the record.
+    The operator stops one server after the other and, some cycles of the node's timer later, types `zkboot adopt` on its node.
+    EC2 does not list the last `unlisted` instances while the first node writes the record.
     """
     nodes = built_by_others(sim)
     known = {node: node.machine.known_at for node in nodes}

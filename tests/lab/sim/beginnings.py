@@ -66,7 +66,7 @@ def started_without_its_fence(d: Director) -> None:
 
 
 def alone(d: Director) -> tuple[Node, Hold, Hold]:
-    """Return the seed, which serves alone and is not yet `created`, and two other nodes, whose turns are paused."""
+    """Return the seed, which serves alone and is not yet `created`, and two other nodes, whose cycles are paused."""
     d.sim.fleet.desired = 3
     d.wait(lambda: len(d.sim.nodes) == 3, "three machines")
     d.wait(lambda: d.sim.ledger.record, "a record")

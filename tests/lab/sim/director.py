@@ -1,4 +1,4 @@
-"""Directed schedules: a node's turn is paused at a named point until the schedule resumes it. Faults happen in between."""
+"""Directed schedules: a node's cycle is paused at a named point until the schedule resumes it. Faults happen in between."""
 
 from collections.abc import Callable
 from contextlib import suppress
@@ -28,7 +28,7 @@ class Hold:
 
 
 class Director:
-    """A simulation whose turns the schedule pauses and resumes. Only `grow` and `another` launch machines."""
+    """A simulation whose cycles the schedule pauses and resumes. Only `grow` and `launch_another` launch machines."""
 
     def __init__(self, sim: Simulation) -> None:
         self.sim = sim
@@ -104,7 +104,7 @@ class Director:
         return sorted(self.sim.living(), key=lambda n: n.id)
 
     def creating(self, point: str) -> Hold:
-        """Launch three machines, and pause the one that creates the cluster at this point of the same turn."""
+        """Launch three machines, and pause the one that creates the cluster at this point of the same cycle."""
         self.sim.fleet.desired = 3
         self.wait(lambda: len(self.sim.nodes) == 3, "three machines")
         holds = [self.hold(node, point) for node in self.sim.nodes.values()]

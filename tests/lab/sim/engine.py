@@ -1,8 +1,8 @@
-"""Simulated time, and the order in which turns run. One seed decides everything.
+"""Simulated time, and the order in which cycles run. One seed decides everything.
 
-Each turn is a greenlet. It runs until it ends or pauses, so exactly one turn runs at any moment. A *point* is each protocol call,
-the moments before and after each named step, and places inside the disk's compound operations. At a point, the schedule can pause
-the turn to let another go first, or kill it.
+Each cycle is a greenlet. It runs until it ends or pauses, so exactly one cycle runs at any moment. A *point* is each protocol
+call, the moments before and after each named step, and places inside the disk's compound operations. At a point, the schedule
+can pause the cycle to let another go first, or kill it.
 """
 
 import heapq
@@ -16,7 +16,7 @@ from greenlet import getcurrent, greenlet
 
 
 class Killed(BaseException):
-    """The process of this turn was killed. Nothing after this point happens."""
+    """The process of this cycle was killed. Nothing after this point happens."""
 
 
 class Odds:

@@ -170,7 +170,7 @@ def voting(leader: Process, processes: Iterable[Process]) -> list[Process]:
 
 
 def leads_on(log: list[Transaction] | None, leaders: list[Transaction]) -> bool:
-    """Return whether the leader's log continues this one. Otherwise the server gets a snapshot."""
+    """Whether the leader's log continues `log`. Otherwise the syncing server gets a snapshot."""
     if not log:
         return log is not None
     return len(log) <= len(leaders) and leaders[len(log) - 1] == log[-1]

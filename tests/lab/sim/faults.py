@@ -207,7 +207,7 @@ class Faults:
     def leave(self, node: Node) -> None:
         """Type `leave` on the node.
 
-        If the command still waits for a turn when the faults are over, the operator gives up, because it would wait for ever.
+        If the command still waits for a cycle when the faults are over, the operator gives up, because it would wait for ever.
         """
         leave = partial(repeat.leave, node.world, node.settings, say_nothing)
         self.sim.command(node, "leave", lambda: leave() if self.sim.odds else "given up")

@@ -22,7 +22,7 @@ class Transaction(NamedTuple):
 
 
 class Kept(NamedTuple):
-    """One archive: its description and its content."""
+    """One entry of the quarantine: its description and its content."""
 
     about: Archive
     log: list[Transaction]
@@ -347,7 +347,7 @@ class NodeDisk:
     def _undamaged(self) -> Files:
         """Return the files, and raise an error if they are damaged.
 
-        They were undamaged when the turn began, otherwise no turn would build on them.
+        They were undamaged when the cycle began, otherwise no cycle would build on them.
         """
         f = self._mounted()
         if f.damaged:

@@ -31,7 +31,7 @@ MOST = 3_000
 class Bad(NamedTuple):
     """A policy that is known to be bad.
 
-    `loss` is the violation that the policy must show. A turn that fails, or nodes that do not become well, do not count. The
+    `loss` is the violation that the policy must show. A cycle that fails, or nodes that do not become well, do not count. The
     policy first showed the loss in the schedule of the seed `seen`, so a test can skip the schedules before it.
     """
 
@@ -96,7 +96,7 @@ BAD: tuple[Bad, ...] = (
 
 
 def first_loss(bad: Bad, begin: int = 0) -> Loss | None:
-    """Play schedules with full turns only, from the seed `begin` on, and return the first loss."""
+    """Play schedules with full checks only, from the seed `begin` on, and return the first loss."""
     with switches.off(bad.switch):
         for seed in range(begin, begin + MOST):
             if found := schedule.run(seed, frozenset({"quick checks"}), bad.loss).shown(bad.loss):

@@ -61,7 +61,7 @@ class Player(Member):
         """Damage the member's transactions on disk. Its server may run."""
 
     def promise(self, later: int) -> None:
-        """Raise the accepted epoch on the member's disk by `later`, as if it had accepted a leader that then failed."""
+        """Raise the accepted epoch on the member's disk by `later`, as if the member had accepted a leader that then failed."""
 
     def forget(self, committed: Configuration, proposed: Configuration) -> None:
         """Undo a commit on the member's disk, as a power cut does if the folder was not synced after `proposed` was renamed.
@@ -120,7 +120,7 @@ class Real(Player, servers.Machine):
 
 
 class Simulated(Player):
-    """A member in the simulated world. Its node runs no turns."""
+    """A member in the simulated world. Its node runs no cycles."""
 
     def __init__(self, sim: Simulation, number: int) -> None:
         self._sim = sim
@@ -150,7 +150,8 @@ class Simulated(Player):
     def looks_in_vain(self) -> None:
         self._sim.run(5.0)
 
-    refuses_its_leader = looks_in_vain
+    def refuses_its_leader(self) -> None:
+        self.looks_in_vain()
 
     def wait(self, what: str, ask: Callable[[], T | None]) -> T:
         assert ask() or self._sim.run(PATIENCE, lambda: bool(ask())), f"waited in vain for {what}"
@@ -160,9 +161,9 @@ class Simulated(Player):
 
 
 class Asked:
-    """A simulated server's protocol.
+    """The ServerApi of a simulated member.
 
-    When a frozen member is a new voter, its leader first counts it as in step, but the proposal does not reach it.
+    If a frozen member is a new voter, its leader still counts the member as synced, but the proposal does not reach the member.
     """
 
     def __init__(self, node: Node) -> None:

@@ -1,7 +1,7 @@
 """One simulated node: its machine, and the seven protocols through which its zkboot sees the world.
 
-Each call is a point. There the schedule may let other turns go first, lose the answer, or kill the process. A write to the bucket
-may still arrive after its process was killed.
+Each call is a point. There the schedule may let other cycles go first, lose the answer, or kill the process. A write to the
+bucket may still arrive after its process was killed.
 """
 
 from __future__ import annotations
@@ -44,18 +44,18 @@ class Node:
         self.aws = True
         self.boots = 0
         self.due = 0  # the number of the last requested wake; older requests are ignored
-        self.commanded = False  # an operator's command uses its turn
+        self.commanded = False  # an operator's command runs in place of a cycle
         self.schema = documents.SCHEMA  # the newest schema of documents that its zkboot understands, and that it writes
         self.skew = 0.0  # seconds by which its clock is wrong
         self.wish = ""  # its setting zookeeper.tls
         self.booted = 0.0
         self.last: Turn | None = None
-        self.planned: Turn | None = None  # by the running turn
-        self.calls: list[str] | None = None  # the points of the running turn
+        self.planned: Turn | None = None  # by the running cycle
+        self.calls: list[str] | None = None  # the points of the running cycle
         self.last_at = 0.0
         self.said = ""
         self.kept_by_others: set[int] = set()  # writes that others held when the stopped node last checked before it left
-        self.pause = 0.0  # seconds until its next turn, while it repeats its sentence
+        self.pause = 0.0  # seconds until its next cycle, while it repeats its sentence
         self.at_step = lambda when, name: self.point(f"{when} {name}")
         self.disk = NodeDisk(self.files, machine.address, self.point)
         self.link = Link(self)
@@ -81,7 +81,7 @@ class Node:
         return self.sim.ensemble.processes.get(self.address)
 
     def point(self, name: str) -> None:
-        """Let the schedule interfere with this node's turn."""
+        """Let the schedule interfere with this node's cycle."""
         sim = self.sim
         if sim.current is not self:
             return
@@ -146,7 +146,7 @@ class Link:
             raise UnknownFact(f"{name}: throttled")
 
     def _answer(self, name: str) -> None:
-        """Pass the moment between an effect and its answer. The schedule may kill or pause the turn there, or lose the answer."""
+        """Pass the point between an effect and its answer. The schedule may kill or pause the cycle, or lose the answer."""
         self.node.point(f"{name} done")
         if self._sim.chance("lost answer"):
             self.node.tell(f"the answer of {name} is lost")
@@ -278,10 +278,10 @@ class Link:
         return found
 
     def watch_connections(self) -> None:
-        """The simulation has no connections."""
+        """Do nothing: the simulation has no connections."""
 
     def pulse(self, address: str) -> model.Pulse | None:
-        """Its transactions are left out of the logs."""
+        """Run a health probe. The simulated logs leave out the probe's transactions."""
         self.node.point("pulse")
         found, ensemble = self._serving(address), self._sim.ensemble
         leader = ensemble.leader_of(found)

@@ -1,4 +1,4 @@
-"""What is checked in every simulated turn: looking writes nothing, and the turn does and says what `plan` said.
+"""The checks of every simulated cycle: observing writes nothing, and the cycle does and logs what `plan` predicted.
 
 The evidence is the list of the node's calls to the simulated world (`Node.calls`), not zkboot's own account of them.
 """
@@ -39,7 +39,7 @@ EFFECTS: dict[str, tuple[set[Action], set[Action]]] = {
 
 
 def looking(world: World, settings: Settings, notes: Notes) -> tuple[Seen, Decision]:
-    """Stand in for the part that a turn shares with `plan`, and note what it has decided."""
+    """Replace the part that a cycle shares with `plan`. Check that it writes nothing, and record its decision."""
     assert isinstance(world.clock, Link)
     node = world.clock.node
     try:
@@ -52,7 +52,7 @@ def looking(world: World, settings: Settings, notes: Notes) -> tuple[Seen, Decis
 
 
 def differences(node: Node, made: Turn) -> Iterator[str]:
-    """Say how a turn has differed from its plan. A turn that fails may do less, but never more."""
+    """Yield the ways in which a cycle deviated from its plan. A cycle that fails may do less, but never more."""
     if node.planned is None or node.planned.observation is None:
         yield from ["it had no plan"] if made.observation else []
         return

@@ -37,7 +37,7 @@ class Memory:
         self._count = 0
 
     def keep(self, body: bytes, said: Any, read: Callable[[bytes, str], Any]) -> bytes:
-        """Remember `said`, which `read` makes of the body."""
+        """Remember `content`, which is the result of parsing the body with `read`. Return the body."""
         self._count += 1
         if self._count % CHECKED == 1:
             assert read(body, "a document just written") == said
@@ -105,7 +105,7 @@ def etags(listed: tuple[Listed, ...]) -> dict[str, str]:
 
 
 def report_etags(store: Store, cluster: str) -> dict[str, str]:
-    """Return the same answer for the same listing."""
+    """Return the ETags of the reports by instance id. The same listing gives the same object."""
     return ETAGS(store.list(f"control/{cluster}/reports/"))
 
 

@@ -13,7 +13,7 @@ from zkboot.model import Holds
 def all_come_back(d: Director, point: str, seconds: float = 8.0) -> None:
     """The lost voters come back while the judge decides.
 
-    J is paused at `point` of the turn in which its grace period ends. The two others had reported `empty`. They get their disks
+    J is paused at `point` of the cycle in which its grace period ends. The two others had reported `empty`. They get their disks
     back and serve, cut off from J. Then J continues.
     """
     j, b, c = d.grow(3)

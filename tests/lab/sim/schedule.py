@@ -35,7 +35,7 @@ ORDERLY = 5  # in one of so many schedules, EC2 shuts instances down in order be
 GRAY = 11  # in one of so many schedules, servers get half dead, and members soon ask for their replacement
 RESTARTS = 13  # in one of so many schedules, a rolling restart begins before each fault
 FORGETFUL = 0.3  # the share of schedules in which EC2 soon forgets terminated instances
-QUICK = 0.5  # the share of schedules with quick checks; the others have more full turns, and so more races
+QUICK = 0.5  # the share of schedules with quick checks; the others have more full checks, and so more races
 PARTS = (
     *(f"fault {number}" for number in range(MOST_FAULTS)),
     *ODDS,
@@ -153,7 +153,7 @@ class Schedule:
         self.heed()
 
     def heed(self) -> None:
-        """Do what zkboot's sentences ask of an operator.
+        """Do what zkboot's log lines ask of an operator.
 
         Interrupt a command that takes long. Cancel, on any node, a command that no longer has an owner. Let the group grow if a
         member waits for this.

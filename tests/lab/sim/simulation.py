@@ -1,4 +1,4 @@
-"""The simulated region: nodes that run turns, clients that write, and checks for violations."""
+"""The simulated region: nodes that run cycles, clients that write, and checks for violations."""
 
 import traceback
 from collections.abc import Callable, Mapping
@@ -32,7 +32,7 @@ SPEED = {
     "timing.canary": "5",
     "timing.audit_interval": "50",
 }
-REST = 6.0  # seconds between two turns of a healthy node
+REST = 6.0  # seconds between two cycles of a healthy node
 SHUTDOWN = 3.0
 AFTER_A_CHANGE = 0.3
 PAUSES = {Action.HEALTHY: REST, Action.WAIT: 0.8, Action.HALT: 1.0}
@@ -58,10 +58,10 @@ class Simulation(Scheduler):
         super().__init__(seed)
         patches.lay_on()
         self.odds: Odds | None = None  # chances of events at a call
-        self.quick_checks = False  # as on a real node, a healthy member seldom makes a full turn
+        self.quick_checks = False  # as on a real node, a healthy member seldom makes a full check
         self.tick = 0.25  # seconds between two updates of all servers and the group
         names = {"cluster": "c", "aws.bucket": "bucket", "aws.group": "group", "ensemble.max_voters": str(max_voters)}
-        names["ensemble.auto_restore"] = "0"  # see `backups.allow`
+        names["ensemble.auto_restore"] = "0"  # see `backups.allow_auto_restore`
         self.settings: Any = loaded(tuple((names | SPEED | dict(given or {})).items()))
         self.bucket = Bucket(lambda: self.now)
         self.fleet = Fleet(lambda: self.now, self._launched, self._ended)
@@ -164,7 +164,7 @@ class Simulation(Scheduler):
         self.tell(f"--- desired capacity {desired}")
         self.fleet.desired = desired
 
-    # --- turns
+    # --- cycles
 
     def wake(self, node: Node, seconds: float) -> None:
         boots = node.boots
@@ -215,7 +215,7 @@ class Simulation(Scheduler):
         self.wake_again(node, boots, pause)
 
     def command(self, node: Node, name: str, effect: Callable[[], object]) -> None:
-        """Let an operator type this command on the node. The command waits if a turn runs."""
+        """Let an operator type this command on the node. The command waits if a cycle runs."""
         boots = node.boots
         if not node.up:
             return
@@ -251,13 +251,13 @@ class Simulation(Scheduler):
         if node.up and node.boots == boots:
             self.wake(node, seconds * (0.9 + 0.2 * self.random.random()))
 
-    # --- interference with turns
+    # --- interference with cycles
 
     def chance(self, what: str) -> bool:
         return self.odds is not None and self.odds.strike(what)
 
     def interfere(self, node: Node, name: str) -> None:
-        """Let the node's turn continue at this point, pause it, or kill it."""
+        """Let the node's cycle continue at this point, pause it, or kill it."""
         if self.script:
             self.script(node, name)
         strike = self.odds.strike if self.odds else None
@@ -276,7 +276,7 @@ class Simulation(Scheduler):
             self.hold(node, seconds)
 
     def hold(self, node: Node, seconds: float) -> None:
-        """Pause the node's running turn for `seconds`."""
+        """Pause the node's running cycle for `seconds`."""
         boots = node.boots
         self.after(seconds, lambda: self._resume(node, boots))
         node.fiber.pause()
@@ -286,7 +286,7 @@ class Simulation(Scheduler):
             self.resume(node)
 
     def resume(self, node: Node) -> None:
-        """Continue a paused turn."""
+        """Continue a paused cycle."""
         self._hand(node, node.fiber.resume)
 
     def land_later(self, node: Node, key: str, body: bytes, match: str | None) -> None:
@@ -402,7 +402,7 @@ class Simulation(Scheduler):
         return bool(living)
 
     def _halts_with_the_last_copy(self, node: Node) -> bool:
-        """Only the memory of its stuck server has all data, and the halt says what to type."""
+        """Whether only the memory of the node's stuck server has all data, and the halt message names a command to type."""
         process, halts = node.process(), node.last is not None and node.last.decision.name == "stuck_alone"
         return halts and process is not None and process.gray == "stuck" and not node.files.loadable and "`zkboot " in node.said
 

@@ -1,4 +1,4 @@
-"""The plain stories: what an operator would try first."""
+"""The plain scenarios: what an operator would try first."""
 
 from collections.abc import Callable
 from functools import partial

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from tests.lab.sim.node import Node
     from tests.lab.sim.simulation import Simulation
 
-TURN = 1.0  # seconds; at each turn, one in SHIPS members sends
+TURN = 1.0  # seconds; each time, one in SHIPS_ONE_IN members sends
 SHIPS = 3
 AWAY, SLOW = 0.1, 0.1  # the share of segments that S3 does not take, and that arrive late
 WRITE = struct.Struct(">q")
@@ -40,7 +40,7 @@ WRITE = struct.Struct(">q")
 
 
 def payload(zxid: int, what: int | Identity | None, now: float) -> bytes:
-    """A transaction as a server logs it. None is a change of the members, which a simulated log leaves out."""
+    """Return a transaction as a server logs it. None stands for a reconfiguration, which a simulated log leaves out."""
     head = transactions.HEAD.pack(0, 0, zxid, int(now * 1000), transactions.SET_DATA)
     if isinstance(what, int):
         return head + WRITE.pack(what)
@@ -174,7 +174,7 @@ def restore_before(sim: Simulation, zxid: int, cluster_id: str) -> str:
 
 
 class Truth:
-    """What has arrived in the bucket. It is found by counting, without zkboot's own way through the stream."""
+    """The transactions that have arrived in the bucket. They are counted independently of zkboot's search in the stream."""
 
     def __init__(self) -> None:
         self.arrived: dict[int, float] = {}  # by transaction: when its first segment arrived
@@ -186,7 +186,7 @@ class Truth:
             self.arrived.setdefault(transaction.zxid, now)
 
     def reach(self, backups: Iterable[list[Transaction]], at: float) -> list[Transaction]:
-        """Return the history up to the newest transaction that had arrived by then, with all those since a backup."""
+        """Return the transactions up to the newest that had arrived at the time `at` and that follows a backup without a gap."""
         newest = max((history for history in self._histories if history), key=lambda history: history[-1].zxid, default=[])
         best: list[Transaction] = []
         for log in backups:

@@ -1,6 +1,6 @@
-"""One fault at every point of a plain story.
+"""One fault at every point of a plain scenario.
 
-The story is played once for each point, and must end as well as without the fault.
+The scenario is played once for each point, and must end as well as without the fault.
 """
 
 from collections.abc import Callable, Iterator
@@ -66,18 +66,18 @@ FAULTS: dict[str, Fault] = {
 
 
 class Result:
-    """The result of one story with one fault at one point."""
+    """The result of one scenario with one fault at one point."""
 
     def __init__(self, name: str, fault: str, number: int) -> None:
         self.name, self.fault, self.number = name, fault, number
         self.point = ""
-        self.points = 0  # the number of points in the story as it was played
+        self.points = 0  # the number of points in the scenario as it was played
         self.violation = ""
         self.story: list[str] = []
 
 
 def play(name: str, fault: str, number: int, seed: int = 1) -> Result:
-    """Play the story with this fault at point `number`. The result's `point` stays "" if the story has fewer points."""
+    """Play the scenario with this fault at point `number`. The result's `point` stays "" if the scenario has fewer points."""
     result = Result(name, fault, number)
     sim = Simulation(seed)
 
@@ -100,14 +100,14 @@ def play(name: str, fault: str, number: int, seed: int = 1) -> Result:
 
 
 def sweep(name: str, fault: str, most: int) -> Iterator[Result]:
-    """Play the story with the fault at up to `most` points, evenly spread over the points of the story without a fault."""
+    """Play the scenario with the fault at up to `most` points, evenly spread over the points of the scenario without a fault."""
     points = play(name, fault, 0).points
     for number in range(1, points + 1, -(-points // most)):
         yield play(name, fault, number)
 
 
 def ends_well(name: str, fault: str) -> None:
-    """Play the fault at the points of the story.
+    """Play the fault at the points of the scenario.
 
     Raises AssertionError with the events of the first point from which the ensemble does not recover.
     """

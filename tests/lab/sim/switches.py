@@ -136,7 +136,7 @@ def replace_what_is_there(a: ActionContext, new: Record, name: str) -> None:
 
 
 class OneReading:
-    """A store for one turn that reads all reports once, at its own moment."""
+    """A store for one cycle that reads all reports once, at its own moment."""
 
     def __init__(self, world: World, cluster: str) -> None:
         self.world, self._reports = world, f"control/{cluster}/reports/"
@@ -286,7 +286,7 @@ def dead_when_shutting_down(w: ClusterView, instance_id: str) -> bool:
 
 
 def dead_however_young(w: ClusterView, instance_id: str) -> bool:
-    """Count an instance as dead if two turns do not find it in EC2's list, even if its claim is very new."""
+    """Count an instance as dead if two cycles do not find it in EC2's list, even if its claim is very new."""
     held = w.seen.condition_ages.get(absent(instance_id))
     unlisted = w.group is not None and w.group.lists_me and instance_id not in w.group.instances
     lasting = unlisted and held is not None and held.seconds > w.seen.limits.staleness

@@ -28,7 +28,7 @@ PREFIX = f"backups/{CLUSTER}/"
 
 
 class Place:
-    """A real server that belongs to a node of the region. It combines the settings of both, and collects all sentences."""
+    """A real server that belongs to a node of the region. The class combines the settings of both, and collects the log lines."""
 
     def __init__(self, aws: Node, machine: Machine, **backup: Any) -> None:
         self.machine = machine

@@ -1,4 +1,4 @@
-"""A machine that restores what another one has backed up."""
+"""A machine that restores the backups of another machine."""
 
 from pathlib import Path
 
@@ -15,7 +15,7 @@ FLOOR = 70_000  # higher than the epoch of every server here
 
 
 class Other:
-    """Another machine that can read the backups of that place."""
+    """A second machine that can read the backups of a `BackupNode`."""
 
     def __init__(self, place: Place, root: Path, *, logs: bool = False) -> None:
         self.machine = Machine(root, 1)

@@ -1,4 +1,4 @@
-"""What clients wrote, remembered with each transaction, so that any moment can be compared."""
+"""The clients' writes with their zxids, so that the tree at any restore point can be compared."""
 
 import random
 from typing import Any, NamedTuple
@@ -16,13 +16,13 @@ class Write(NamedTuple):
 
 
 class Life:
-    """The writes of one history, in order."""
+    """The writes of one lineage, in order."""
 
     def __init__(self, writes: tuple[Write, ...] = ()) -> None:
         self.writes = list(writes)
 
     def live(self, zk: KazooClient, count: int) -> None:
-        """Make random changes, all at once: some thousand take a second."""
+        """Make `count` random changes. They are sent asynchronously, so some thousand take a second."""
         there = set(self.at(1 << 63))
         asked: list[tuple[str, bytes | None, Any]] = []
         for _ in range(count):
@@ -47,7 +47,7 @@ class Life:
         return Life(tuple(write for write in self.writes if write.zxid < zxid))
 
     def at(self, last: int) -> dict[str, bytes]:
-        """The znodes and their data after a transaction."""
+        """Return the znodes and their data after the transaction `last`."""
         found: dict[str, bytes] = {}
         for write in self.writes:
             if write.zxid <= last:
@@ -58,5 +58,5 @@ class Life:
 
 
 def held(zk: KazooClient) -> dict[str, bytes]:
-    """What a server has."""
+    """Return the test's znodes and their data, as a server has them."""
     return {f"{ROOT}/{name}": zk.get(f"{ROOT}/{name}")[0] for name in zk.get_children(ROOT)}

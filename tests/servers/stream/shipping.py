@@ -11,7 +11,7 @@ from zkboot.stream import ship
 
 
 class Segments:
-    """The memory as a bucket for a shipper."""
+    """An adapter that lets a shipper upload to a bucket in memory."""
 
     def __init__(self, bucket: Bucket) -> None:
         self.bucket = "memory"
@@ -24,7 +24,7 @@ class Segments:
 
 @contextmanager
 def shipping(bucket: Bucket, members: list[Machine]) -> Iterator[list[str]]:
-    """Let the shipper of each member take its turn again and again. Yields what they say."""
+    """Run the shipper of each member repeatedly inside this block. Yield the list of their log lines."""
     said: list[str] = []
     stop = Event()
     settings = [machine.settings._replace(backup=Backup(prefix=BACKUPS)) for machine in members]

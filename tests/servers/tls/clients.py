@@ -22,7 +22,7 @@ def secret(zk: Group, name: str) -> str:
 
 
 def fetched(zk: Group, name: str) -> dict[str, object]:
-    """The options of a client with the file that is in this parameter now."""
+    """Return the options of a client that uses the certificate file that this SSM parameter holds now."""
     text = secret(zk, name)
     (file := zk.region.path / f"{hash(text)}.pem").write_text(text)
     return {"use_ssl": True, "ca": str(file), "certfile": str(file), "keyfile": str(file)}
@@ -37,7 +37,7 @@ def gets_in(zk: Group, options: dict[str, object], address: str = "") -> bool:
 
 
 def in_java(zk: Group, options: dict[str, object], *lines: str) -> str:
-    """The output of ZooKeeper's own client, with the flags that docs/clients.md names."""
+    """Run ZooKeeper's own client with the flags that docs/clients.md names, and return its output."""
     flags = ["client.secure=true", "clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty"]
     for store in ("keyStore", "trustStore"):
         flags += [f"ssl.{store}.location={options.get(store) or options['certfile']}"]
@@ -49,7 +49,7 @@ def in_java(zk: Group, options: dict[str, object], *lines: str) -> str:
 
 
 def passage(page: str, holding: str) -> str:
-    """The block of the manual that has this text."""
+    """Return the code block of the manual's page that contains the text `holding`."""
     blocks = code_blocks((Path(__file__).parents[3] / "docs" / page).read_text())
     (block,) = (block for block in blocks if holding in block)
     return block
