@@ -255,3 +255,40 @@ def test_a_damaged_segment_that_was_written_at_that_very_time_is_a_gap() -> None
     bucket.objects[damaged], bucket.written[damaged] = bucket.objects[damaged][:-20], history[14].instant + 2
     zxids, gap = found_at(cluster, moment.Point("then", instant=bucket.written[damaged]))
     assert zxids[-1] == history[9].zxid and hex(history[14].zxid) in gap
+
+
+def streamed_in_segments(count: int) -> Cluster:
+    """Return a cluster with a backup of five transactions, and `count` segments of five more, all uploaded after the last."""
+    cluster = Cluster(1)
+    cluster.write(5)
+    cluster.back_up()
+    cluster.write(5 * count)
+    for begin in range(5, 5 + 5 * count, 5):
+        cluster.put(1, cluster.history[begin - 1].zxid, cluster.history[begin : begin + 5])
+    for key in cluster.bucket.list(STREAMS).objects:
+        cluster.bucket.written[key] = cluster.now + 2
+    return cluster
+
+
+def damage_segment(cluster: Cluster, index: int) -> None:
+    key = sorted(cluster.bucket.list(STREAMS).objects)[index]
+    cluster.bucket.objects[key] = cluster.bucket.objects[key][:-20]
+
+
+@pytest.mark.parametrize(("count", "damaged"), [(2, 1), (1, 0), (2, 0)], ids=["last", "only", "first"])
+def test_a_time_within_a_damaged_segment_without_a_copy_is_a_gap(count: int, damaged: int) -> None:
+    cluster = streamed_in_segments(count)
+    damage_segment(cluster, damaged)
+    before, *inside = cluster.history[4 + 5 * damaged : 10 + 5 * damaged]
+    zxids, gap = found_at(cluster, moment.Point("then", instant=inside[2].instant))
+    assert zxids[-1] == before.zxid
+    assert gap == f"the stream lacks the transactions after 0x{before.zxid:x}, up to 0x{inside[-1].zxid:x}"
+
+
+@pytest.mark.parametrize(("copied", "last", "has_gap"), [(5, 11, False), (3, 11, False), (1, 10, True)])
+def test_a_damaged_segment_is_a_gap_only_if_its_copy_ends_before_the_time(copied: int, last: int, has_gap: bool) -> None:
+    cluster = streamed_in_segments(2)
+    damage_segment(cluster, 1)
+    cluster.put(2, cluster.history[9].zxid, cluster.history[10 : 10 + copied])
+    zxids, gap = found_at(cluster, moment.Point("then", instant=cluster.history[12].instant))
+    assert (zxids[-1], bool(gap)) == (cluster.history[last].zxid, has_gap)

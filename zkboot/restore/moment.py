@@ -143,7 +143,12 @@ def _why_earlier(repository: Repository, stream: Stream, state: Moment, point: P
         places = " or ".join(f"s3://{repository.place.bucket}/{prefix}{state.cluster_id}/" for prefix in repository.stream_places)
         return " and ".join(filter(None, (not_yet(point.zxid, state.last), f"there is no stream under {places}")))
     end = stream.segments[-1].last if stream.segments else 0
-    if state.gap and all(now - segment.written < SETTLED for segment in stream.segments if segment.after > state.last):
+    after_gap = [segment for segment in stream.segments if segment.after > state.last]
+    if not after_gap:  # the gap may be a damaged segment at the end of the stream
+        after_gap = [
+            segment for segment in stream.segments if segment.generation == state.generation and segment.last > state.last
+        ]
+    if state.gap and all(now - segment.written < SETTLED for segment in after_gap):
         return f"{state.gap}; another member may still send them, which takes some seconds"
     if state.gap or state.last < end or not (repository.streamed or end):
         return state.gap
@@ -297,11 +302,30 @@ def target(stream: Stream, point: Point) -> Target | None:
     try:
         held = list(stream.read(segment))
     except Damaged:
-        return target(stream.without(segment), point)
+        remaining = stream.without(segment)
+        cutoff = target(remaining, point)
+        return cutoff if point.instant is None else _add_gap_for_damage(remaining, segment, cutoff)
     before = next((record.zxid for record in reversed(held) if not point.is_past(record)), segment.after)
     if point.zxid is None:
         return _before_time(stream, segment, former, before)
     return _before_zxid(point.zxid, any(record.zxid == point.zxid for record in held), segment, former, before)
+
+
+def _add_gap_for_damage(remaining: Stream, damaged: Segment, cutoff: Target | None) -> Target | None:
+    """Return the cutoff that was found without a damaged segment, with a gap if that segment may hold earlier transactions.
+
+    Only a readable copy of the transaction after the cutoff proves that it was made at or after the requested time.
+    """
+    known = cutoff or Target(0, 0)  # no readable transaction is from before the time, so each backup is newer than this cutoff
+    if known.last >= damaged.last:
+        return cutoff
+    readable_end = max(known.last, damaged.after)
+    for copy in remaining.segments:
+        if copy.generation == damaged.generation and copy.after <= readable_end < copy.last:
+            with suppress(Damaged):
+                list(remaining.read(copy))
+                return cutoff
+    return known._replace(upto=max(known.upto, damaged.last))
 
 
 def _before_time(stream: Stream, segment: Segment, former: Segment | None, before: int) -> Target | None:
