@@ -1,11 +1,11 @@
-"""The command `zkboot`. `recover` tries the quick check first, before the slow imports."""
+"""The entry point of the `zkboot` command. `zkboot recover` tries the quick check first, before the slow imports."""
 
 import gc
 import sys
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Run one command line, given without the program's name. Returns the exit code."""
+    """Run one command line, given without the program's name, and return the exit code."""
     arguments = sys.argv[1:] if argv is None else argv
     # Imported modules stay, so garbage collection during the imports only costs time. Long commands turn it on again.
     gc.disable()

@@ -1,1 +1,1 @@
-"""The command line: its commands, what they do, and what they print."""
+"""The command line: the definitions of the commands, their parser and their output."""

@@ -1,4 +1,7 @@
-"""`zkboot answer`: a member carries out a command line that has come through Run Command. It trusts nothing in the request."""
+"""`zkboot answer`: a member executes a command line that has come through SSM Run Command.
+
+The member trusts nothing in the request. `request_sender` is the other end, on the operator's machine.
+"""
 
 import hashlib
 import io
@@ -12,7 +15,7 @@ from contextlib import redirect_stdout
 from functools import partial
 
 from zkboot.aws.s3 import S3Store
-from zkboot.cli.command import Document
+from zkboot.cli.command import Command, Document
 from zkboot.cli.shared import error_line, settings_of
 from zkboot.errors import DONE, UsageError, ZkbootError
 from zkboot.loop import say
@@ -27,11 +30,11 @@ LONGEST = 23_000  # bytes of output; Run Command drops what follows the first 24
 
 
 class Asks(BaseException):
-    """The command has come to its question, and ends there."""
+    """The command has reached its confirmation prompt and ends there. The exception's argument is the question to send back."""
 
 
 class Operator(io.StringIO):
-    """The operator on another machine: the output for them, and what they have agreed to."""
+    """The operator on another machine, as a command sees them: an output buffer, and the plan that they have confirmed."""
 
     def __init__(self, request: Request, settings: Settings, document: Document) -> None:
         super().__init__()
@@ -48,12 +51,18 @@ class Operator(io.StringIO):
         return super().write(text)
 
     def log(self, text: str) -> None:
-        """Run Command shows the output only at the end. The log group gets it at once, and keeps it."""
+        """Send the output of a command that changes something to the log group.
+
+        Run Command shows the output only at the end. The log group gets the output at once, and keeps it.
+        """
         if self._document is not Document.LOOK:
             self._to_log_group(text)
 
     def log_request(self) -> None:
-        """The SSM agent names the command's id, not the sender. CloudTrail has the true caller of that id."""
+        """Log the request with the sender's own claim of who it is, and with the id of the SSM command.
+
+        The SSM agent names the command's id, not the sender. CloudTrail has the true caller for that id.
+        """
         command = f"SSM command {os.environ.get('SSM_COMMAND_ID') or 'unknown'}"
         caller = f"the sender says it is {self._request.caller}" if self._request.caller else "the sender gives no name"
         self._to_log_group(f"{self._request.heading} ({readable(f'{caller}; {command}')})")
@@ -64,6 +73,7 @@ class Operator(io.StringIO):
                 figures.to_journal(readable(line), "zkboot", INFO)
 
     def confirm(self, effect: str, plan: str, last: int | None) -> None:
+        """Raise `ConfirmationNeeded` in the first run. In the second run, require the plan that the operator has confirmed."""
         digest = hashlib.sha256(plan.encode()).hexdigest()
         if not self._request.plan:
             raise Asks(Question(effect, digest, "" if last is None else hex(last + 1)))
@@ -73,25 +83,30 @@ class Operator(io.StringIO):
         self.truncate(self.seek(0))  # the operator has read all this before the question
 
     def expect_same_generation(self) -> None:
-        found = records.read(S3Store(self._settings), self._settings.cluster)
-        if (now := found[0].generation if found else 0) != self._request.generation:
+        stored = records.read(S3Store(self._settings), self._settings.cluster)
+        generation = stored[0].generation if stored else 0
+        if generation != self._request.generation:
             raise ZkbootError(
-                f"nothing was done, because generation {now} has begun since you typed the command", "see `zkboot status`"
+                f"nothing was done, because generation {generation} has begun since you typed the command", "see `zkboot status`"
             )
 
 
 def answer(given: Namespace, parse: Callable[[list[str]], Namespace]) -> int:
-    request, settings, document = decoded(given.request), settings_of(given), Document(given.document)
+    request = decoded(given.request)
+    settings = settings_of(given)
+    document = Document(given.document)
     options = parse(request.argv)
-    way = options.definition.on_member
+    definition: Command = options.definition
+    way = definition.on_member
     if way is None or way.document is not document:
         raise UsageError(f"the document {document} does not run `zkboot {options.command}`")
     way.expect_allowed(request.argv)
-    options.config, options.set = given.config, given.set
+    options.config = given.config
+    options.set = given.set
     options.operator = Operator(request, settings, document)
     if request.before and getattr(options, "before", None):
         options.before = request.before
-    elif request.before:  # unlike --before, the end includes what members sent when they shut down
+    elif request.before:  # unlike --before, `end` includes the log tails that members uploaded at shutdown
         options.end = request.before
     carry_out = partial(_carry_out, options)
     try:
@@ -129,10 +144,11 @@ def _output(options: Namespace) -> str:
 
 
 def shortened(output: str, as_json: bool) -> str:
-    """The first and the last lines, if Run Command would cut the output off. The last ones have the result."""
+    """Keep only the first and the last lines if Run Command would cut the output off. The last lines have the result."""
     whole = output.encode(errors="replace")
     if len(whole) <= LONGEST:
         return output
-    first, last = whole[: whole.rfind(b"\n", 0, LONGEST // 2) + 1], whole[-LONGEST // 2 :].partition(b"\n")[2]
+    first = whole[: whole.rfind(b"\n", 0, LONGEST // 2) + 1]
+    last = whole[-LONGEST // 2 :].partition(b"\n")[2]
     note = "lines are left out here, because Run Command carries only 24,000 characters"
     return f"{first.decode()}{(say.as_json if as_json else say.as_text)(time.time(), note, {})}\n{last.decode()}"

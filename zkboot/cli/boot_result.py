@@ -1,4 +1,4 @@
-"""The last line of a boot, printed by `zkboot timers`: how this node serves, or where to look for the reason."""
+"""The last line of a boot, printed by `zkboot timers`: the role in which this node serves, or where to look for the reason."""
 
 from contextlib import suppress
 
@@ -13,16 +13,21 @@ from zkboot.zookeeper.server import NodeServer
 
 
 def why_plain_text(settings: Settings) -> str:
-    """Why this node serves without TLS although the settings do not ask for that; else ""."""
+    """Return why this node serves without TLS although the settings do not ask for plain text, or "" if it does not."""
     with suppress(ZkbootError, OSError):
-        held = tls_folder.read(settings.node.conf_dir)
-        if (why := wish.why_off(settings.zookeeper, [held.level or 0 if held else 0])) and serving(settings):
-            return why
+        installed = tls_folder.read(settings.node.conf_dir)
+        stage = (installed.level or 0) if installed else 0
+        reason = wish.why_off(settings.zookeeper, [stage])
+        if reason and serving(settings):
+            return reason
     return ""
 
 
 def ending(settings: Settings, *, backups: bool) -> str:
-    """How the boot ended, in one sentence, from this node's server and configuration alone. `backups`: a timer makes backups."""
+    """Return one sentence on how the boot ended, from this node's server and configuration alone.
+
+    `backups` says whether the backup timer is enabled.
+    """
     recovery = f"recovery every {period(settings.timing.recover_interval)}"
     try:
         how = serving(settings)
@@ -35,7 +40,7 @@ def ending(settings: Settings, *, backups: bool) -> str:
 
 
 def serving(settings: Settings) -> str:
-    """How this node serves as a member; "" if it does not. Raises UnknownFact, SettingsError."""
+    """Return the role in which this node serves as a member, or "" if it does not serve. Raises UnknownFact, SettingsError."""
     mode = NodeServer(settings).process().mode
     with files.unknown_on_error():
         server_id = configuration.own_id(settings.node.data_dir)
@@ -48,7 +53,7 @@ def serving(settings: Settings) -> str:
 
 
 def next_backup(settings: Settings) -> str:
-    """When the next backup is made at the latest, on any node (`upkeep.schedule` says on which)."""
+    """Return when the next backup is made at the latest, on any node. The backup schedule in `zkboot.upkeep` chooses the node."""
     interval = settings.backup.interval
     if not interval:
         return "no backups, because backup.interval is 0"

@@ -1,6 +1,7 @@
-"""How a command is defined: a function with `@command` above it. Its docstring is the help, and it returns the exit code.
+"""The definition of a command: a function with `@command` above it.
 
-Every start of zkboot reads all definitions. So a command imports slow modules inside its function.
+The function's name is the command's name, its docstring is the help text, and it returns the exit code. Every start of zkboot
+reads all definitions, so a command imports slow modules inside its function.
 """
 
 import re
@@ -13,7 +14,7 @@ from zkboot.errors import UsageError
 from zkboot.text import SECONDS
 
 Run = Callable[[Namespace], int]
-Option = Callable[[Any], object]  # adds itself to a parser, or to a group of its arguments
+Option = Callable[[Any], object]  # adds one option to a parser, or to an argument group
 
 
 class Group(StrEnum):
@@ -26,7 +27,7 @@ class Group(StrEnum):
 
 
 class Document(StrEnum):
-    """The stack's documents of SSM Run Command. IAM allows each of them separately."""
+    """The stack's documents for SSM Run Command. IAM allows each document separately."""
 
     LOOK = "look"
     OPERATE = "operate"
@@ -34,11 +35,14 @@ class Document(StrEnum):
 
 
 class OnMember(NamedTuple):
-    """With --cluster, a member runs the command, as root. So it takes only the listed flags, and never --set or --config."""
+    """How a member runs a command that was typed with --cluster.
+
+    The member runs the command as root. So it accepts only the listed `flags`, and never --set or --config.
+    """
 
     document: Document
     flags: str = ""
-    when: Callable[[Namespace], bool] = lambda options: True  # otherwise the command runs on the operator's machine
+    when: Callable[[Namespace], bool] = lambda options: True  # if false, the command runs on the operator's machine
 
     def expect_allowed(self, argv: list[str]) -> None:
         for flag in (word.partition("=")[0] for word in argv if word.startswith("-")):
@@ -61,6 +65,7 @@ class Command(NamedTuple):
 
 
 def command(group: Group, example: str, *options: Option, on_member: OnMember | None = None) -> Callable[[Run], Command]:
+    """Return a decorator that turns a function into a `Command`. The docstring's first paragraph becomes the summary."""
     if on_member:
         options += (*FROM_ANYWHERE, option("--instance ID", "with --cluster: the member that does it; default: a suitable one"))
 
@@ -72,15 +77,13 @@ def command(group: Group, example: str, *options: Option, on_member: OnMember | 
 
 
 def option(usage: str, about: str, **more: Any) -> Option:
-    """A switch ("--why"), an option with a value ("--since WHEN"), or an argument ("path PATH"). `more` is for argparse."""
+    """Define a switch ("--why"), an option with a value ("--since WHEN"), or a positional argument ("path PATH")."""
     name, _, value = usage.partition(" ")
     kind = {"metavar": value} if value else {"action": "store_true"}
     return lambda parser: parser.add_argument(name, help=about, **kind, **more)
 
 
 def one_of(*options: Option) -> Option:
-    """Options that exclude each other."""
-
     def add(parser: ArgumentParser) -> None:
         group = parser.add_mutually_exclusive_group()
         for each in options:
@@ -90,7 +93,7 @@ def one_of(*options: Option) -> Option:
 
 
 def duration(text: str) -> float:
-    """The seconds of a duration such as 90m."""
+    """Return the seconds of a duration such as 90m. The duration must be from one minute to one day."""
     found = re.fullmatch(r"(\d{1,5})([smhd])", text)
     seconds = float(found[1]) * SECONDS[found[2]] if found else 0.0
     if not 60 <= seconds <= 86400:

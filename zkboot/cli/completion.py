@@ -17,6 +17,6 @@ complete -o default -F _zkboot zkboot"""
 
 
 def script(shell: str, offers: Mapping[str, Sequence[str]]) -> str:
-    """`offers` has the words that may follow each command."""
+    """Return the completion script for the shell. `words_by_command` has the words that may follow each command."""
     cases = "\n".join(f'            {name}) offers="{" ".join(words)}"; break ;;' for name, words in offers.items())
     return (ZSH if shell == "zsh" else "") + SCRIPT.format(commands=" ".join(offers), cases=cases)

@@ -1,4 +1,4 @@
-"""The end of `restore`, `reseed` and `create`: the command is done only when the bucket has a backup of the new generation."""
+"""The end of `restore`, `reseed` and `create`, which are done only when the bucket has a backup of the new generation."""
 
 from argparse import Namespace
 from collections.abc import Callable
@@ -20,14 +20,16 @@ LEFT = "the new generation serves, but has no backup yet: type `zkboot backup`"
 
 
 def with_first_backup(options: Namespace, begin: "Callable[[World, Settings, Say], int]", done: str = "") -> int:
-    """Begin a generation, back it up, and say `done`. Returns the exit code.
+    """Start a generation, back it up, and log `done_message`. Return the exit code.
 
-    A `--set` may name the place from which a restore reads. The new generation writes to the cluster's own place.
-    A failed backup is only a warning: a pipeline that repeats the command would replace the data again.
+    A `--set` may name the backup location from which a restore reads. The new generation writes to the cluster's own location.
+    A failed backup is only a warning, because a pipeline that repeats the command would replace the data again.
     """
-    if (code := loop(_without(options, PREFIX), begin)) != DONE:
+    code = loop(_without(options, PREFIX), begin)
+    if code != DONE:
         return code
-    settings, speak = settings_of(_without(options, PREFIX, *STORE)), speaker(options)
+    settings = settings_of(_without(options, PREFIX, *STORE))
+    speak = speaker(options)
     try:
         with if_ended(LEFT):
             _back_up(settings, speak)

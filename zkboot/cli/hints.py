@@ -1,7 +1,7 @@
-"""Makes the commands that a message names work as printed.
+"""The rewriting of the commands that messages suggest, so that each command works as printed.
 
-Messages are written for an operator on an instance: "`zkboot resume` ends this". On the operator's own machine each such
-command needs the options that say where the cluster is. They are added here, also to what a member of any version has said.
+Messages are written for an operator on an instance: "`zkboot resume` ends this". On the operator's own machine, such a command
+needs the options that say where the cluster is. This module adds those options, also to the messages of a member of any version.
 """
 
 import json
@@ -21,7 +21,7 @@ ON_MEMBER = (
 )
 HERE = ("status", "logs", "pause", "resume", "authority", "client", "backups", "history", "show", "top")
 OF_PAST = ("history", "show", "top")
-OF_BUCKET = ("backups", "verify", *OF_PAST)  # these know --copies
+OF_BUCKET = ("backups", "verify", *OF_PAST)  # these commands accept --copies
 
 _WORD = r"""(?:\$?'[^']*'|"'"|[^\s`'";()])+(?<![.,:])"""
 _VALUED = "--cluster|--region|--instance|--confirm|--set|--unit|--to|--from|--as-of|--of|issue|revoke"
@@ -32,15 +32,18 @@ ZKBOOT = re.compile(
     rf"(?P<arguments>(?: (?:{_ARGUMENT}))*)"
     r"(?=` on (?P<on>i-[0-9a-f]+)|` (?P<where>t?here)\b|)"
 )
-# What follows in the line was said by that instance.
+# The rest of the line is a message of the matched instance.
 QUOTED = re.compile(r"(?:^|[;:] )(i-[0-9a-f]+)(?: cannot join| does not serve)?: ")
 INSTANCE = re.compile(r"\bi-[0-9a-f]+\b")
 AWS = re.compile(r"\baws (?:ec2|autoscaling|ssm|s3api) [a-z-]+(?![a-z-]| --region)")
-SENTENCES = ("message", "error", "next_step")  # keys of JSON; the others are data
+SENTENCES = ("message", "error", "next_step")  # the other keys hold data, which must not be rewritten
 
 
 class Hints(NamedTuple):
-    """Where the operator has said that the cluster is. `region` is "" if the environment names it."""
+    """The options by which the operator has located the cluster and its backups, to be added to suggested commands.
+
+    `region` is "" if the environment names the region.
+    """
 
     cluster: str = ""
     region: str = ""
@@ -49,13 +52,16 @@ class Hints(NamedTuple):
     reading: tuple[tuple[str, str], ...] = ()  # --from, --as-of and --of, with their values
 
     def text(self, text: str, speaker: str = "") -> str:
-        """The text, with commands for this place. `speaker` is the instance that has said it."""
+        """Return the text with the missing options added to its commands.
+
+        `origin_instance` is the instance that wrote the text.
+        """
         if self.cluster or self.reading:
             text = ZKBOOT.sub(lambda found: self._command(found, speaker), text)
         return AWS.sub(lambda found: f"{found[0]} --region {for_shell(self.region)}", text) if self.region else text
 
     def output(self, output: str, speaker: str) -> str:
-        """The same for lines that may be JSON."""
+        """Rewrite a command's output like `rewrite_text`, line by line. A line may be JSON."""
         return "\n".join(self._line(line, speaker) for line in output.split("\n"))
 
     def _line(self, line: str, speaker: str) -> str:
@@ -63,7 +69,7 @@ class Hints(NamedTuple):
             return self.text(line, speaker)
         try:
             told = json.loads(line)
-        except ValueError:  # Run Command has cut it off
+        except ValueError:  # Run Command has cut the line off
             return line
         return json.dumps(told | {key: self.text(told[key], speaker) for key in SENTENCES if isinstance(told.get(key), str)})
 
@@ -76,23 +82,26 @@ class Hints(NamedTuple):
         return " ".join([found[0], *self._missing(found, speaker)])
 
     def _missing(self, found: re.Match[str], speaker: str) -> Iterator[str]:
-        name, given = found["name"], found["arguments"].split()
+        name = found["name"]
+        given = found["arguments"].split()
         instance = _meant_instance(found, speaker)
         wanted = [("--cluster", self.cluster if name != "clusters" else ""), ("--region", self.region)]
         wanted += [("--instance", instance if name in (*ON_MEMBER, "status") else "")]
         sent = name in ON_MEMBER or (name == "status" and (instance or {"--live", "--instance"} & {*given}))
         wanted += [("--set", one) for one in self.overrides if not sent and name != "clusters"]
         reads = name in OF_BUCKET or (name == "restore" and not {"--abort", "--path", "--clients-stay-here"} & {*given})
-        if reads and "--from" not in given:  # `backups` is there to show the ids, and a backup's name tells whose it is
+        if reads and "--from" not in given:
+            # Only the history commands get --of: `backups` exists to show the cluster ids, and a backup's name gives its cluster.
             wanted += [(flag, value) for flag, value in self.reading if flag != "--of" or name in OF_PAST]
         yield from (f"{flag} {for_shell(value)}" for flag, value in wanted if value and flag not in given)
         if self.copies and name in OF_BUCKET and not {"--copies", "--from"} & {*given}:
             yield "--copies"
 
     def error(self, error: ZkbootError) -> ZkbootError:
-        """The same error, changed."""
+        """Rewrite the error's texts in place, and return the error."""
         error.args = (self.text(str(error)),)
-        error.problem, error.next_step = self.text(error.problem), self.text(error.next_step)
+        error.problem = self.text(error.problem)
+        error.next_step = self.text(error.next_step)
         return error
 
     @contextmanager
@@ -108,21 +117,23 @@ class Hints(NamedTuple):
 
 
 def _meant_instance(command: re.Match[str], speaker: str) -> str:
-    """The instance on which a message wants this command to run; "" for any."""
+    """Return the instance on which a message wants this command to run, or "" for any instance."""
     before = command.string[: command.start()].rpartition("\n")[2]
     if command["where"] == "there":  # members up to 0.10.0 say this of the instance that they have just named
         return "".join(INSTANCE.findall(before)[-1:])
-    if command["on"] or not (command["where"] or command["name"] == "plan"):
-        return command["on"] or ""
+    if command["on"]:
+        return command["on"]
+    if not command["where"] and command["name"] != "plan":
+        return ""
     return speaker or "".join(_quoted_before(command)[-1:])
 
 
 def _quoted_before(command: re.Match[str]) -> list[str]:
-    """The instances whose words stand before the command. The indented lines of a list belong to the line above them."""
+    """Return the instances that are quoted before the command. The indented lines of a list belong to the line above them."""
     return QUOTED.findall(re.split(r"\n(?! )", command.string[: command.start()])[-1])
 
 
-AS_SAID = Hints()  # on an instance
+AS_SAID = Hints()  # on an instance, the commands work as they are written
 
 
 def place_of(options: Namespace) -> Hints:

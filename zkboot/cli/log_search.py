@@ -1,4 +1,4 @@
-"""`zkboot logs`: shows the logs of all instances of an ensemble, merged in the order of time."""
+"""`zkboot logs`: the search in the logs of all instances of an ensemble, merged in the order of time."""
 
 import argparse
 import json
@@ -36,9 +36,10 @@ CAUSE = re.compile(r"(Caused by: )?([a-z]\w*\.)+[\w$]*(Exception|Error)\b")  # t
 OWN_TIME = re.compile(r"^[-\d]{10}(T[:\d]{8}Z| [:\d]{8},\d{3}( \[myid:\S*\])?) ")
 # Of cloud-init's units only these lines matter: zkboot's own, its problems with the settings, and what sounds like trouble.
 OF_THE_BOOT = re.compile(r"^[-\d]+T[:\d]+Z |zkboot[:.]|warn|error|critical|fail|traceback|cannot|not found|denied|killed", re.I)
-BOOT, FORMER_BOOT = "cloud-init-main", "cloud-final"  # the unit that runs the user data: on Debian 13, and on older bases
-AGAIN = 2.0  # with --follow: seconds between two requests for new events
-LATE = 300_000  # with --follow: milliseconds by which an event may arrive late and still be shown
+BOOT = "cloud-init-main"  # the unit that runs the user data on Debian 13
+FORMER_BOOT = "cloud-final"  # the same unit on older base images
+AGAIN = 2.0  # with --follow: the time between two requests for new events
+LATE = 300_000  # with --follow: an event that arrives this late is still shown
 
 
 class Asked(NamedTuple):
@@ -55,16 +56,17 @@ class Asked(NamedTuple):
 
     @property
     def boots(self) -> bool:
-        """Whether the operator wants the story of each boot, without cloud-init's own lines."""
+        """Whether the operator wants the log of each boot, without cloud-init's routine lines."""
         return self.unit in (BOOT, FORMER_BOOT) and not self.all
 
 
 def of_options(options: argparse.Namespace) -> Asked:
-    """Read the options of the command line. Raises UsageError, SettingsError."""
+    """Build the query from the options of the command line. Raises UsageError, SettingsError."""
     if options.follow and options.until:
         raise UsageError("--follow has no end:", "leave out --until")
     now = time.time()
-    since, until = instant_of(options.since, now), instant_of(options.until, now) if options.until else None
+    since = instant_of(options.since, now)
+    until = instant_of(options.until, now) if options.until else None
     if until is not None and until <= since:
         raise UsageError(f"--until {options.until} is not after --since {options.since}:", "name an earlier --since")
     aws, group = _where(options)
@@ -81,24 +83,26 @@ def of_options(options: argparse.Namespace) -> Asked:
 
 
 def instant_of(text: str, now: float) -> int:
-    """The time that the operator typed, in milliseconds since 1970. It is never negative. Raises UsageError."""
+    """Return the time that the operator typed, in milliseconds since 1970, and never negative. Raises UsageError."""
     return max(round(when.read_time(text, now) * 1000), 0)
 
 
 def tell(asked: Asked) -> Iterator[StoredEvent]:
-    """The events, in the order of time. With --follow, an event that arrives late is shown when it arrives."""
+    """Return the matching events in the order of time. With --follow, a late event is shown when it arrives."""
     return _read(asked) if asked.all or asked.unit else _without_elections(_read(asked))
 
 
 def _read(asked: Asked) -> Iterator[StoredEvent]:
-    """Each wanted event once.
+    """Yield each wanted event once.
 
-    A request that fails does not end --follow, unless it is the first one: then nothing may be right. Credentials that
-    have expired end it too.
+    A failed request does not end --follow, unless it is the first request: then the query itself may be wrong. Expired
+    credentials end --follow too.
     """
     group = LogGroup(asked.aws, asked.group)
-    since, seen = asked.since, dict[str, int]()
-    begun, failure = False, ""
+    since = asked.since
+    seen = dict[str, int]()
+    begun = False
+    failure = ""
     while True:
         try:
             for told in group.read(since, asked.until, asked.instance):
@@ -106,7 +110,8 @@ def _read(asked: Asked) -> Iterator[StoredEvent]:
                     yield told
                 if asked.follow:
                     seen[told.id] = told.time
-            begun, failure = True, ""
+            begun = True
+            failure = ""
         except UnknownFact as error:
             if not begun or error.lasts:
                 raise
@@ -123,14 +128,13 @@ def _read(asked: Asked) -> Iterator[StoredEvent]:
 
 
 def lines(asked: Asked, in_json: bool) -> Iterator[str]:
-    """What is printed."""
     if asked.boots and not (asked.follow or in_json):
         return _by_instance(tell(asked))
     return map(as_json if in_json else as_text, tell(asked))
 
 
 def _by_instance(events: Iterable[StoredEvent]) -> Iterator[str]:
-    """Each instance's lines below its id. They are indented, so none can pass for an id."""
+    """Yield each instance's lines below the instance's id. The lines are indented, so that no line can pass for an id."""
     boots: dict[str, list[str]] = {}
     for told in events:
         boots.setdefault(_parts(told)[0], []).extend(told.message.rstrip("\n").split("\n"))
@@ -139,7 +143,10 @@ def _by_instance(events: Iterable[StoredEvent]) -> Iterator[str]:
 
 
 def as_text(told: StoredEvent) -> str:
-    """Clients wrote parts of it. So each of its lines says whose it is, and none can pass for another instance's."""
+    """Format an event with its time, instance and unit in front of each line.
+
+    Clients wrote parts of the message. With the prefix, no line can pass for a line of another instance.
+    """
     instance, unit = _parts(told)
     lines = OWN_TIME.sub("", told.message.removeprefix(f"{unit}: ")).rstrip("\n").split("\n")
     return "\n".join(readable(f"{instant_in_ms(told.time / 1000)} {instance} {unit}: {line}", "\t") for line in lines)
@@ -151,7 +158,10 @@ def as_json(told: StoredEvent) -> str:
 
 
 def _where(options: argparse.Namespace) -> tuple[Aws, str]:
-    """The access to AWS and the log group: on a node from the settings, elsewhere from the command line and the environment."""
+    """Return the AWS settings and the log group's name.
+
+    On a node they come from the settings, elsewhere from the command line and the environment.
+    """
     if options.cluster is not None:
         return discovery.access(options.region, options.cluster), options.log_group or f"/zkboot/{options.cluster}"
     expect_node(options)
@@ -163,24 +173,25 @@ def _where(options: argparse.Namespace) -> tuple[Aws, str]:
 
 
 def _wanted(asked: Asked, told: StoredEvent) -> bool:
-    """Whether to show an event.
+    """Whether the query shows this event.
 
-    Decisions and problems are shown; with --all, everything except the metrics. If the operator named a unit, all its events are
-    shown, except the routine of a boot.
+    By default, decisions and problems are shown; with --all, everything except the metrics. If the operator named a unit, all of
+    the unit's events are shown, except the routine lines of a boot.
     """
     instance, unit = _parts(told)
     if not instance.startswith(asked.instance):
         return False
     routine = not OF_THE_BOOT.search(told.message) if unit.startswith("cloud-") else ASIDE.match(told.message)
     if asked.unit:
-        return (unit == asked.unit or (asked.unit, unit) == (BOOT, FORMER_BOOT)) and not (asked.boots and routine)
+        is_named_unit = unit == asked.unit or (asked.unit, unit) == (BOOT, FORMER_BOOT)
+        return is_named_unit and not (asked.boots and routine)
     return unit != METRICS and (asked.all or not routine)
 
 
 def _without_elections(events: Iterable[StoredEvent]) -> Iterator[StoredEvent]:
-    """Leave out each routine warning, and the exception that belongs to it."""
+    """Drop each warning that is routine in an election, and the exception that belongs to the warning."""
     after_routine = set[str]()  # streams whose last warning was routine
-    held: dict[str, StoredEvent] = {}  # by stream: a warning whose cause decides, in the next line
+    held: dict[str, StoredEvent] = {}  # by stream: a warning that is shown or dropped by the cause in its next line
     for told in events:
         warning = held.pop(told.stream, None)
         refused = warning is not None and told.message.startswith(NOT_LISTENING)

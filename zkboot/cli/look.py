@@ -1,4 +1,4 @@
-"""The commands that only look: at the ensemble, its logs and the settings."""
+"""The read-only commands that show the ensemble, its logs and the settings."""
 
 import json
 import signal
@@ -20,7 +20,10 @@ from zkboot.text import readable, table
 
 
 def _interval(text: str) -> float:
-    """Seconds between two looks at the ensemble. Each look asks AWS, which limits how often one may ask."""
+    """Return the seconds between two updates of --watch.
+
+    The minimum is a second, because each update calls AWS, which throttles.
+    """
     try:
         seconds = float(text)
     except ValueError:
@@ -57,7 +60,8 @@ def status(options: Namespace) -> int:
     from zkboot.cli import output, status
 
     settings = settings_of(options)
-    here, store = world(settings), bucket_of(settings)
+    here = world(settings)
+    store = bucket_of(settings)
     show = output.status_json if options.json else output.status
     if options.watch is not None:
         watch.repeat(lambda: show(status.gather(here, settings, store)), options.watch, options.json)
@@ -140,7 +144,8 @@ def logs(options: Namespace) -> int:
 
     runs_longer()
     signal.signal(signal.SIGINT, signal.SIG_DFL)  # Ctrl-C is the usual way to end --follow: no message
-    asked, found = log_search.of_options(options), False
+    asked = log_search.of_options(options)
+    found = False
     for line in log_search.lines(asked, options.json):
         found = True
         print(line, flush=options.follow)
@@ -161,13 +166,15 @@ def config(options: Namespace) -> int:
     values = {key: attrgetter(key)(loaded.settings) for key in KEYS if key != EXTRA}
     values |= {f"{EXTRA}.{name}": value for name, value in loaded.settings.zookeeper.extra.items()}
     rows = [(key, _without_secrets(key, value), loaded.origin(key)) for key, value in values.items()]
-    as_json = (json.dumps({"key": key, "value": value, "origin": origin}) for key, value, origin in rows)
-    print(*as_json if options.json else table((key, json.dumps(value), origin) for key, value, origin in rows), sep="\n")
+    if options.json:
+        print(*(json.dumps({"key": key, "value": value, "origin": origin}) for key, value, origin in rows), sep="\n")
+    else:
+        print(*table((key, json.dumps(value), origin) for key, value, origin in rows), sep="\n")
     return DONE
 
 
 def _without_secrets(name: str, value: object) -> object:
-    """A setting's value without passwords. `aws.secret` is no secret itself, but the name of a parameter."""
+    """Return a setting's value without passwords. `aws.secret` is no secret itself, but the name of a parameter."""
     if isinstance(value, tuple):
         return [secrets.without(one) for one in value]
     return secrets.hidden("" if name in KEYS else name, value)

@@ -32,16 +32,17 @@ def restart(options: Namespace) -> int:
 
     if options.new_password:
         return _with_new_password(options)
-    settings, speak = settings_of(options), speaker(options)
+    settings = settings_of(options)
+    speak = speaker(options)
     if options.abort:
         speak(rolling.abort(world(settings), settings))
-    else:  # the pause in the question is an estimate, which may change while the operator answers
+    else:  # the plan is a constant, because the estimate of the write stall may change while the operator answers
         speak(rolling.begin(world(settings), settings, lambda effect: confirm(options, settings, effect, plan="restart")))
     return DONE
 
 
 def _with_new_password(options: Namespace) -> int:
-    """Write the password with the operator's credentials, then let a member begin the restart."""
+    """Write a new super password with the operator's credentials, then let a member begin the rolling restart."""
     from zkboot.aws.s3 import S3Store
     from zkboot.cli import sending
     from zkboot.operator import restart as rolling
@@ -50,17 +51,20 @@ def _with_new_password(options: Namespace) -> int:
 
     if not options.cluster:
         raise UsageError("the nodes' role may not change the super password", "use your own credentials, and add --cluster NAME")
-    settings, speak = settings_of(options), speaker(options)
+    settings = settings_of(options)
+    speak = speaker(options)
     confirm(options, settings, "replaces the super password, and restarts all servers one after the other")
     facts = gather(settings)
-    if awaited := [str(facts.pause)] if facts.pause else verdict.awaited(facts):
+    awaited = [str(facts.pause)] if facts.pause else verdict.awaited(facts)
+    if awaited:
         raise Stale(f"nothing was done, because the cluster is not at rest ({'; '.join(awaited)})", rolling.LATER)
     rolling.expect_able(S3Store(settings), settings.cluster, [member.id for member in facts.members])
     rolling.replace_password(settings)
     again = f"zkboot restart --cluster {settings.cluster}"
     speak(f"{settings.aws.secret} has a new password. The old one works until the servers restart; if that fails, run `{again}`")
     options.confirm = settings.cluster
-    return sending.send(options, ["restart", *["--json"] * options.json], RESTART)
+    argv = ["restart", "--json"] if options.json else ["restart"]
+    return sending.send(options, argv, RESTART)
 
 
 @command(
@@ -89,12 +93,15 @@ def client(options: Namespace) -> int:
         raise UsageError("--ca belongs to `client issue`")
     if options.task != "list" and not options.cluster:
         raise UsageError("the nodes' role may not change certificates", "use your own credentials, and add --cluster NAME")
-    settings, speak = settings_of(options), speaker(options)
+    settings = settings_of(options)
+    speak = speaker(options)
     store = S3Store(settings)
     if options.task == "list":
-        found = clients.listed(store, settings.cluster)
-        rows = [clients.Client._fields, *found]
-        print(json.dumps({"clients": [one._asdict() for one in found]}) if options.json else "\n".join(table(rows)))
+        certificates = clients.listed(store, settings.cluster)
+        if options.json:
+            print(json.dumps({"clients": [certificate._asdict() for certificate in certificates]}))
+        else:
+            print("\n".join(table([clients.Client._fields, *certificates])))
         return DONE
     if options.task == "issue":
         issued_before = clients.has_valid_key(store, settings.cluster, options.name)
@@ -142,14 +149,12 @@ def reload(options: Namespace) -> int:
 
 
 def _reloaded(options: Namespace) -> bool:
-    """Run `reload` on a member of --cluster. Returns whether that worked."""
+    """Run `zkboot reload` on a member of --cluster, and return whether that worked."""
     from zkboot.cli import sending
 
     assert reload.on_member is not None
+    argv = ["reload", "--json"] if options.json else ["reload"]
     try:
-        return (
-            sending.send(Namespace(**vars(options), instance=None), ["reload", *["--json"] * options.json], reload.on_member)
-            == DONE
-        )
+        return sending.send(Namespace(**vars(options), instance=None), argv, reload.on_member) == DONE
     except ZkbootError:
         return False

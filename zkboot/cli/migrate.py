@@ -7,7 +7,7 @@ from argparse import ArgumentTypeError, Namespace
 from operator import attrgetter
 
 from zkboot import files
-from zkboot.cli.bucket import BESIDE_A_SERVER
+from zkboot.cli.backup_options import BESIDE_A_SERVER
 from zkboot.cli.command import CONFIRM, Document, Group, OnMember, command, option
 from zkboot.cli.shared import (
     backup_lock,
@@ -28,7 +28,10 @@ from zkboot.settings.loading import load_with_origins, missing
 
 
 def _host(text: str) -> str:
-    """A host, but no shortened IPv4 address. The system's resolver would read 1.2.3 as 1.2.0.3, and 010.0.0.1 as 8.0.0.1."""
+    """Accept a host name or an IP address, but no shortened IPv4 address.
+
+    The system's resolver would read 1.2.3 as 1.2.0.3, and 010.0.0.1 as 8.0.0.1.
+    """
     try:
         whole = socket.inet_ntoa(socket.inet_aton(text)) == text
     except OSError:  # a name or an IPv6 address
@@ -65,11 +68,15 @@ def adopt(options: Namespace) -> int:
     settings = settings_of(options)
     if options.through:
         loaded = load_with_origins(options.config, options.set)
-        given, tls = (lambda name: loaded.origin(name) != "default"), world(settings).tls.to_connect()
+
+        def given(name: str) -> bool:
+            return loaded.origin(name) != "default"
+
+        tls = world(settings).tls.to_connect()
         for change in adoptable.check(settings, options.through, given, loaded.file, tls):
             speaker(options)(f"this server changes: {change}")
         confirm(options, settings, "puts this node's data and server under zkboot's control, and starts the server")
-        adoptable.expect_stopped(settings)  # the answer may have taken long
+        adoptable.expect_stopped(settings)  # the operator may have taken long to confirm
         return loop(options, lambda w, s, tell: adoptions.adopt_live(w, s, tell, options.through))
     confirm(options, settings, "moves the cluster to this node's Auto Scaling group")
     with node_lock(settings.node.state_dir, patience_of(settings), speaker(options), NodeClock()):
@@ -78,7 +85,10 @@ def adopt(options: Namespace) -> int:
 
 
 def _check(options: Namespace) -> int:
-    """It works before there are settings or a stack. AWS is asked when nothing else is left."""
+    """Carry out `zkboot adopt --check`: print the obstacles and the settings to use, and return the exit code.
+
+    The check works before there are settings or a stack. It calls AWS only when no other obstacle is left.
+    """
     from zkboot.migrate import adopt as adoptions
     from zkboot.migrate import adoptable, former_server, former_settings
 
@@ -98,8 +108,10 @@ def _check(options: Namespace) -> int:
         if not given(name) and value != str(attrgetter(name)(loaded.settings))
     }
     found, through = adoptable.while_it_runs(having(place), former, options.through or "", given)
-    typed = {name: value for name, value in options.set.items() if name.startswith("node.") and unnamed}  # for the first file
-    lacking, obstacles = {**typed, **place, **found.missing}, found.impossible
+    # Without a settings file yet, the `node.` settings that were given with --set belong into the first file.
+    typed = {name: value for name, value in options.set.items() if name.startswith("node.") and unnamed}
+    lacking = {**typed, **place, **found.missing}
+    obstacles = found.impossible
     if unnamed:
         obstacles.append(
             f"AWS was not checked: when the stack exists, write {', '.join(unnamed)} and aws.group into {loaded.file}"
@@ -146,7 +158,8 @@ def import_(options: Namespace) -> int:
     """
     from zkboot.migrate import importing, loading
 
-    settings, speak = settings_of(options), speaker(options)
+    settings = settings_of(options)
+    speak = speaker(options)
     remote = getattr(options, "operator", None) is not None
     if remote and not options.path.startswith("s3://"):
         place = f"s3://{settings.backup.bucket}/{settings.backup.prefix}import/"
@@ -155,7 +168,7 @@ def import_(options: Namespace) -> int:
     asked = loading.Asked(options.path, options.data_log_dir)
     with backup_lock(options, settings), nothing_done():
         made = importing.bring(world(settings), buckets_of(settings).first, settings, asked, speak)
-    again = f"zkboot restore {made.name} --adopt-cluster-id"
-    again = f"{again} --cluster {settings.cluster}" if remote else f"sudo {again}"
-    speak(f"imported {options.path} as backup {made.name}; to continue from it, type: {again}", backup=made.name)
+    restore_line = f"zkboot restore {made.name} --adopt-cluster-id"
+    hint = f"{restore_line} --cluster {settings.cluster}" if remote else f"sudo {restore_line}"
+    speak(f"imported {options.path} as backup {made.name}; to continue from it, type: {hint}", backup=made.name)
     return DONE

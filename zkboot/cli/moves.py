@@ -1,4 +1,4 @@
-"""The part of `zkboot restore` that settles which of two clusters is active. `restore.succession` has the rules."""
+"""The part of `zkboot restore` that settles which of two clusters is active. `zkboot.restore.succession` has the rules."""
 
 from argparse import Namespace
 from collections.abc import Callable
@@ -18,18 +18,23 @@ from zkboot.settings.keys import Settings
 from zkboot.stream.buckets import Buckets
 from zkboot.world import World
 
-# With one of these options, `--clients-stay-here` is part of a restore. Without them, it only writes marks.
+# With one of these options, `--clients-stay-here` is part of a restore. Without them, it only writes markers.
 RESTORE_OPTIONS = ("name", "latest", "before", "place", "as_of", "adopt_cluster_id", "planned_move", "replace_live")
 
 
 def only_marks(options: Namespace) -> bool:
-    """Whether the command line asks for no restore. An empty value, as from an unset variable, is for the restore to refuse."""
+    """Whether the command line asks only for markers, and for no restore.
+
+    An option with an empty value, as from an unset shell variable, counts as a restore, which then refuses that value.
+    """
     return options.clients_stay_here and all(getattr(options, name) in (None, False) for name in RESTORE_OPTIONS)
 
 
 def mark_competitors(options: Namespace, settings: Settings) -> int:
     """Carry out `zkboot restore --clients-stay-here` without a restore. Raises Refused, UnknownFact."""
-    here, buckets, speak = world(settings), buckets_of(settings), speaker(options)
+    here = world(settings)
+    buckets = buckets_of(settings)
+    speak = speaker(options)
     with nothing_done():
         record, _ = records.read(here.store, settings.cluster) or (None, "")
         if record is None:
@@ -55,7 +60,10 @@ def mark_competitors(options: Namespace, settings: Settings) -> int:
 
 
 def expect_restore_is_meant(options: Namespace, here: World, settings: Settings) -> None:
-    """Refuse a restore that may only be repeated to add `--clients-stay-here`: it would discard the writes since then."""
+    """Refuse a restore that may be a repetition only to add `--clients-stay-here`.
+
+    It would discard all writes since the first.
+    """
     if not options.clients_stay_here or options.replace_live or options.dry_run:
         return
     seen = plan(here, settings).observation
@@ -70,12 +78,14 @@ def expect_restore_is_meant(options: Namespace, here: World, settings: Settings)
 
 
 def settle_after_restore(options: Namespace, here: World, settings: Settings, chosen: Chosen) -> None:
-    """Mark the inactive cluster once the restored one serves, and tell the operator the result.
+    """Mark the inactive cluster as moved once the restored cluster serves, and tell the operator the result.
 
-    The member that has completed the generation has tried this once. But it does not wait for the source's stream, and it may run
-    an older zkboot. A failure is only a warning: a pipeline that repeats the command would replace the data again.
+    The member that completed the generation has tried this once. But that member does not wait for the source's stream, and it
+    may run an older zkboot. A failure is only a warning, because a pipeline that repeats the command would replace the data
+    again.
     """
-    buckets, speak = buckets_of(settings), speaker(options)
+    buckets = buckets_of(settings)
+    speak = speaker(options)
     unfinished = "the restored cluster serves. If the clients stay here, type `zkboot restore --clients-stay-here`"
     try:
         record, _ = records.read(here.store, settings.cluster) or (None, "")
@@ -108,7 +118,10 @@ def _keep_clients_here(
 def _announce_when_known(
     here: World, buckets: Buckets, settings: Settings, record: Record, source_id: str, speak: Callable[[str], None]
 ) -> None:
-    """Wait for as long as a running source may be silent, and a little longer for a bucket that fails."""
+    """Announce the restore as soon as it is known whether the source cluster still runs, or warn that this stays unknown.
+
+    The wait lasts as long as a running source may write nothing to its stream, and a little longer in case the bucket fails.
+    """
     deadline = here.clock.monotonic() + succession.longest_silence(settings) + 2 * settings.timing.turn_pause
     while True:
         try:

@@ -1,4 +1,4 @@
-"""What `status` and `plan` print: an observation and the decision on it, as text or as JSON."""
+"""The output of `zkboot status` and `zkboot plan` on a node: an observation and the decision on it, as text or as JSON."""
 
 import json
 from collections.abc import Iterator, Mapping
@@ -19,7 +19,7 @@ FIGURES = ("version", "behind", "clients", "up for")
 
 
 def status(told: Status) -> str:
-    """The ensemble, its members, this node, what is due next, and what the next turn would do."""
+    """Describe the ensemble, its members, this node, the upcoming tasks, and what the next cycle would do."""
     if told.turn.observation is None:
         return plan(told.turn)
     seen = ClusterView(told.turn.observation)
@@ -46,7 +46,7 @@ def status_json(told: Status) -> str:
 
 
 def plan(turn: Turn) -> str:
-    """The decision: the policy's row, the action and the reason."""
+    """Describe the cycle's decision: the row of the decision table, the action and the reason."""
     decision = turn.decision
     return f"next turn (row {decision.row}, {decision.action}): {turn.sentence}{_change(decision)}"
 
@@ -56,7 +56,7 @@ def plan_json(turn: Turn) -> str:
 
 
 def why(turn: Turn) -> str:
-    """For each row above the one that matched, the condition that does not hold."""
+    """List, for each row above the row that matched, the condition that does not hold."""
     assert turn.observation is not None
     rows = [(row.name, f"row {row.number:2} does not match; it requires that {text}") for row, text in explain(turn.observation)]
     return "\n".join(table([*rows, (turn.decision.name, f"row {turn.decision.row:2} matches")]))
@@ -99,7 +99,8 @@ def _quorum(view: ClusterView) -> str:
         return f"quorum: unknown: {quorum.why}"
     if quorum is None:
         return "quorum: none was found"
-    voters, serving = len(quorum.configuration.voters), len(view.voters_serving)
+    voters = len(quorum.configuration.voters)
+    serving = len(view.voters_serving)
     more = tolerance(serving, voters)
     return (
         f"quorum: server {quorum.leader} leads, {serving} of {voters} voters serve; {more} more may fail; "
@@ -108,7 +109,7 @@ def _quorum(view: ClusterView) -> str:
 
 
 def _members(view: ClusterView, figures: Mapping[int, Figures]) -> Iterator[str]:
-    """A table of the ensemble's configuration; without a quorum, of the newest configuration that any disk has."""
+    """Yield a table of the ensemble's configuration. Without a quorum, the table shows the newest configuration on any disk."""
     if isinstance(view.seen.quorum, Quorum):
         servers = view.seen.quorum.configuration.servers
     elif view.record is not None:
@@ -123,7 +124,7 @@ def _members(view: ClusterView, figures: Mapping[int, Figures]) -> Iterator[str]
 
 
 def _figures(server: Server, figures: Mapping[int, Figures]) -> Row:
-    """The server's cells below FIGURES. Nothing if no server was asked, because no quorum serves."""
+    """Return the server's cells for `SERVER_STATS_COLUMNS`. There are none if no server was asked, because no quorum serves."""
     if not figures:
         return ()
     own = figures.get(server.id, Figures())
@@ -137,7 +138,7 @@ def _crowded_zone(view: ClusterView) -> Iterator[str]:
 
 
 def _doubts(told: Status) -> Iterator[str]:
-    """Signs that a server does not work, or that data is wrong."""
+    """Yield a warning for each sign that a server does not work, or that data is wrong."""
     see = "see docs/backup-and-recovery.md#a-drill-failed-or-a-tree-differs"
     for server_id, own in sorted(told.servers.items()):
         if own.stalls:
@@ -158,7 +159,7 @@ def _doubts(told: Status) -> Iterator[str]:
 
 
 def _refusals(view: ClusterView, figures: Mapping[int, Figures]) -> Iterator[str]:
-    """The servers that refused clients at a limit. Otherwise only the server's own log tells that."""
+    """Name the servers that refused clients at the connection limit. Otherwise only a server's own log would show that."""
     for server in view.quorum.configuration.servers if view.quorum else ():
         if count := figures.get(server.id, Figures()).refused:
             logs = f"zkboot logs --since 1d --instance {view.instance_of(server) or 'INSTANCE'}"
@@ -169,7 +170,7 @@ def _refusals(view: ClusterView, figures: Mapping[int, Figures]) -> Iterator[str
 
 
 def _newest(configuration: Configuration) -> tuple[int, int]:
-    """Sort by version, then by completeness: this node's disk has all servers, a report only the voters."""
+    """Sort by version, then by completeness: this node's disk lists all servers, but a report lists only the voters."""
     return configuration.version, len(configuration.servers)
 
 
@@ -205,7 +206,7 @@ def _instance(view: ClusterView, server: Server) -> str:
 
 
 def _reports(view: ClusterView) -> Iterator[str]:
-    """A table of the nodes' reports, if no quorum is seen."""
+    """Yield a table of the nodes' reports, unless a quorum is seen."""
     reports = view.seen.reports
     if isinstance(view.seen.quorum, Quorum):
         return
@@ -236,7 +237,8 @@ def _group(view: ClusterView) -> Iterator[str]:
     inside = {i.id for i in group.instances.values() if i.lifecycle and not i.lifecycle.startswith("Terminat")}
     desired = f"{group.desired} desired" + (f", and {len(inside & group.observers)} observers" if group.observers else "")
     # Instances register by their reports, which they write only while no quorum serves.
-    waiting = "" if view.quorum is not None or isinstance(view.seen.reports, Unknown) else f"; registered: {_registered(view)}"
+    are_reports_current = view.quorum is None and not isinstance(view.seen.reports, Unknown)
+    waiting = f"; registered: {_registered(view)}" if are_reports_current else ""
     yield f"group: {len(inside - group.observers)} instances in service or on their way, {desired}{waiting}"
 
 
@@ -247,8 +249,13 @@ def _registered(view: ClusterView) -> str:
 def _own(seen: Observation) -> Iterator[str]:
     process = seen.server
     server = f"server {seen.disk.server_id}" if seen.disk.server_id else "no server id"
-    runs = "stopped" if not process.running else "runs, does not serve" if process.mode is Mode.NONE else str(process.mode)
-    yield f"this node: {seen.me.instance_id}, {seen.me.address}, {seen.me.zone}; {server}, {runs}; disk: {_disk(seen.disk)}"
+    if not process.running:
+        state = "stopped"
+    elif process.mode is Mode.NONE:
+        state = "runs, does not serve"
+    else:
+        state = str(process.mode)
+    yield f"this node: {seen.me.instance_id}, {seen.me.address}, {seen.me.zone}; {server}, {state}; disk: {_disk(seen.disk)}"
     if isinstance(seen.terminating, Unknown):
         yield f"it is unknown whether Auto Scaling is terminating it: {seen.terminating.why}"
     elif seen.terminating:

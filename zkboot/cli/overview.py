@@ -1,4 +1,4 @@
-"""What `zkboot status --cluster` and `zkboot clusters` print, as text and as JSON."""
+"""The output of `zkboot status --cluster` and `zkboot clusters`, as text and as JSON."""
 
 import json
 from typing import Any
@@ -14,7 +14,7 @@ from zkboot.remote.facts import Facts, Member
 from zkboot.remote.holdups import failing_launches, other_holdups
 from zkboot.text import readable, span, table
 
-WARNINGS = {  # by the metric that is above 0
+WARNINGS = {  # a warning is shown if its metric is above 0
     "Impaired": "a server is stuck, was just restarted for that, or its tree differs",
     "DrillFailed": "the last test restore failed",
     "Moved": "this cluster's data goes on elsewhere, or it is a rehearsal; see docs/disaster-recovery.md#the-old-region-returns",
@@ -23,7 +23,7 @@ WARNINGS = {  # by the metric that is above 0
     "SlowFailover": "a member cannot set timing.silence_limit, so it notices a dead host late",
     "DnsFailure": "the DNS records cannot be updated",
 }
-IN_WORDS: dict[str, str] = {  # the actions of a normal life whose names do not explain themselves
+IN_WORDS: dict[str, str] = {  # for the routine actions whose names do not explain themselves
     Action.LET_IN: "go into service",
     Action.LET_GO: "accept its termination",
     Action.PROVE: "test the quorum",
@@ -66,7 +66,7 @@ def status(facts: Facts, place: Hints = AS_SAID) -> str:
 
 
 def _in_lines(problem: ZkbootError, place: Hints) -> str:
-    """A halt has one choice on each line."""
+    """Format a problem. A halt gets a line for each of the operator's choices."""
     if not isinstance(problem, verdict.MemberHalted) or not problem.choices:
         return place.text(readable(str(problem)))
     why, _, rest = str(problem).partition("; ".join(problem.choices))
@@ -74,7 +74,7 @@ def _in_lines(problem: ZkbootError, place: Hints) -> str:
 
 
 def _problems(facts: Facts) -> list[ZkbootError]:
-    obstacles = {error.next_step: error for error in verdict.obstacles(facts)}  # all members tell of the same halt
+    obstacles = {error.next_step: error for error in verdict.obstacles(facts)}  # all members report the same halt
     holdups = (holdup for holdup in other_holdups(facts, list(obstacles.values())) if holdup.serious)
     blocked = (UnknownFact(holdup.problem, holdup.next_step) for holdup in holdups)
     auth = (UnknownFact(f"WARNING: {problem}") for problem in verdict.auth_problems(facts))
@@ -106,19 +106,24 @@ def _status(facts: Facts, place: Hints) -> dict[str, Any]:
 
 def _member(member: Member, now: float) -> dict[str, Any]:
     told = member.metrics
-    serves = "leads" if "Tolerance" in told else "serves"
     return {
         "instance": member.id,
         "zone": member.zone,
         "lifecycle": member.lifecycle,
         "outdated": member.outdated,
-        "server": serves if member.serves else "silent" if told else None,
+        "server": _describe_server_state(member),
         "zkboot": told.get("Version"),
         "behind": _whole(told.get("ZxidLag")),
         "connections": _whole(told.get("Connections")),
         "action": told.get("Decision"),
         "age": max(round(now - told["Time"]), 0) if told else None,
     }
+
+
+def _describe_server_state(member: Member) -> str | None:
+    if member.serves:
+        return "leads" if "Tolerance" in member.metrics else "serves"  # only the leader publishes Tolerance
+    return "silent" if member.metrics else None
 
 
 def clusters(found: list[Cluster]) -> str:

@@ -1,4 +1,4 @@
-"""The command line: how it is parsed, its help, and how errors and signals end it. `command` says how to define a command."""
+"""The parser of the command line, its help, and the handling of errors and signals. `command` says how to define a command."""
 
 import argparse
 import errno
@@ -13,7 +13,7 @@ from shutil import get_terminal_size
 from types import FrameType
 from typing import Any, NoReturn
 
-from zkboot.cli import bucket, look, maintain, migrate, places, repair, services
+from zkboot.cli import backup_commands, bucket, history_commands, look, maintain, migrate, places, repair, services
 from zkboot.cli.command import Command, Document, Group, command, option
 from zkboot.cli.completion import script
 from zkboot.cli.hints import place_of
@@ -30,7 +30,7 @@ exit codes:
   3  waiting, or a fact is unknown: try again later
   4  halted: an operator must decide
   128+N  ended by signal N (130: Ctrl-C)"""
-REPEATED = ("bootstrap", "recover")  # the timer goes on with what these have begun
+REPEATED = ("bootstrap", "recover")
 
 
 @command(Group.LOOK, "zkboot completion bash", option("shell bash|zsh", "your shell", choices=["bash", "zsh"]))
@@ -60,21 +60,21 @@ def answer(options: argparse.Namespace) -> int:
     return answering.answer(options, parse)
 
 
-MODULES = (look, repair, maintain, bucket, migrate, services, sys.modules[__name__])
-COMMANDS = {found.name: found for module in MODULES for found in vars(module).values() if isinstance(found, Command)}
+MODULES = (look, repair, maintain, backup_commands, history_commands, bucket, migrate, services, sys.modules[__name__])
+COMMANDS = {value.name: value for module in MODULES for value in vars(module).values() if isinstance(value, Command)}
 
 
 def run(argv: list[str]) -> int:
-    """Parse a command line and carry it out. Returns the exit code."""
+    """Parse a command line, execute it, and return the exit code."""
     return guarded(lambda: _dispatch(parse(argv), argv), argv)
 
 
 def guarded(work: Callable[[], int], argv: list[str]) -> int:
     """Do the work and return its exit code. A signal, an expected error or a bug becomes one message on standard error."""
-    if sys.stdout is None:  # the caller has closed it
+    if sys.stdout is None:  # the caller has closed standard output
         sys.stdout = os.fdopen(os.open(os.devnull, os.O_WRONLY), "w")
     numbers = [signal.SIGINT, signal.SIGTERM]
-    if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # nohup ignores it: the command outlives its terminal
+    if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # nohup ignores SIGHUP, so that the command outlives its terminal
         numbers.append(signal.SIGHUP)
     before = {number: signal.signal(number, _end) for number in numbers}
     try:
@@ -102,13 +102,13 @@ def guarded(work: Callable[[], int], argv: list[str]) -> int:
 
 
 def _what_is_left(argv: list[str]) -> str:
-    """What is left to do after a command that ended early and did not say it."""
+    """Return the next step after a signal has ended a command that gave no advice of its own."""
     typed = next((word for word in argv if word in COMMANDS), "recover")  # the former tool's commands have no such word
     return "the next turn goes on from here" if typed in REPEATED else "run the command again"
 
 
 def parse(argv: list[str]) -> argparse.Namespace:
-    """The parsed command line: command, config, set (a dict), json, debug and the command's options. Raises UsageError."""
+    """Parse the command line into command, config, set (a dict), json, debug and the command's options. Raises UsageError."""
     options, rest = _parser().parse_known_args(_command_first(argv))
     if rest:
         unknown = secrets.without(" ".join(rest))
@@ -118,7 +118,7 @@ def parse(argv: list[str]) -> argparse.Namespace:
 
 
 def _command_first(argv: list[str]) -> list[str]:
-    """The command line with the command's name in front, so that options may stand before it too."""
+    """Return the command line with the command's name in front, so that options may also stand before the name."""
     for place, word in enumerate(argv):
         if word.startswith("-") or (place and argv[place - 1] in ("--config", "--set", "--cluster", "--region")):
             continue
@@ -158,6 +158,8 @@ def _complain(error: ZkbootError, argv: list[str]) -> int:
 
 
 class Parser(argparse.ArgumentParser):
+    """An argument parser that accepts no abbreviations, and raises UsageError instead of exiting."""
+
     def __init__(self, *given: Any, **more: Any) -> None:
         super().__init__(*given, **{"formatter_class": argparse.RawDescriptionHelpFormatter, "allow_abbrev": False, **more})
 
@@ -177,9 +179,8 @@ def _parser() -> argparse.ArgumentParser:
     wrap = textwrap.TextWrapper(max(get_terminal_size().columns - 2, 40), break_on_hyphens=False).fill
     for name, one in COMMANDS.items():
         description = "\n\n".join(map(wrap, [one.what, *one.more.splitlines()]))
-        _with_options(
-            commands.add_parser(name, description=description, epilog=f"example:\n  {one.example}\n\n{EXIT_CODES}"), one
-        )
+        epilog = f"example:\n  {one.example}\n\n{EXIT_CODES}"
+        _with_options(commands.add_parser(name, description=description, epilog=epilog), one)
     return parser
 
 
@@ -196,7 +197,7 @@ def _overview(group: Group) -> str:
 
 
 def _add_common(parser: argparse.ArgumentParser) -> None:
-    """The options of every command."""
+    """Add the options that every command takes."""
     settings = "the settings file; default: $ZKBOOT_CONFIG, else /etc/zkboot/zkboot.toml"
     parser.add_argument("--config", metavar="FILE", help=settings)
     one = "override one setting, such as zookeeper.tick_time=1000; can be repeated"

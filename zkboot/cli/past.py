@@ -15,13 +15,13 @@ from zkboot.restore.top import Top
 from zkboot.text import for_shell, instant_in_ms, mib, readable, span, table
 from zkboot.zookeeper.znodes import Znode
 
-KEPT = "\n\t"  # in data
-SHOWN = 4000  # characters of data
-CHILDREN = 100  # names that are shown
+KEPT = "\n\t"  # in a znode's data
+SHOWN = 4000
+CHILDREN = 100
 
 
 class Seen(NamedTuple):
-    """A znode at a moment; None if it did not exist then. `children` are names."""
+    """A znode at a restore point. `znode` is None if the znode did not exist then. `children` has names, not paths."""
 
     path: str
     moment: Moment
@@ -36,7 +36,8 @@ def seen(path: str, found: Moment, tree: dict[str, Znode]) -> Seen:
 
 
 def format_history(told: History, below: bool, place: Hints = AS_SAID) -> str:
-    path, backup = readable(told.path), told.whole.manifest.name
+    path = readable(told.path)
+    backup = told.whole.manifest.name
     if not told.events:
         if told.since.text:
             answer = f"No change of {path} is known since {told.since.text} (read from backup {backup} on)."
@@ -55,17 +56,19 @@ def format_history(told: History, below: bool, place: Hints = AS_SAID) -> str:
         audit = "With the audit log on (docs/security.md#who-changed-a-znode)"
         lines.append(f"{audit}, `session={_session(last.session)}` in `zkboot logs --all` has the user and address.")
     if last.what != "created":
-        zxid, change = last.zxid, "the last change"
+        zxid = last.zxid
+        change = "the last change"
         if told.cleared:
             zxid, count = told.cleared
-            change = f"that session deleted it and {count:,} znode{'s' * (count > 1)} below it"
+            noun = "znodes" if count > 1 else "znode"
+            change = f"that session deleted it and {count:,} {noun} below it"
         again = f"zkboot show {for_shell(last.path)} --before 0x{zxid:x}"
         lines.append(f"As it was before {change}: {place.text(again)}")
     return "\n".join(lines)
 
 
 def history_limits(told: History) -> list[str]:
-    """The sentences that say what was read, and what was not."""
+    """Return the sentences that say which changes were read, and which may be missing."""
     lines = [f"GAP: {_describe_gap(gap)}. Changes in it may be missing here." for gap in told.gaps]
     if deleted := told.deleted_in_gaps:
         more = f" and {len(deleted) - 1:,} more" if len(deleted) > 1 else ""
@@ -93,7 +96,7 @@ def _session(number: int) -> str:
 
 
 def history_json(told: History) -> str:
-    """One object per event and line."""
+    """Format each event as one JSON object on its own line."""
     return "\n".join(
         json.dumps(
             {
@@ -112,10 +115,12 @@ def history_json(told: History) -> str:
 def show(told: Seen) -> str:
     when = f" of {instant_in_ms(told.moment.instant)}" if told.moment.instant is not None else ""
     gap = f"\nNothing later is known, because {told.moment.gap}." if told.moment.gap else ""
-    path, at = readable(told.path), f"after transaction 0x{told.moment.last:x}{when}{gap}"
+    path = readable(told.path)
+    at = f"after transaction 0x{told.moment.last:x}{when}{gap}"
     if told.znode is None:
         return f"{path} did not exist {at}"
-    stat, data = told.znode.stat, told.znode.data
+    stat = told.znode.stat
+    data = told.znode.data
     text = readable(data.decode(errors="backslashreplace"), KEPT)
     changed = f", changed {instant_in_ms(stat.mtime / 1000)} (0x{stat.mzxid:x})" if stat.mzxid != stat.czxid else ""
     acls = ", ".join(readable(f"{acl.scheme}:{acl.id}:{rights(acl.perms)}") for acl in told.znode.acl)
@@ -134,13 +139,14 @@ def show(told: Seen) -> str:
 
 
 def rights(perms: int) -> str:
-    """As ZooKeeper's own client writes them."""
+    """Format an ACL's permission bits as the letters that ZooKeeper's own client uses."""
     return "".join(letter for bit, letter in enumerate("rwcda") if perms >> bit & 1)
 
 
 def show_json(told: Seen) -> str:
-    """`data` is base64. If the znode did not exist, it is null, as is all that belongs to it."""
-    znode, when = told.znode, told.moment.instant
+    """Format the znode as JSON, with `data` in base64. If the znode did not exist, its data and its other fields are null."""
+    znode = told.znode
+    when = told.moment.instant
     return json.dumps(
         {
             "path": told.path,
@@ -159,7 +165,8 @@ def show_json(told: Seen) -> str:
 
 
 def top(told: Top) -> str:
-    end, gap = told.end, f" Nothing later is known, because {told.end.gap}." if told.end.gap else ""
+    end = told.end
+    gap = f" Nothing later is known, because {told.end.gap}." if told.end.gap else ""
     lines = [
         f"About {told.whole.number:,} znodes, {mib(told.whole.size)}, {span(end.age)} ago (transaction 0x{end.last:x}).{gap}"
     ]

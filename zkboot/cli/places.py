@@ -1,4 +1,4 @@
-"""Which backups a command reads: the cluster's own, or those that --copies, --from, --as-of and --of name."""
+"""The selection of the backups that a command reads: the cluster's own, or those named by --copies, --from, --as-of and --of."""
 
 import os
 from argparse import Namespace
@@ -6,7 +6,7 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from zkboot.backup.place import Place, parse_place
-from zkboot.cli.shared import buckets_of, expect_node, settings_of, world
+from zkboot.cli.shared import buckets_of, expect_node, settings_of, show_progress, world
 from zkboot.errors import SettingsError, UsageError
 from zkboot.settings import forms
 from zkboot.settings.keys import Settings
@@ -16,12 +16,13 @@ if TYPE_CHECKING:
 
 
 def opened(options: Namespace) -> tuple[Settings, "Repository"]:
-    """The command's own settings, and the repository that the flags name. Raises UsageError."""
+    """Return the command's own settings, and the repository that the flags name. Raises UsageError."""
     from zkboot.aws import places
 
     as_of = _second_of(options.as_of)
     if options.place is not None:
-        place = parse_place(options.place + "/" * options.place[-1:].isalnum())
+        url = f"{options.place}/" if options.place[-1:].isalnum() else options.place
+        place = parse_place(url)
         if as_of is not None:
             if place.as_of not in (None, as_of):
                 raise UsageError(f"--from names the time @{place.as_of}, and --as-of another one:", "remove one of them")
@@ -33,8 +34,26 @@ def opened(options: Namespace) -> tuple[Settings, "Repository"]:
     return settings, own if as_of is None else places.read_only(settings, own.place._replace(as_of=as_of))
 
 
+def open_cluster_backups(options: Namespace) -> tuple[Settings, "Repository", str]:
+    """Return the settings, the selected repository, and the id of the cluster whose backups the command reads.
+
+    If the command has a znode path, this also normalizes that path in `options`.
+    """
+    from zkboot.restore.whole import whose
+    from zkboot.zookeeper.znodes import path_of
+
+    if getattr(options, "path", None) is not None:
+        options.path = path_of(options.path)
+    show_progress(options)
+    settings, repository = opened(options)
+    return settings, repository, meant(options, repository) or whose(world(settings), repository, settings)
+
+
 def meant(options: Namespace, repository: "Repository") -> str | None:
-    """The id of the cluster whose data the operator means; None if it is the command's own cluster. Raises Refused."""
+    """Return the id of the cluster whose data the operator asks for, or None for the command's own cluster.
+
+    Raises CommandRefused.
+    """
     from zkboot.restore.whole import only_writer
 
     if options.of is not None:
@@ -49,7 +68,10 @@ def meant(options: Namespace, repository: "Repository") -> str | None:
 
 
 def of_several(options: Namespace, settings: Settings, repository: "Repository", writers: Collection[str]) -> str | None:
-    """For `backups` and `verify`: the cluster that is meant, if several have backups there and it is known; else None."""
+    """Return the cluster that `backups` and `verify` select among the `writers`, the clusters with backups in the repository.
+
+    That is the cluster in --of, or else the own cluster if there are several writers. The result is None if no choice is known.
+    """
     from zkboot.restore.whole import own_id
 
     if options.of is not None:
@@ -69,7 +91,7 @@ def _second_of(text: str | None) -> int | None:
 
 
 def needs_no_cluster(options: Namespace) -> bool:
-    """Whether the command only reads what --from names, on a machine that is no node, and without --cluster."""
+    """Whether the command only reads the backup location in --from, on a machine that is no node, and without --cluster."""
     if getattr(options, "place", None) is None or options.cluster is not None or getattr(options, "instance", None) is not None:
         return False
     try:

@@ -1,4 +1,4 @@
-"""Before `reseed`, `restore` or `create` asks for the cluster's name: whether it can be done at all, and what it costs."""
+"""The checks before `reseed`, `restore` or `create` prompts for confirmation: whether it is possible, and what data is lost."""
 
 from argparse import Namespace
 
@@ -20,20 +20,23 @@ SESSIONS = "all sessions end"
 
 
 def expect_possible(options: Namespace, world: World, settings: Settings) -> None:
-    """Raise Refused if the command would refuse after the question. It checks all this again itself, and more."""
+    """Raise CommandRefused now if the command would refuse after the prompt. The command repeats these checks, and has more."""
     if not _is_answered(options, settings):
         _expect_possible(world, settings, _look(world, settings), options.replace_live)
 
 
 def _is_answered(options: Namespace, settings: Settings) -> bool:
-    """Whether the operator has agreed already, so that nobody is asked."""
+    """Whether the operator has confirmed already, so that no prompt will appear."""
     if operator := getattr(options, "operator", None):
         return bool(operator.agreed)
     return bool(options.confirm == settings.cluster)
 
 
 def _look(world: World, settings: Settings) -> Observation | None:
-    """None if nothing is known. Then the operator is asked all the same, and the command decides."""
+    """Observe the cluster, or return None if nothing is known.
+
+    The operator is then asked all the same, and the command decides.
+    """
     try:
         return plan(world, settings).observation
     except UnknownFact:
@@ -45,12 +48,14 @@ def _expect_possible(world: World, settings: Settings, seen: Observation | None,
         return
     commands.expect_no_pause(world, settings)
     goes_on = seen.record.intent is not None or seen.record.state is State.RESTORING  # the command may be typed again
-    if not (live or goes_on) and (serving := commands.may_serve(seen, seen.record)):
+    if live or goes_on:
+        return
+    if serving := commands.may_serve(seen, seen.record):
         raise commands.Refused(f"{serving}: nothing was done. To replace it anyway, add --replace-live")
 
 
 def of_restore(options: Namespace, world: World, repository: Repository, settings: Settings, chosen: Chosen) -> str:
-    """The effect of a restore, and what is lost by it. Raises Refused."""
+    """Describe the effect of a restore, and which data is lost by it. Raises CommandRefused."""
     if not chosen.recorded or (_is_answered(options, settings) and not options.dry_run):
         return chosen.effect
     seen = _look(world, settings)
@@ -73,7 +78,7 @@ def _is_proved_whole(world: World, seen: Observation, chosen: Chosen) -> bool:
 
 
 def _later(repository: Repository, cluster_id: str, last: int) -> str:
-    """The bucket may lack the newest transactions, so its count is only the least."""
+    """Describe the transactions after `last_zxid`. Their count is a lower bound, because the bucket may lack the newest ones."""
     try:
         end = moment.find(repository, moment.END, cluster_id, differed=True)
         way = end.stream.way(last, end.last) if last < end.last else []
@@ -81,7 +86,8 @@ def _later(repository: Repository, cluster_id: str, last: int) -> str:
         return f"All later transactions leave the ensemble (their number is unknown: {error.problem})"
     if way is None:
         return "All transactions of the present history since then leave the ensemble"
-    count = sum(part.last - part.after for part in way if part.last & COUNTER)  # a gap ends before an epoch's first
+    # A span that ends at counter 0 is the jump to a new epoch, and holds no transactions.
+    count = sum(part.last - part.after for part in way if part.last & COUNTER)
     if not count:
         return "Writes that have not reached the bucket leave the ensemble"
     return f"At least {count:,} later {'transaction leaves' if count == 1 else 'transactions leave'} the ensemble"

@@ -49,7 +49,7 @@ def resume(options: Namespace) -> int:
 
 
 def _typed_on(options: Namespace) -> str:
-    """Whom the others must ask about a pause; "" on a node, which then names itself."""
+    """Return who has typed the command, so that others know whom to ask about a pause. A node returns "", and names itself."""
     return f"{os.uname().nodename} by {os.environ.get('USER', 'a pipeline')}" if options.cluster else ""
 
 
@@ -94,6 +94,7 @@ def create(options: Namespace) -> int:
 
 
 def new_generation(options: Namespace, name: str, effect: str) -> int:
+    """Run `reseed` or `create` after the operator's confirmation, or cancel the intent if --abort is given."""
     from zkboot.cli import question
     from zkboot.operator import commands
 

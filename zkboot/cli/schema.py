@@ -1,4 +1,4 @@
-"""The keys of `status --json` and `plan --json`. docs/json.schema.json promises them, with their types.
+"""The keys of `status --json` and `plan --json`. docs/json.schema.json promises these keys, with their types.
 
 A field is printed only if it is listed here. A key stays for ever: if its field gets another name, write KEY=FIELD.
 """
@@ -55,7 +55,7 @@ KEYS: Mapping[type, str] = {
 
 
 def plain(value: Any) -> Any:
-    """The value, ready for JSON. Sets become sorted lists."""
+    """Convert a value into what `json.dumps` accepts. Sets become sorted lists."""
     if hasattr(value, "_fields"):
         keys = (word.partition("=") for word in KEYS[type(value)].split())
         return {key: plain(attrgetter(field or key)(value)) for key, _, field in keys}

@@ -1,4 +1,4 @@
-"""A command with --cluster that a member must carry out: the operator's end. `answering` is the member's."""
+"""The operator's end of a command with --cluster that a member must execute. `request_handler` is the member's end."""
 
 import json
 import sys
@@ -24,12 +24,13 @@ from zkboot.remote.run_command import TOO_OLD, NoWay
 from zkboot.settings.keys import Settings
 from zkboot.text import for_shell, readable
 
-MOST_TRIED = 3  # members, one after the other
+MOST_TRIED = 3
 
 
 def send(options: Namespace, argv: list[str], way: OnMember) -> int:
-    """Let a member run the command line, and ask its question here. Returns the member's exit code."""
-    argv, place = for_member(argv), place_of(options)
+    """Let a member run the command line, show its confirmation prompt on this machine, and return the member's exit code."""
+    argv = for_member(argv)
+    place = place_of(options)
     way.expect_allowed(argv)
     progress = say.Say(sys.stderr, say.as_json if options.json else say.as_text)
     with nothing_done():
@@ -48,7 +49,8 @@ def send(options: Namespace, argv: list[str], way: OnMember) -> int:
     def run(member: Member, plan: str = "", before: str = "") -> tuple[int, str]:
         if member.metrics and "Version" not in member.metrics:
             raise NoWay(TOO_OLD.format(member.id))
-        now, adapted = time.time() + skew, partial(place.output, speaker=member.id)
+        now = time.time() + skew
+        adapted = partial(place.output, speaker=member.id)
         request = Request(uuid4().hex, int(now) + LIFE, generation, argv, plan, before, caller)
         logged = Progress(settings, member.id, request, now, lambda line: print(adapted(line), file=sys.stderr, flush=True))
 
@@ -79,7 +81,11 @@ def send(options: Namespace, argv: list[str], way: OnMember) -> int:
 def _first_that_answers(
     members: list[Member], run: Callable[[Member], tuple[int, str]], harmless: bool, tell: Callable[[str], None]
 ) -> tuple[Member, tuple[int, str]]:
-    """A member that may have got the command is the last, unless the command is `harmless`. Raises the first one's error."""
+    """Run the command on one member after the other, and return the first member that answers, with its result.
+
+    After a member that may have received the command, no other member is tried, unless the command is `read_only`. If no member
+    answers, the first member's error is raised.
+    """
     failures: list[ZkbootError] = []
     for member in members:
         if failures:
@@ -94,7 +100,7 @@ def _first_that_answers(
 
 
 def _without(answer: Answer, shown: list[str]) -> Answer:
-    """A terminal does not get the lines again that it has shown as progress. A file or a pipe gets the whole output."""
+    """Drop the lines that the terminal has already shown as progress. A file or a pipe gets the whole output."""
     if not (sys.stdout.isatty() and sys.stderr.isatty()):
         return answer
     lines = answer.output.splitlines(keepends=True)
@@ -102,7 +108,7 @@ def _without(answer: Answer, shown: list[str]) -> Answer:
 
 
 def _show(answer: Answer, adapted: Callable[[str], str]) -> str:
-    """Print what the member has printed. Returns its question, or ""."""
+    """Print the member's output and errors. Return the member's confirmation question as JSON, or "" if there is none."""
     errors, _, question = answer.errors.partition(QUESTION) if answer.code == DONE else (answer.errors, "", "")
     print(adapted(answer.output), end="", flush=True)
     sys.stderr.write(adapted(errors))
@@ -110,8 +116,9 @@ def _show(answer: Answer, adapted: Callable[[str], str]) -> str:
 
 
 def for_member(argv: list[str]) -> list[str]:
-    """The command line without the options that say where it runs."""
-    kept, words = [], iter(argv)
+    """Return the command line without the options that say where the command runs."""
+    kept = []
+    words = iter(argv)
     for word in words:
         if word.partition("=")[0] not in ("--cluster", "--region", "--instance", "--live"):
             kept.append(word)
@@ -121,7 +128,7 @@ def for_member(argv: list[str]) -> list[str]:
 
 
 def _members(options: Namespace, settings: Settings, facts: Facts) -> list[Member]:
-    """The members that may do it, the best first."""
+    """Return the members that may execute the command, the most suitable first."""
     named = options.instance
     if named is None and options.command == "leave":
         raise UsageError("it is not known which member shall leave", "name it with --instance")

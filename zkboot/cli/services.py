@@ -79,8 +79,9 @@ def recover(options: Namespace) -> int:
     """
     from zkboot.loop import quick_check
 
-    checked = sys.argv[1:] == quick_check.TIMER  # by `__main__`; a second pulse of a stuck server would only cost time
-    if not checked and (said := quick_check.healthy(settings_of(options))):
+    checked = sys.argv[1:] == quick_check.TIMER  # by `__main__`; a second probe of a stuck server would cost time
+    said = None if checked else quick_check.healthy(settings_of(options))
+    if said:
         if not options.quiet:
             speaker(options)(said)
         return DONE
@@ -155,7 +156,8 @@ def shutdown(options: Namespace) -> int:
     from zkboot.zookeeper.disk import NodeDisk
     from zkboot.zookeeper.walks import BySeal
 
-    settings, speak = settings_of(options), speaker(options)
+    settings = settings_of(options)
+    speak = speaker(options)
     with node_lock(settings.node.state_dir, 10.0, speak, NodeClock()):
         speak(shut_down(world(settings)._replace(disk=NodeDisk(settings, BySeal)), settings))
     return DONE

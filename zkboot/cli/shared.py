@@ -1,4 +1,4 @@
-"""What several commands use: the settings, the world, the node's lock, and the output."""
+"""The helpers that several commands share: settings, the `World`, the node's locks, output and confirmation prompts."""
 
 import argparse
 import gc
@@ -31,7 +31,7 @@ T = TypeVar("T")
 
 
 def world(settings: Settings) -> "World":
-    """The world of this node: AWS, the server, the disk, the clock and the backups."""
+    """Build this node's `World` from the real adapters: AWS, the server, the disk, the clock and the backups."""
     from zkboot.aws import places
     from zkboot.aws.group import AutoScaling, node_metadata
     from zkboot.aws.route53 import Route53
@@ -43,7 +43,8 @@ def world(settings: Settings) -> "World":
     from zkboot.zookeeper.probes import NodeProbes
     from zkboot.zookeeper.server import NodeServer
 
-    metadata, store = node_metadata(settings), S3Store(settings)
+    metadata = node_metadata(settings)
+    store = S3Store(settings)
     tls = NodeTls(settings, store, metadata, NodeClock())
 
     def back_up(tell: Callable[[str], None]) -> None:
@@ -78,7 +79,10 @@ def buckets_of(settings: Settings) -> "Buckets":
 
 
 def patience_of(settings: Settings) -> float:
-    """Seconds that a command waits for another zkboot on this node. A command that is called only once must not be lost."""
+    """Return how long a command waits for another zkboot on this node.
+
+    The wait is long, because a command that is called only once must not be lost.
+    """
     return settings.timing.bootstrap_timeout
 
 
@@ -87,13 +91,15 @@ def loop(
     command: "Callable[[World, Settings, Callable[[Turn], None]], int]",
     patience: Callable[[Settings], float] = patience_of,
 ) -> int:
-    """Hold the node's lock, run one of the loop's commands, and print the sentence of each turn."""
-    settings, clock = settings_of(options), NodeClock()
+    """Hold the node's lock, run a command of the reconciliation loop, and log the message of each cycle."""
+    settings = settings_of(options)
+    clock = NodeClock()
     speak = speaker(options)
 
     quiet = getattr(options, "quiet", False)
     last: Turn | None = None
-    measured, sent_blocker = clock.monotonic(), False
+    measured = clock.monotonic()
+    sent_blocker = False
     show_progress(options)
 
     def tell(turn: "Turn") -> None:
@@ -102,7 +108,8 @@ def loop(
         runs_longer()
         # A boot can take long, so it writes its metrics as often as the recovery timer does. A blocker is sent at once.
         if clock.monotonic() - measured >= settings.timing.recover_interval or (turn.blocker and not sent_blocker):
-            measured, sent_blocker = clock.monotonic(), bool(turn.blocker)
+            measured = clock.monotonic()
+            sent_blocker = bool(turn.blocker)
             _write_figures(settings, turn)
         terminating = turn.observation is not None and turn.observation.terminating is True
         quiet = quiet and turn.decision.action == "healthy" and not terminating and not turn.warns
@@ -111,7 +118,7 @@ def loop(
         speak(turn.sentence, row=turn.decision.row, action=str(turn.decision.action))
 
     with node_lock(settings.node.state_dir, patience(settings), speak, clock):
-        if operator := getattr(options, "operator", None):  # the lock may have come late
+        if operator := getattr(options, "operator", None):  # a generation may have begun during the wait for the lock
             operator.expect_same_generation()
         here = world(settings)
         try:
@@ -125,14 +132,17 @@ def loop(
 
 
 def runs_longer() -> None:
-    """Turn on garbage collection (see `__main__`). What was imported by now stays, and is not looked through."""
+    """Turn on garbage collection, which `__main__` has turned off.
+
+    The objects of the imports so far are frozen, and not scanned.
+    """
     if not gc.isenabled():
         gc.freeze()
         gc.enable()
 
 
 def stopped_by_signal() -> Event:
-    """For a command that runs until it is stopped: an event that SIGTERM and SIGINT set."""
+    """Return an event that SIGTERM and SIGINT set, for a command that runs until it is stopped."""
     runs_longer()
     stop = Event()
     for number in (signal.SIGTERM, signal.SIGINT):
@@ -141,7 +151,7 @@ def stopped_by_signal() -> Event:
 
 
 def _write_settings_error(here: "World", settings: Settings, error: SettingsError) -> None:
-    """Tell the operator's machine that the settings do not fit this node, as with a heap that is too large for it."""
+    """Publish in the metrics that the settings do not fit this node, as with too large a heap. `status --cluster` reads them."""
     from zkboot.loop.blockers import note_identity
     from zkboot.loop.memory import Notes
     from zkboot.loop.turn import failed
@@ -154,31 +164,33 @@ def _write_figures(settings: Settings, turn: "Turn") -> None:
     from zkboot.model import Action, Code, Unknown
     from zkboot.monitoring import figures
 
-    seen, decision = turn.observation, turn.decision
+    seen = turn.observation
+    decision = turn.decision
     quorum = None if seen is None or isinstance(seen.quorum, Unknown) else seen.quorum is not None
     reason = "" if decision.action is Action.HEALTHY else turn.sentence
     unknown = seen is not None and isinstance(seen.record, Unknown)
     verdict = figures.Verdict(decision.row, decision.action, quorum, decision.action is Action.HALT, reason, unknown)
-    code, detail = decision.code or (Code.BLOCKED if turn.blocker else Code.NONE), decision.detail or turn.blocker
+    code = decision.code or (Code.BLOCKED if turn.blocker else Code.NONE)
+    detail = decision.detail or turn.blocker
     figures.write(settings, verdict._replace(code=code, detail=detail, choices=decision.choices))
 
 
 @contextmanager
 def backup_lock(options: argparse.Namespace, settings: Settings) -> Iterator[None]:
-    """Hold the lock for backups. It is not the node's lock, so recovery continues during a long backup."""
+    """Hold the lock for backups. This lock is not the node's lock, so recovery continues during a long backup."""
     show_progress(options)
     with node_lock(f"{settings.node.state_dir}/backup", 0.0, speaker(options), NodeClock()):
         yield
 
 
 def settings_of(options: argparse.Namespace) -> Settings:
-    """The settings of --cluster, or else of this node. AWS access keys in a file become a profile, with a warning."""
+    """Load the settings of --cluster, or else of this node. AWS access keys in the file become a profile, with a warning."""
     if getattr(options, "cluster", None) is not None:
         from zkboot.remote import discovery
 
         return discovery.settings(options.cluster, options.region, options.set)
     if hasattr(options, "cluster"):
-        if options.region or getattr(options, "instance", None) is not None:  # it would act on this node instead
+        if options.region or getattr(options, "instance", None) is not None:  # the command would act on this node instead
             raise UsageError("--instance and --region work only with --cluster", "add --cluster NAME")
         expect_node(options)
     loaded = load_with_origins(options.config, options.set)
@@ -193,6 +205,7 @@ def settings_of(options: argparse.Namespace) -> Settings:
 
 
 def expect_node(options: argparse.Namespace) -> None:
+    """Raise SettingsError if this machine has no settings of a cluster, and the command line gives none."""
     if not (options.config or options.set or os.environ.get("ZKBOOT_CONFIG") or os.path.exists(os.path.dirname(DEFAULT_PATH))):
         advice = f"name it, zkboot {options.command} --cluster NAME --region REGION"
         raise SettingsError("this machine has no settings of a cluster:", advice)
@@ -216,15 +229,16 @@ def error_line(error: ZkbootError, as_json: bool) -> str:
 
 
 def speaker(options: argparse.Namespace) -> say.Say:
-    write, place = say.as_json if options.json else say.as_text, place_of(options)
+    write = say.as_json if options.json else say.as_text
+    place = place_of(options)
     return say.Say(sys.stdout, lambda now, sentence, facts: write(now, place.text(sentence), facts))
 
 
 def confirm(options: argparse.Namespace, settings: Settings, effect: str, plan: str = "", last: int | None = None) -> None:
     """Ask the operator for the cluster's name. Raises UsageError if another name was typed.
 
-    For an operator on another machine the command runs twice (`zkboot.remote.request`). The second run goes back to the same
-    `last` transaction, and must come to the same `plan`, or without one to the same effect.
+    For an operator on another machine, the command runs twice (`zkboot.remote.request`). The second run restores to the same
+    `last_zxid`. It must arrive at the same `plan`, or at the same `effect` if there is no plan.
     """
     if operator := getattr(options, "operator", None):
         operator.confirm(effect, plan or effect, last)
@@ -238,9 +252,12 @@ def confirm(options: argparse.Namespace, settings: Settings, effect: str, plan: 
 
 
 def ask(question: str) -> str:
-    """What the operator types; "" at the end of input. The question is on standard error: the output may go into a file."""
+    """Return the line that the operator types, or "" at the end of input.
+
+    The question goes to standard error, because standard output may be redirected into a file.
+    """
     with nothing_done():
-        sys.stdout.flush()  # the question may be about what is there
+        sys.stdout.flush()  # the question may refer to the output so far
         print(question, end="", file=sys.stderr, flush=True)
         try:
             return input()
@@ -253,7 +270,7 @@ def ask(question: str) -> str:
 
 
 def nothing_done() -> AbstractContextManager[None]:
-    """A signal that ends the command in here ends it before anything was changed; say so."""
+    """Return a context for steps that change nothing. If a signal ends the command there, the error says "nothing was done"."""
     return if_ended("nothing was done")
 
 

@@ -1,6 +1,7 @@
-"""What `zkboot status` tells: a turn that changes nothing, what each server says of itself, TLS, and what is due next.
+"""The facts for `zkboot status` on a node: a cycle that changes nothing, each server's statistics, TLS, and the upcoming tasks.
 
-To tell more, add a field to `Status` and fill it in `gather`. `output.status` prints it, and `schema` has its key.
+To show more, add a field to `Status` and fill it in `gather_status`. `node_status_output` prints the field, and `json_schema` has
+its key.
 """
 
 from collections.abc import Iterable, Mapping
@@ -35,7 +36,7 @@ Due = float | None | Unknown  # seconds until something is due: 0 if it is due n
 
 
 class Figures(NamedTuple):
-    """What one server says of itself. A figure that it does not tell is None."""
+    """The statistics that one server reports through `srvr` and `mntr`. A value that the server does not report is None."""
 
     version: str | None = None
     behind: int | None = None  # transactions by which it is behind the leader
@@ -43,12 +44,12 @@ class Figures(NamedTuple):
     uptime: float | None = None  # seconds
     refused: int = 0  # connections refused since its start, because one address had too many
     mismatches: int = 0  # transactions since its start after which its tree was not the leader's; 0 if they agree now
-    stalls: bool = False  # it says that it serves, but a test write through it did not return
-    unknown: bool = False  # it serves, but its counters did not come: `refused` and `mismatches` say nothing
+    stalls: bool = False  # the server says that it serves, but a health probe through it did not return
+    unknown: bool = False  # the server serves, but sent no counters: `refused` and `mismatches` mean nothing
 
 
 class Next(NamedTuple):
-    """When the next backup and the next drill of the ensemble are due, and the next full check of this node."""
+    """The times until the ensemble's next backup and next drill, and until this node's next full check."""
 
     backup: Due
     drill: Due
@@ -59,9 +60,9 @@ class Next(NamedTuple):
 
 
 class Stream(NamedTuple):
-    """What this node knows of the stream."""
+    """The state of the stream, as far as this node knows it."""
 
-    age: float | None  # seconds since it sent all its transactions to the bucket; None if it sends nothing
+    age: float | None  # seconds since this node had sent all its transactions to the bucket; None if it sends nothing
     gap: str | None  # why the stream does not go on from the newest backup; "" if it does, None if that is unknown
 
     def line(self) -> str:
@@ -70,13 +71,13 @@ class Stream(NamedTuple):
 
 
 class Status(NamedTuple):
-    """Everything that `zkboot status` tells. `servers` has the metrics of each server by its id."""
+    """Everything that `zkboot status` shows. `servers` has the statistics of each server by its id."""
 
     turn: Turn
     servers: Mapping[int, Figures] = {}
     tls: TlsStatus | None = None
     next: Next | None = None
-    stream: Stream | None = None  # None if it is off
+    stream: Stream | None = None  # None if the stream is off
     pause: Pause | None | Unknown = None
     drill_failure: str | None = None  # why the last drill failed or could not run; "" if it passed, None if that is unknown
     dns_failure: str | None = None  # why this leader cannot update the DNS records; "" if it can, None on other members
@@ -84,13 +85,13 @@ class Status(NamedTuple):
 
     @property
     def tolerance(self) -> int | None:
-        """How many more voters may fail; None unless a quorum is known to serve."""
+        """The number of further voters that may fail, or None unless a quorum is known to serve."""
         view = ClusterView(self.turn.observation) if self.turn.observation else None
         return tolerance(len(view.voters_serving), len(view.quorum.configuration.voters)) if view and view.quorum else None
 
     @property
     def verdict(self) -> int:
-        """The exit code for the whole ensemble: done only if all its members serve, and the group lacks none."""
+        """The exit code for the whole ensemble. It is 0 only if all members serve, and the group lacks no instance."""
         view = ClusterView(self.turn.observation) if self.turn.observation else None
         if view and view.quorum and view.group and self.turn.exit_code != HALTED:
             wanted = max(len(view.quorum.configuration.servers), view.group.desired)
@@ -103,7 +104,10 @@ class Status(NamedTuple):
 
 
 def gather(world: World, settings: Settings, store: ObjectStore) -> Status:
-    """Look at everything, and change nothing. `store` has the backups. Raises ZkbootError if this node itself is unknown."""
+    """Collect the status without changing anything. `store` has the backups.
+
+    Raises ZkbootError if the state of this node itself is unknown.
+    """
     turn = plan(world, settings)
     seen = turn.observation
     quorum = seen.quorum if seen else None
@@ -111,14 +115,16 @@ def gather(world: World, settings: Settings, store: ObjectStore) -> Status:
     claims = seen.record.members if seen and isinstance(seen.record, Record) else {}
     with files.unknown_on_error():
         days = tls_folder.days(settings.node.conf_dir, NodeClock().now())
-        stream, backup = streamed(settings), age_file.read(settings.node.state_dir)
-        unwatched, auth_problem = silence.failure(settings), find_auth_problem(settings)
+        stream = streamed(settings)
+        backup = age_file.read(settings.node.state_dir)
+        unwatched = silence.failure(settings)
+        auth_problem = find_auth_problem(settings)
     levels = {server.id: claims[server.id].tls for server in servers if server.id in claims}
     figures = ask(servers, settings.timing.ask_timeout)
     pulses = parallel.read(lambda server: pulse_of(world, server.address), servers, len(servers))
     figures = {server.id: with_pulse(figures[server.id], pulse) for server, pulse in zip(servers, pulses, strict=True)}
     stalling = {server_id for server_id, own in figures.items() if own.stalls}
-    if seen and isinstance(quorum, Quorum):  # only the leader's turn tries the other servers
+    if seen and isinstance(quorum, Quorum):  # only the leader's cycle probes the other servers
         turn = turn._replace(observation=seen._replace(quorum=quorum._replace(serving=quorum.serving - stalling)))
     return Status(
         turn,
@@ -140,14 +146,17 @@ def gather(world: World, settings: Settings, store: ObjectStore) -> Status:
 
 
 def with_pulse(own: Figures, later: Pulse | None) -> Figures:
-    """Add the result of the test write. Equal trees count digest mismatches too, so only those of a tree that differs stay."""
+    """Add the result of the health probe to a server's statistics.
+
+    Equal trees count digest mismatches too, so the mismatches are kept only if the probe has found a divergence.
+    """
     stalls = later is not None and later.seconds is None
     differs = later is not None and later.differs
     return own._replace(stalls=stalls, mismatches=own.mismatches if differs else 0)
 
 
 def streamed(settings: Settings) -> Stream | None:
-    """Raises OSError."""
+    """Return the state of the stream, or None if the stream is off. Raises OSError."""
     if settings.backup.stream == "off":
         return None
     known = age_file.read(settings.node.state_dir)
@@ -155,7 +164,7 @@ def streamed(settings: Settings) -> Stream | None:
 
 
 def ask(servers: Iterable[Server], timeout: float) -> dict[int, Figures]:
-    """Ask all servers at once for their metrics. `timeout` is in seconds; those that serve get longer for `mntr`."""
+    """Ask all servers at once for their statistics. `timeout` is in seconds; servers that serve get longer for `mntr`."""
     endpoints = {server.id: (server.address, server.client_port) for server in servers}
     states = fourletter.send_word(b"srvr", endpoints.values(), timeout)
     peers = {server_id: fourletter.parse_srvr(states[endpoint] or "") for server_id, endpoint in endpoints.items()}
@@ -169,7 +178,7 @@ def ask(servers: Iterable[Server], timeout: float) -> dict[int, Figures]:
         found[server_id] = Figures(
             version=values["zk_version"].partition("-")[0] if "zk_version" in values else None,
             behind=peers[server_id].behind(leader) if leader else None,
-            connections=None if connections is None else max(int(connections) - 1, 0),  # without the one that asks
+            connections=None if connections is None else max(int(connections) - 1, 0),  # minus the connection for `mntr`
             uptime=None if uptime is None else uptime / 1000,
             refused=int(fourletter.number(values, fourletter.REJECTED) or 0),
             mismatches=int(fourletter.number(values, fourletter.MISMATCHES) or 0),
@@ -179,7 +188,10 @@ def ask(servers: Iterable[Server], timeout: float) -> dict[int, Figures]:
 
 
 def coming(world: World, settings: Settings, store: ObjectStore, mode: Mode) -> Next:
-    """When the timers have work next. `mode` is that of this node's server: the leader checks everything more often."""
+    """Return when the timers next have work.
+
+    `mode` is the mode of this node's server: the leader makes full checks more often.
+    """
     backup: Due = None
     drill: Due = None
     if settings.backup.interval or settings.backup.drill_interval:

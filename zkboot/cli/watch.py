@@ -1,4 +1,4 @@
-"""Shows a text again and again: in place on a terminal, one after the other in a pipe or a file."""
+"""The repeated display for --watch: in place on a terminal, and one text after the other in a pipe or a file."""
 
 import gc
 import signal
@@ -11,11 +11,13 @@ from typing import NoReturn
 from zkboot.cli.shared import error_line
 from zkboot.errors import USAGE, SettingsError, UnknownFact, ZkbootError
 
-TOP, END_OF_LINE, REST = "\x1b[H", "\x1b[K", "\x1b[J"  # go to the top left corner; clear the rest of a line, of the screen
+TOP = "\x1b[H"
+END_OF_LINE = "\x1b[K"
+REST = "\x1b[J"
 
 
 def repeat(look: Callable[[], str], pause: float, as_json: bool) -> NoReturn:
-    """Show what `look` returns, every `pause` seconds, until Ctrl-C. It also shows errors, and goes on."""
+    """Show the text that `render` returns, at each interval, until Ctrl-C. Most errors are shown too, and do not end the loop."""
     gc.enable()
     signal.signal(signal.SIGINT, signal.SIG_DFL)  # Ctrl-C is the usual end: no message
     in_place = sys.stdout.isatty() and not as_json
@@ -37,9 +39,9 @@ def repeat(look: Callable[[], str], pause: float, as_json: bool) -> NoReturn:
 
 
 def screen(text: str, columns: int, rows: int) -> str:
-    """The text as it is drawn over the former one.
+    """Return the text with the escape codes that draw it over the previous text.
 
-    If the terminal is too low for all lines, some in the middle are left out. The last one stays: it says whether an operator
+    If the terminal has too few rows, lines in the middle are left out. The last line stays, because it says whether an operator
     must do something.
     """
     lines = text.splitlines()

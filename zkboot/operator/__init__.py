@@ -1,1 +1,1 @@
-"""The operator's commands that change the whole cluster: reseed, create, and the renewal of the CAs."""
+"""The operator's commands that change the whole cluster: forced recovery, rolling restart, and the certificates."""

@@ -1,4 +1,4 @@
-"""`zkboot client`: issues, lists and revokes the certificates of applications, with the operator's own credentials."""
+"""`zkboot client`: the issuing, listing and revocation of applications' certificates, with the operator's own credentials."""
 
 import time
 from contextlib import suppress
@@ -35,22 +35,25 @@ class Client(NamedTuple):
 def listed(store: Store, cluster: str) -> list[Client]:
     accepted = clients.read(store, cluster)
     shared = Client(SHARED, f"CN={parameters.CLIENT},O={cluster}", parameters.names(cluster)[1], "")
-    return [shared] * accepted.shared + [_client(cluster, name, ca) for name, ca in sorted(accepted.cas.items())]
+    certificates = [_client(cluster, name, ca) for name, ca in sorted(accepted.cas.items())]
+    return [shared, *certificates] if accepted.shared else certificates
 
 
 def issue(store: Store, settings: Settings, name: str, ca_file: str | None = None) -> Client:
-    """Write the application's file. If it has a certificate, that stays, and the file gets the servers' present CAs.
+    """Write the application's file to SSM. An existing certificate stays, and its file gets the servers' present CAs.
 
-    With `ca_file`, the file has no key, but lets all certificates of that CA in: see `company`.
+    With `ca_file`, the file has no key, but admits all certificates of that CA: see `zkboot.tls.company`.
     """
-    cluster, now = settings.cluster, time.time()
+    cluster = settings.cluster
+    now = time.time()
     wrong = UsageError(
         f"{name!r} cannot name a client", f"use {NAME.words}, but no - at the start, and not {', '.join(RESERVED)}"
     )
     if not NAME.fits(name) or name in RESERVED:
         raise wrong
     theirs = None if ca_file is None else company.read(ca_file, cluster, now)
-    if (shared := store.secret(parameters.names(cluster)[1])) is None:
+    shared = store.secret(parameters.names(cluster)[1])
+    if shared is None:
         raise ZkbootError(f"cluster {cluster} has no TLS yet", 'set zookeeper.tls = "on" first')
     known = ledger.read(store, cluster)
     accepted = clients.read(store, cluster).without_revoked(known.words)
@@ -76,34 +79,43 @@ def issue(store: Store, settings: Settings, name: str, ca_file: str | None = Non
 
 
 def has_valid_key(store: Store, cluster: str, name: str) -> bool:
-    """Whether the servers accept a certificate of this name, which `issue` would keep."""
+    """Whether the servers accept a certificate of this name, which `issue_certificate` would keep."""
     return name in clients.read(store, cluster).without_revoked(ledger.read(store, cluster).words).cas
 
 
 def expect_known(store: Store, cluster: str, name: str) -> None:
-    """A name is known too if only its file is left, because `issue` would bring that certificate back."""
+    """Raise UsageError unless a certificate of this name exists.
+
+    A name also counts if only its file is left, because `issue_certificate` would bring that certificate back.
+    """
     if name in clients.read(store, cluster).marks or (NAME.fits(name) and store.secret(clients.parameter_of(cluster, name))):
         return
     raise UsageError(f"cluster {cluster} has no valid certificate {name!r}", "`zkboot client list` shows the valid ones")
 
 
 def revoke(store: Store, settings: Settings, name: str) -> None:
-    """The list is written last: until then `client list` shows the name, and this can be repeated."""
+    """Revoke a certificate and delete its file.
+
+    The list of accepted certificates is written last. Until then `client list` shows the name, and the revocation can be
+    repeated.
+    """
     cluster = settings.cluster
-    known, accepted = ledger.read(store, cluster), clients.read(store, cluster)
+    known = ledger.read(store, cluster)
+    accepted = clients.read(store, cluster)
     words = {clients.REVOKED + SHARED} if name == SHARED else set()
     if name in accepted.cas:
         words.add(clients.revocation(accepted.cas[name]))
     ledger.add(store, cluster, known, accepted.words | words)
-    if name != SHARED:  # that file also publishes the servers' CAs
-        ssm, parameter = aws_clients(settings.aws).client("ssm"), clients.parameter_of(cluster, name)
+    if name != SHARED:  # the shared file stays, because it also publishes the servers' CAs
+        ssm = aws_clients(settings.aws).client("ssm")
+        parameter = clients.parameter_of(cluster, name)
         with asking("ssm:DeleteParameter", f"the revoked {parameter}"), suppress(ssm.exceptions.ParameterNotFound):
             ssm.delete_parameter(Name=parameter)
     _write(store, cluster, accepted.without_revoked(known.words | words))
 
 
 def reload(world: World, settings: Settings) -> None:
-    """Make each member do a full turn. Raises UnknownFact if they cannot be told, or cannot use what they will read."""
+    """Make each member run a full check. Raises UnknownFact if the members cannot be woken, or cannot use their secrets."""
     seen = observe(world, settings, Notes(world)).observation
     woken = wake_members(world, settings, seen) or _wake_through_own_server(world, settings, seen)
     try:
@@ -115,10 +127,10 @@ def reload(world: World, settings: Settings) -> None:
 
 
 def _wake_through_own_server(world: World, settings: Settings, seen: Observation) -> bool:
-    """Write the configuration again, unchanged, without a connection to the leader. Returns whether that worked.
+    """Write the configuration again, unchanged, without a new connection to the leader. Return whether that worked.
 
     After the CAs were replaced, this member and the leader refuse each other's new connections until both have the new CAs. The
-    servers keep their open connection, and this member's server forwards the request over it.
+    servers keep their open connection, and this member's server forwards the request over that connection.
     """
     if not isinstance(seen.quorum, Unknown) or seen.server.mode not in SERVING or seen.disk.identity is None:
         return False
@@ -138,7 +150,7 @@ def _write(store: Store, cluster: str, accepted: clients.Accepted) -> None:
 
 
 def _servers(shared: str) -> str:
-    """The CAs of the servers. In the shared file they follow its key, its certificate and its CA."""
+    """Return the servers' CAs from the shared client file, in which they follow the key, the certificate and its CA."""
     return "".join([block.group() for block in parameters.BLOCK.finditer(shared)][3:])
 
 

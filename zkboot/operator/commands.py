@@ -1,26 +1,36 @@
-"""The operator commands `reseed`, `restore` and `create --accept-data-loss`, and how to cancel them (`--abort`).
+"""The forced recoveries `reseed`, `restore` and `create --accept-data-loss`, and their cancellation (`--abort`).
 
-Each of the three first writes its intent into the record by compare-and-set. A living member that reads the intent stops its
-server, reports its data, and stays stopped until the command is done or canceled. Once every living member has reported, the
-command starts the next generation.
+Each of the three commands first writes its intent into the cluster record by compare-and-set. A living member that reads the
+intent stops its server, reports its data, and stays stopped until the command is done or canceled. Once every living member has
+reported, the command starts the next generation.
 """
 
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
-from functools import partial
+from collections.abc import Iterator
+from contextlib import contextmanager
 
-from zkboot.actions.context import ActionContext, password
-from zkboot.actions.members import takes_password
 from zkboot.actions.seeding import next_generation, restoring
 from zkboot.actions.writing import put_report, replace_record
-from zkboot.errors import FAILED, Damaged, Denied, Halted, Stale, UnknownFact, ZkbootError, if_ended
-from zkboot.loop import pause
+from zkboot.errors import Damaged, Denied, Stale, UnknownFact, if_ended
 from zkboot.loop.memory import Notes
-from zkboot.loop.observe import Seen, learn, observe
+from zkboot.loop.observe import Seen, observe
 from zkboot.loop.repeat import bootstrap
-from zkboot.loop.rest import LISTING, wait_until
-from zkboot.loop.turn import Say, Turn, turn
-from zkboot.model import Action, Change, Decision, DiskState, Holds, Intent, Observation, Quorum, Record, Report, State, Unknown
+from zkboot.loop.turn import Say, Turn
+from zkboot.model import Holds, Intent, Observation, Record, State, Unknown
+from zkboot.operator.member_stop import WITHDRAWN as WITHDRAWN  # noqa: PLC0414 MOVED
+from zkboot.operator.member_stop import follow as follow  # noqa: PLC0414 MOVED
+from zkboot.operator.member_stop import following as following  # noqa: PLC0414 MOVED
+from zkboot.operator.member_stop import has_stopped as has_stopped  # noqa: PLC0414 MOVED
+from zkboot.operator.member_stop import have_changed as have_changed  # noqa: PLC0414 MOVED
+from zkboot.operator.member_stop import missing_members as missing_members  # noqa: PLC0414 MOVED
+from zkboot.operator.member_wakeup import context_for_command as context_for_command  # noqa: PLC0414 MOVED
+from zkboot.operator.member_wakeup import wake_members as wake_members  # noqa: PLC0414 MOVED
+from zkboot.operator.preconditions import Refused as Refused  # noqa: PLC0414 MOVED
+from zkboot.operator.preconditions import expect_no_pause as expect_no_pause  # noqa: PLC0414 MOVED
+from zkboot.operator.preconditions import known_record as known_record  # noqa: PLC0414 MOVED
+from zkboot.operator.preconditions import may_serve as may_serve  # noqa: PLC0414 MOVED
+from zkboot.operator.preconditions import own_archive as own_archive  # noqa: PLC0414 MOVED
+from zkboot.operator.preconditions import under_way as under_way  # noqa: PLC0414 MOVED
+from zkboot.operator.preconditions import why_not_a_seed as why_not_a_seed  # noqa: PLC0414 MOVED
 from zkboot.policy import lost_record
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.losses import loses_nothing
@@ -30,19 +40,11 @@ from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.world import World
 
-WITHDRAWN = "the command was canceled or replaced by another; nothing more is done here"
-
-
-class Refused(ZkbootError):
-    """The command is not possible in this state; nothing was changed."""
-
-    exit_code = FAILED
-
 
 def replace(world: World, settings: Settings, say: Say, command: str, live: bool, source: str = "") -> int:
-    """Carry out `reseed`, `restore` (of the backup `source`) or `create` with this node as the seed of the next generation.
+    """Carry out `reseed`, `restore` (of the backup `source`) or `create`, with this node as the seed of the next generation.
 
-    Raises Refused before anything was changed, and Halted if members do not stop and report in time.
+    Raises CommandRefused before anything was changed, and Halted if members do not stop and report in time.
     """
     with if_ended("nothing was done"):
         expect_no_pause(world, settings)
@@ -59,16 +61,11 @@ def replace(world: World, settings: Settings, say: Say, command: str, live: bool
         return bootstrap(world, settings, say)
 
 
-def expect_no_pause(world: World, settings: Settings) -> None:
-    """Raise Refused during a pause: the members would stop, but nothing would start before the pause ends."""
-    if paused := pause.read(world.store, settings.cluster):
-        raise Refused(f"cluster {settings.cluster} is {paused}: nothing was done. Type `zkboot resume`, then this command again")
-
-
 def carry_out(world: World, settings: Settings, say: Say, record: Record, seen: Observation) -> None:
-    """Wait until all members have stopped, then name this node as the seed. Reads and writes that fail are tried again.
+    """Wait until all members have stopped, then record this node as the seed. Failed reads and writes are retried.
 
-    If the backup is damaged, gone or refused by then, the command is canceled, so that the members start again. Raises Refused.
+    If the backup is damaged, gone or denied by then, the intent is canceled so that the members start again, and CommandRefused
+    is raised.
     """
     assert record.intent is not None
     end = world.clock.monotonic() + settings.timing.bootstrap_timeout
@@ -100,27 +97,11 @@ def say_how_to_cancel(command: str) -> Iterator[None]:
         raise type(error)(str(error), left) from error
 
 
-def under_way(seen: Observation, source: str) -> bool:
-    """Whether this node is already the seed that restores this backup, and was interrupted. Raises Refused if another node is."""
-    record = seen.record
-    if (
-        not isinstance(record, Record)
-        or (record.state, record.source) != (State.RESTORING, source)
-        or ClusterView(seen).seed_gone
-    ):
-        return False
-    if record.seed != seen.me.instance_id:
-        raise Refused(
-            f"{record.seed} is already restoring {source}, in generation {record.generation}: nothing was done. "
-            "If that fails, see its log; terminate that instance, then run this command again"
-        )
-    return True
-
-
 def intend(world: World, settings: Settings, found: Seen, command: str, live: bool, source: str) -> Record:
-    """The record with this command's intent, which is written now if it is not there yet."""
+    """Write this command's intent into the record, unless the record has that intent already. Return the record."""
     seen = found.observation
-    record, me = known_record(found), seen.me.instance_id
+    record = known_record(found)
+    me = seen.me.instance_id
     if record.intent is not None:
         if (record.intent.command, record.intent.instance_id, record.intent.source) == (command, me, source):
             return record
@@ -129,11 +110,13 @@ def intend(world: World, settings: Settings, found: Seen, command: str, live: bo
             f"`{record.intent.command}`{of} from {record.intent.instance_id} is already in progress; "
             f"finish it there, or cancel it with `zkboot {record.intent.command} --abort` on any node"
         )
-    if not live and (serving := may_serve(seen, record)):
+    serving = "" if live else may_serve(seen, record)
+    if serving:
         raise Refused(f"{serving}: nothing was done. To replace it anyway, add --replace-live")
     if command != "reseed" and ClusterView(seen).observes:
         raise Refused(f"this instance is an observer: nothing was done. Run it on an instance of the group {seen.me.scope.group}")
-    if command == "reseed" and (unfit := why_not_a_seed(seen, record)):
+    unfit = why_not_a_seed(seen, record) if command == "reseed" else ""
+    if unfit:
         raise Refused(unfit)
     group = ClusterView(seen).group
     with step("intend"):
@@ -149,7 +132,10 @@ def intend(world: World, settings: Settings, found: Seen, command: str, live: bo
 
 
 def intend_without_record(world: World, settings: Settings, seen: Observation) -> Record:
-    """Write the record again from the disks, with the intent to reseed: the quorum was lost before it could do so."""
+    """Recreate a lost record from the disks, with the intent to reseed.
+
+    The quorum was lost before it could recreate the record.
+    """
     view = ClusterView(seen)
     if refusal := lost_record.why_no_reseed(view, world.store.secret(settings.aws.witness)):
         raise Refused(f"nothing was done: cluster {settings.cluster} has no record, and {refusal}")
@@ -160,142 +146,8 @@ def intend_without_record(world: World, settings: Settings, seen: Observation) -
             raise Refused(f"nothing was done, because another node has just written the record ({error})") from error
 
 
-def may_serve(seen: Observation, record: Record) -> str:
-    """Why an ensemble serves, or may serve without being seen from here; "" if too few voters remain for a quorum."""
-    quorum, view = seen.quorum, ClusterView(seen)
-    if isinstance(quorum, Quorum):
-        return f"an ensemble of generation {record.generation} serves, led by server {quorum.leader}"
-    unknown = [fact.why for fact in (quorum, seen.reports, seen.group) if isinstance(fact, Unknown)]
-    if unknown:
-        return f"it is unknown whether an ensemble of generation {record.generation} serves ({unknown[0]})"
-    if not view.too_few:
-        return (
-            f"{len(view.remaining)} of {len(view.voters)} voters of generation {record.generation} can still vote "
-            f"({view.names(view.remaining)}); they may serve without being seen from here"
-        )
-    return f"this node's own server serves, as {seen.server.mode}" if view.serves else ""
-
-
-def why_not_a_seed(seen: Observation, record: Record) -> str:
-    """Why no generation can start from this node's data; "" if one can."""
-    disk, view = seen.disk, ClusterView(seen)
-    if own_archive(view):
-        return ""
-    if disk.state is not DiskState.DATA:
-        return f"this node's disk is {disk.state}{': ' + disk.why if disk.why else ''}; run the command on a member that has data"
-    if view.counts(disk.identity):
-        return ""
-    older = disk.identity is not None and disk.identity.cluster_id == record.cluster_id
-    later = f"generation {max(record.created)} was created since" if older else f"the record is of cluster {record.cluster_id}"
-    return (
-        f"this node's data is of {disk.identity or 'no cluster'}, and {later}: "
-        "run the command on a member with newer data (`zkboot status` shows each member's data)"
-    )
-
-
-def own_archive(view: ClusterView) -> str:
-    """The archive that a reseed uses if this disk is empty; "" if there is none. An archive of an earlier generation is used only
-    if no node has data that counts."""
-    if view.seen.disk.state is not DiskState.EMPTY:
-        return ""
-    me = view.seen.me.instance_id
-    return next((archive.name for _, holder, archive in view.within_reach if holder == me and archive is not None), "")
-
-
-def known_record(found: Seen) -> Record:
-    """The record. Raises Refused if there is none, and UnknownFact if it cannot be read."""
-    record = found.observation.record
-    if isinstance(record, Record):
-        return record
-    if record is None:
-        raise Refused("the cluster has no record: nothing was done. `zkboot plan` says what to do")
-    raise UnknownFact(f"nothing was done, because the cluster's record could not be read: {record.why}")
-
-
-def follow(world: World, settings: Settings, say: Say, record: Record, seen: Observation | None) -> Turn:
-    """Repeat turns until every living member has stopped and reported. Returns the last turn. `seen` was observed before."""
-    end, wake_at = world.clock.monotonic() + settings.timing.bootstrap_timeout, 0.0
-    while True:
-        if world.clock.monotonic() >= wake_at and wake_members(world, settings, seen):
-            wake_at = world.clock.monotonic() + settings.timing.recover_interval
-        before = learn(lambda: records.report_etags(world.store, settings.cluster))
-        latest = turn(world, settings)
-        seen, missing = latest.observation, missing_members(latest, record)
-        say(latest._replace(sentence=following(missing)))
-        if missing == []:
-            return latest
-        if world.clock.monotonic() >= end:
-            if isinstance(missing, Unknown):
-                raise UnknownFact(f"it is unknown which members have stopped and reported: {missing.why}")
-            assert record.intent is not None
-            raise Halted(
-                f"{', '.join(missing)} did not stop and report. Terminate them and run the command again, "
-                f"or cancel it with `zkboot {record.intent.command} --abort` on any node"
-            )
-        wait_until(world, partial(have_changed, world, settings, before), settings.timing.turn_pause, LISTING)
-
-
-def have_changed(world: World, settings: Settings, before: Mapping[str, str] | Unknown) -> bool:
-    """Whether a report was written since these were listed, this node's own included."""
-    now = learn(lambda: records.report_etags(world.store, settings.cluster))
-    return not isinstance(now, Unknown) and now != before
-
-
-def wake_members(world: World, settings: Settings, seen: Observation | None) -> bool:
-    """Make the serving members read the record: write their configuration again, unchanged. Returns whether that worked.
-
-    Members that serve read the record only after a change of the configuration. One write is not enough: a member may have read
-    the record right before the intent was in it. The write goes through this node's own server if possible, as it stops last.
-    """
-    quorum = seen.quorum if seen is not None else None
-    if seen is None or not isinstance(quorum, Quorum):
-        return False
-    leader = quorum.configuration.server(quorum.leader)
-    assert leader is not None
-    with suppress(Stale, UnknownFact):
-        secret = password(context_for_command(world, settings, Seen(seen, "")))
-        with step("wake"):
-            through = seen.me.address if takes_password(ClusterView(seen)) else leader.address
-            world.server.reconfigure(through, secret, Change((leader,), (), quorum.configuration.version))
-        return True
-    return False
-
-
-def following(missing: list[str] | Unknown) -> str:
-    if isinstance(missing, Unknown):
-        return f"waiting: it is unknown which members have stopped and reported ({missing.why})"
-    if missing:
-        return f"waiting for {', '.join(missing)} to stop and report"
-    return "every living member has stopped and reported"
-
-
-def missing_members(latest: Turn, record: Record) -> list[str] | Unknown:
-    """The living members that have not stopped and reported yet; while a quorum serves, those that serve."""
-    seen = latest.observation
-    if seen is None:
-        return Unknown(latest.sentence)
-    if unknown := [fact for fact in (seen.record, seen.quorum, seen.reports, seen.group) if isinstance(fact, Unknown)]:
-        return unknown[0]
-    if not isinstance(seen.record, Record):
-        return Unknown(f"cluster {seen.cluster} has no record")
-    if seen.record.intent != record.intent:
-        raise Refused(WITHDRAWN)
-    view = ClusterView(seen)
-    if view.quorum is not None:
-        return [view.instance_of(s) or s.address for s in view.quorum.configuration.servers if s.id in view.quorum.serving]
-    return [i for i in view.living if not has_stopped(view.reports.get(i), seen.record)]
-
-
-def has_stopped(report: Report | None, record: Record) -> bool:
-    """Whether that member has stopped because of this intent."""
-    assert record.intent is not None
-    if report is None or report.revision < record.revision:
-        return False
-    return report.holds is Holds.STOPPED or (report.instance_id == record.intent.instance_id and report.holds is Holds.DATA)
-
-
 def name_seed(world: World, settings: Settings, intended: Record) -> None:
-    """Start the next generation with this node as its seed. This ends the intent."""
+    """Start the next generation in the record, with this node as its seed. This write ends the intent."""
     found = observe(world, settings, Notes(world))
     seen = found.observation
     if isinstance(seen.record, Unknown):
@@ -324,33 +176,28 @@ def name_seed(world: World, settings: Settings, intended: Record) -> None:
 
 
 def what_is_lost(world: World, latest: Turn, intent: Intent) -> str:
-    """Which living members have newer data than the ensemble continues with, in one sentence."""
+    """Return one sentence that names the living members whose data is newer than the data with which the ensemble continues."""
     assert latest.observation is not None
-    view, kept = ClusterView(latest.observation), (0, 0)
-    held = {r.instance_id: r.data for i in view.living if (r := view.reports.get(i)) is not None and r.data is not None}
+    view = ClusterView(latest.observation)
+    kept = (0, 0)
+    reports = (view.reports.get(i) for i in view.living)
+    data_by_instance = {report.instance_id: report.data for report in reports if report is not None and report.data is not None}
     start = "starting with an empty tree"
     if intent.command == "restore":
         backup = world.backups.backup(intent.source)
-        kept, start = (backup.epoch, backup.zxid), f"restoring {backup.name}, up to transaction {backup.zxid:#x}"
+        kept = (backup.epoch, backup.zxid)
+        start = f"restoring {backup.name}, up to transaction {backup.zxid:#x}"
     elif intent.command == "reseed":
         kept = max((rank for rank, holder, _ in view.within_reach if holder == intent.instance_id), default=kept)
         start = f"continuing from the data of {intent.instance_id}, up to transaction {kept[1]:#x}"
-    newer = [f"{i} ({data.zxid:#x})" for i, data in held.items() if rank(data) > kept]
+    newer = [f"{i} ({data.zxid:#x})" for i, data in data_by_instance.items() if rank(data) > kept]
     if not newer:
         return f"{start}: no living member has newer data"
     return f"{start}: newer data of {', '.join(newer)} leaves the ensemble; it stays in their archives for at least a week"
 
 
-def context_for_command(world: World, settings: Settings, found: Seen) -> ActionContext:
-    """The context that actions need, for a command instead of a turn."""
-    seen = found.observation
-    return ActionContext(
-        world, settings, seen, ClusterView(seen), found.etag, Decision(1, Action.OBEY, ""), lambda text: None, lambda: None
-    )
-
-
 def abort(world: World, settings: Settings) -> str:
-    """Cancel the command that is in progress; the members then start again with their own data."""
+    """Cancel the intent that is in progress, and return the message for the operator. The members restart with their own data."""
     found = observe(world, settings, Notes(world))
     record = known_record(found)
     if record.intent is None and record.state is not State.CREATED:

@@ -1,9 +1,9 @@
-"""`zkboot authority renew`: replaces the CAs of a running ensemble.
+"""`zkboot authority renew`: the rotation of the CAs of a running ensemble.
 
-The operator needs the right to overwrite the SSM parameters. The operator runs the command twice: the first run makes the new
-CAs, the second run makes a client file from them. In between, the members learn to trust the new CAs. They do so
-when they next ask AWS, after an hour at the latest. The age of the CAs decides when the new ones sign certificates for
-members, and how long the old ones are trusted.
+The operator needs the right to overwrite the SSM parameters, and runs the command twice. The first run makes the new CAs, and
+the second run makes a client file from them. In between, the members learn to trust the new CAs at their next full check, after
+an hour at the latest. The age of the CAs decides when the new CAs sign certificates for members, and how long the old CAs are
+trusted.
 """
 
 import argparse
@@ -21,12 +21,12 @@ from zkboot.tls.clients import read_from_ssm
 from zkboot.tls.parameters import CLIENTS, MEMBERS, SPREAD, Authorities
 from zkboot.world import Store
 
-KNOWN = 2 * 3600.0  # seconds after which every running member trusts a new CA
+KNOWN = 2 * 3600.0  # after this time, every running member trusts a new CA
 STOLEN = "docs/security.md#a-key-was-stolen"
 
 
 class Step(NamedTuple):
-    """One step of a renewal: the new texts of both parameters (None: unchanged), and the sentence for the operator."""
+    """One step of a rotation: the new texts of both SSM parameters (None if unchanged), and the message for the operator."""
 
     authorities: str | None
     client: str | None
@@ -34,11 +34,12 @@ class Step(NamedTuple):
 
 
 def renew(options: argparse.Namespace) -> str:
-    """Do the next step of a renewal. Returns a sentence that says what was done, and what the operator must do next."""
+    """Take the next step of the rotation. Return a message that says what was done, and what the operator must do next."""
     cluster, aws = _where(options)
     at, client_at = parameters.names(cluster)
     store = S3Store(Settings(cluster, aws))
-    text, client = store.secret(at), store.secret(client_at)
+    text = store.secret(at)
+    client = store.secret(client_at)
     if text is None and client is None and store.secret(aws.witness) is None:
         raise UsageError(
             f"nothing was done: no cluster {cluster} has started in this region, as there is no parameter {aws.witness}. Correct"
@@ -59,7 +60,10 @@ def renew(options: argparse.Namespace) -> str:
 
 
 def _warn_of_application_keys(store: Store, cluster: str) -> str:
-    """Each application has a CA of its own, which outlives the cluster's CAs. An operator who ends those must know that."""
+    """Return a warning that names the applications whose keys stay valid, or "" if there are none.
+
+    Each application has a CA of its own, which outlives the cluster's CAs. An operator who ends the cluster's CAs must know that.
+    """
     try:
         names = ", ".join(read_from_ssm(store, cluster).cas)
     except UnknownFact:  # the command needs no right to read these parameters
@@ -73,9 +77,9 @@ def _warn_of_application_keys(store: Store, cluster: str) -> str:
 
 
 def overwrite(aws: Aws, name: str, value: str) -> None:
-    """Write a secret. The nodes' role may not do this."""
+    """Overwrite a SecureString parameter in SSM. The nodes' role may not do this."""
     with asking("ssm:PutParameter", f"the parameter {name}"):
-        tier = "Intelligent-Tiering"  # the free one, unless a company's large CA makes the value longer than 4 KB
+        tier = "Intelligent-Tiering"  # the free tier, unless a company's large CA makes the value longer than 4 KB
         clients(aws).client("ssm").put_parameter(Name=name, Value=value, Type="SecureString", Overwrite=True, Tier=tier)
 
 
@@ -85,7 +89,8 @@ def next_step(cluster: str, known: Authorities | None, client: str | None, now: 
         said = "the cluster's CAs are new. Members use them within an hour, and then every client must fetch its file again"
         return Step(parameters.to_text(new), parameters.client_file(new, now), said)
     newest = known.of(CLIENTS)[-1]
-    learned, signs = newest.begins + KNOWN, newest.begins + SPREAD
+    learned = newest.begins + KNOWN
+    signs = newest.begins + SPREAD
     if client is None or newest.pem not in client:
         if now < learned:
             return Step(None, None, f"not all members know the new CAs yet: run this again after {_instant(learned)}")
@@ -101,7 +106,10 @@ def next_step(cluster: str, known: Authorities | None, client: str | None, now: 
 
 
 def _where(options: argparse.Namespace) -> tuple[str, Aws]:
-    """The cluster's name and its region: on a node from the settings, elsewhere from the command line and the environment."""
+    """Return the cluster's name and the AWS settings.
+
+    On a node they come from the settings, elsewhere from the command line and the environment.
+    """
 
     if not options.cluster:
         settings = load(options.config, options.set)

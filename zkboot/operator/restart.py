@@ -1,4 +1,7 @@
-"""`zkboot restart`: names all members in the record. They restart by themselves (`zkboot.policy.rolling`)."""
+"""`zkboot restart`: the request for a rolling restart.
+
+The command lists all members in the cluster record. The members then restart by themselves (`zkboot.policy.rolling`).
+"""
 
 import math
 import secrets
@@ -19,12 +22,15 @@ from zkboot.steps import step
 from zkboot.world import Peer, Store, World
 
 LATER = "see `zkboot status`, then run the command again"
-ELECTION = 1.0  # seconds
-SHORT_SESSION = 4  # seconds: a server grants no shorter session by default
+ELECTION = 1.0
+SHORT_SESSION = 4  # a server grants no shorter session by default
 
 
 def begin(world: World, settings: Settings, confirm: Callable[[str], None]) -> str:
-    """Begin a rolling restart, unless one is under way. Returns what to say. Raises ZkbootError if nothing was done."""
+    """Begin a rolling restart, unless one is in progress, and return the message for the operator.
+
+    Raises ZkbootError if nothing was done.
+    """
     try:
         world.tls.check_secrets()
     except UnknownFact as error:
@@ -38,7 +44,8 @@ def begin(world: World, settings: Settings, confirm: Callable[[str], None]) -> s
             " have taken access away since it began, run the command again after its end"
         )
     else:
-        if obstacle := rolling.unsettled(view) or pause.read(world.store, settings.cluster):
+        obstacle = rolling.unsettled(view) or pause.read(world.store, settings.cluster)
+        if obstacle:
             raise Stale(f"nothing was done: {obstacle}", LATER)
         assert view.record is not None and view.quorum is not None
         members = sorted(claim.instance_id for claim in view.living_claims.values())
@@ -54,7 +61,10 @@ def begin(world: World, settings: Settings, confirm: Callable[[str], None]) -> s
 
 
 def pause_of_writes(peers: Iterable[Peer | None]) -> str:
-    """What clients feel of the change of leader. A new leader writes a snapshot before it serves, as the present one did."""
+    """Describe how long clients wait during the change of leader.
+
+    A new leader writes a snapshot before it serves. The estimate is the time that the present leader needed for its snapshot.
+    """
     snapshot = max((peer.snapshot_seconds for peer in peers if peer and peer.snapshot_seconds is not None), default=None)
     if snapshot is None:
         return "clients reconnect, and wait for one election and one snapshot"
@@ -64,7 +74,7 @@ def pause_of_writes(peers: Iterable[Peer | None]) -> str:
 
 
 def abort(world: World, settings: Settings) -> str:
-    """A member that has begun its restart finishes it."""
+    """Cancel the restarts that have not begun, and return the message for the operator. A restart that has begun is finished."""
     record, etag = records.read(world.store, settings.cluster) or (None, "")
     if record is None or not record.restart.waiting:
         return "no `zkboot restart` is under way; restarts for TLS wait during `zkboot pause`"
@@ -73,7 +83,7 @@ def abort(world: World, settings: Settings) -> str:
 
 
 def expect_able(store: Store, cluster: str, members: Iterable[str]) -> None:
-    """Raises ZkbootError if a member would never take its turn."""
+    """Raise ZkbootError if a member's zkboot is too old to take part in a rolling restart."""
     reports = records.read_reports(store, cluster)
     if old := [i for i in members if i not in reports or reports[i].tls_wish is None]:
         raise ZkbootError(f"nothing was done, because zkboot on {', '.join(old)} is too old to restart", "apply a newer image")

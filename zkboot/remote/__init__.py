@@ -1,1 +1,1 @@
-"""Operating a cluster from another machine: it reads through AWS's APIs and the bucket, and acts through SSM Run Command."""
+"""The operation of a cluster from another machine: reads go to AWS's APIs and the bucket, commands through Run Command."""

@@ -1,4 +1,4 @@
-"""Which member carries out a command. No I/O."""
+"""The selection of the member that executes a command. This module does no I/O."""
 
 from collections.abc import Mapping
 
@@ -17,11 +17,16 @@ def named(facts: Facts, beginning: str) -> Member:
 
 
 def suitable(facts: Facts) -> list[Member]:
-    """The best first: it is alive, has begun the command in progress, serves and does not lead."""
+    """Return the members that can execute a command, the most suitable first.
+
+    In this order, a member is preferred if it runs, has fresh metrics, has begun the command in progress, serves, and does not
+    lead.
+    """
     staying = [member for member in _staying(facts) if not member.observer]
     if not staying:
         raise ZkbootError(f"cluster {facts.cluster} has no instance that could do this", "raise the group's desired capacity")
-    record, begun = facts.record, ""
+    record = facts.record
+    begun = ""
     if record and (record.intent or record.state is not State.CREATED):
         begun = record.intent.instance_id if record.intent else record.seed
 
@@ -32,9 +37,9 @@ def suitable(facts: Facts) -> list[Member]:
 
 
 def with_newest_data(facts: Facts, reports: Mapping[str, Report]) -> str:
-    """The instance from which a reseed loses least. Raises UsageError unless the reports say so.
+    """Return the instance from which a reseed loses the least data. Raises UsageError if the reports do not show that.
 
-    Members that serve write no reports. So the reports count if the cluster has halted, or if all of them are fresh.
+    Members that serve write no reports. So the reports count only if the cluster has halted, or if all reports are fresh.
     """
     members = _staying(facts)
     fresh = all(member.id in reports and facts.now - reports[member.id].modified < FRESH for member in members)

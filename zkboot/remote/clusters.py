@@ -1,4 +1,4 @@
-"""`zkboot clusters`: all clusters of a region. It makes no call for a single cluster, so a hundred need only five calls."""
+"""`zkboot clusters`: the list of all clusters of a region. No call is for a single cluster, so a hundred need only five calls."""
 
 from itertools import product
 from typing import NamedTuple
@@ -9,7 +9,7 @@ from zkboot.remote import discovery, verdict
 from zkboot.remote.facts import FRESH, Dispensable, describe, members_of, versions_of
 from zkboot.settings.keys import Aws
 
-# How the values of all members in one minute become one.
+# The CloudWatch statistic that combines the values of all members in one minute.
 STATISTICS = {"Quorum": "Maximum", "Tolerance": "Minimum", "Voters": "Maximum", "Halted": "Maximum", "BackupAge": "Minimum"}
 STATISTICS |= {"RestartDue": "Maximum"}
 MOST_QUERIES = 500  # in one GetMetricData
@@ -27,27 +27,32 @@ class Cluster(NamedTuple):
 
 
 def of_region(aws: Aws) -> tuple[list[Cluster], list[str]]:
-    """The clusters, and why some of their versions are unknown."""
+    """Return a summary of each cluster, and the reasons why some of their versions are unknown."""
     groups, now = discovery.groups(aws)
-    metrics, optional = _metrics(aws, list(groups), now), Dispensable(strict=True)
+    metrics = _metrics(aws, list(groups), now)
+    optional = Dispensable(strict=True)
     instances = describe(aws, [], [member for own in groups.values() for member in members_of(own)], optional)
     versions = versions_of(aws, {image for _, image in instances.values()}, optional)
     found = []
     for name, own in sorted(groups.items()):
-        members, desired, told = list(members_of(own)), sum(group["DesiredCapacity"] for group in own), metrics[name]
+        members = list(members_of(own))
+        desired = sum(group["DesiredCapacity"] for group in own)
+        told = metrics[name]
         in_service = sum(member.lifecycle == "InService" for member in members)
         health = verdict.health_of(told, desired, in_service)
         tolerance = int(told["Tolerance"]) if "Tolerance" in told and told.get("Quorum") else None
         images = tuple(sorted({versions[instances[member.id][1]] for member in members if member.id in instances}))
-        changes = (*verdict.group_changes(members, desired), *["rolling restart"] * ("RestartDue" in told))
+        changes = tuple(verdict.group_changes(members, desired))
+        if "RestartDue" in told:
+            changes += ("rolling restart",)
         found.append(Cluster(name, health, tolerance, in_service, desired, images, told.get("BackupAge"), changes))
     return found, optional.failures
 
 
 def _metrics(aws: Aws, names: list[str], now: float) -> dict[str, dict[str, float]]:
-    """The fresh metrics of each cluster: the newest value of each.
+    """Return the newest value of each fresh metric, for each cluster.
 
-    The newest minute may lack members yet. So a halt also counts from the minute before.
+    The newest minute may still lack the values of some members. So a halt also counts from the minute before.
     """
     asked = {f"m{number}": pair for number, pair in enumerate(product(names, STATISTICS))}
     queries = []
@@ -58,7 +63,8 @@ def _metrics(aws: Aws, names: list[str], now: float) -> dict[str, dict[str, floa
     with asking("cloudwatch:GetMetricData", aws.region):
         paginator = clients(aws).client("cloudwatch").get_paginator("get_metric_data")
         for first in range(0, len(queries), MOST_QUERIES):
-            some, start = queries[first : first + MOST_QUERIES], int(now - FRESH) // 60 * 60 + 60  # AWS would round it down
+            some = queries[first : first + MOST_QUERIES]
+            start = int(now - FRESH) // 60 * 60 + 60  # AWS would round it down
             pages = paginator.paginate(
                 MetricDataQueries=some, StartTime=start, EndTime=int(now) + 60, ScanBy="TimestampDescending"
             )

@@ -1,4 +1,4 @@
-"""Finds a cluster by its name: its Auto Scaling groups by their tag, and its settings."""
+"""The discovery of a cluster by its name: its Auto Scaling groups by their tag, and its settings."""
 
 import base64
 import json
@@ -18,7 +18,7 @@ from zkboot.settings.loading import load
 from zkboot.text import readable
 
 TAG = "zkboot:cluster"
-# The settings that hold on this machine too. No other is taken over: they name the nodes' programs, folders, proxy and profiles.
+# These settings hold on this machine too. The others are ignored, as they name the nodes' programs, folders, proxy and profiles.
 SHARED = (
     *("aws.bucket", "aws.log_group", "zookeeper.tls", "zookeeper.jute_maxbuffer", "timing.recover_interval"),
     *(f"backup.{key}" for key in ("bucket", "prefix", "endpoint", "stream", "copy_bucket", "copy_region", "copy_endpoint")),
@@ -27,7 +27,7 @@ IN_USER_DATA = re.compile(r"path: /etc/zkboot/zkboot\.toml\n(?: {4}.*\n)*? {4}co
 
 
 def access(region: str | None, cluster: str | None = None) -> Aws:
-    """The way to AWS from this machine, for what the operator typed. Raises UsageError."""
+    """Validate the region and the cluster name that the operator typed, and return AWS settings for them. Raises UsageError."""
     if cluster is not None and not forms.NAME.fits(cluster):
         raise UsageError(f"--cluster {readable(cluster)}: a cluster's name is {forms.NAME.words}")
     region = region or region_of_environment()
@@ -38,7 +38,10 @@ def access(region: str | None, cluster: str | None = None) -> Aws:
 
 
 def groups(aws: Aws, cluster: str = "") -> tuple[dict[str, list[Any]], float]:
-    """The groups of this cluster, or of all, as AWS describes them, the observers' last; and AWS's clock. Raises UsageError."""
+    """Return the Auto Scaling groups of this cluster or of all clusters, by cluster, and the time of AWS's clock.
+
+    The groups are as AWS describes them, and the observers' group comes last. Raises UsageError.
+    """
     wanted = {"Name": f"tag:{TAG}", "Values": [cluster]} if cluster else {"Name": "tag-key", "Values": [TAG]}
     found: dict[str, list[Any]] = {}
     with asking("autoscaling:DescribeAutoScalingGroups", aws.region):
@@ -60,12 +63,14 @@ def tags_of(resource: Mapping[str, Any]) -> dict[str, str]:
 
 
 def settings(cluster: str, region: str | None, overrides: Mapping[str, str]) -> Settings:
-    """The cluster's settings for this machine. If `overrides` names the bucket, the stack need not exist any more."""
-    aws, shared = access(region, cluster), {}
+    """Return the cluster's settings for this machine. If `overrides` names the bucket, the stack need not exist any more."""
+    aws = access(region, cluster)
+    shared = {}
     try:
         tables = {} if "aws.bucket" in overrides else _of_stack(aws, cluster)
         for section, _, key in (name.partition(".") for name in SHARED):
-            if (value := (tables.get(section) or {}).get(key)) is not None:
+            value = (tables.get(section) or {}).get(key)
+            if value is not None:
                 shared[f"{section}.{key}"] = str(value)
     except (ValueError, AttributeError) as error:
         advice = "run terraform apply, or name the bucket: --set aws.bucket=NAME"
@@ -75,7 +80,7 @@ def settings(cluster: str, region: str | None, overrides: Mapping[str, str]) -> 
 
 
 def _of_stack(aws: Aws, cluster: str) -> Any:
-    """The settings from the stack's parameter. A stack without one has them only in the user data. Raises ValueError."""
+    """Read the settings from the stack's SSM parameter, or from the user data if the stack has none. Raises ValueError."""
     if text := S3Store(Settings(cluster, aws)).secret(f"/zkboot/{cluster}/stack"):
         return json.loads(text)
     template = launch_template(groups(aws, cluster)[0][cluster][0])

@@ -1,6 +1,6 @@
-"""What is known of a cluster from outside: its groups, its record, and the metrics that each member logs every minute.
+"""The facts about a cluster that are visible from outside: its groups, its record, and the metrics that members log each minute.
 
-Times are seconds since 1970 by AWS's clock, never by this machine's.
+Times are seconds since 1970 by AWS's clock, never by this machine's clock.
 """
 
 import json
@@ -28,28 +28,28 @@ from zkboot.tls import wish
 from zkboot.tls.levels import WANTED_LEVEL
 from zkboot.tls.status import TlsStatus
 
-FRESH = 180.0  # seconds: older metrics are unknown, unless timing.recover_interval is longer than a minute
-MUTE = 600.0  # seconds after its launch by which an instance has sent a log message, if it reaches AWS
-BOOT = 60.0  # seconds after its launch from which an instance without metrics is asked for its console
+FRESH = 180.0  # older metrics count as unknown, unless timing.recover_interval is longer than a minute
+MUTE = 600.0  # this long after its launch, an instance that reaches AWS has sent a log message
+BOOT = 60.0  # this long after its launch, the console of an instance without metrics is read
 # A line of zkboot among the console's, after the prefix of the kernel or cloud-init: a log message, or an error.
 ON_CONSOLE = re.compile(r"(?:^|\]: )((?:\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ|zkboot:) [^\r\n]+)", re.MULTILINE)
 CONSOLE_LINES = 2  # a boot that has failed ends with the cause, and then a line about recovery
 
 
 class Member(NamedTuple):
-    """An instance of the cluster's groups."""
+    """An instance in one of the cluster's Auto Scaling groups."""
 
     id: str
     zone: str
     lifecycle: str
-    outdated: bool = False  # it was not launched from the group's present launch template
-    observer: bool = False  # it is in the observers' group
-    metrics: Mapping[str, Any] = {}  # its newest, with "Time"; empty unless they are fresh
+    outdated: bool = False  # the instance was not launched from the group's present launch template
+    observer: bool = False  # the instance is in the observers' group
+    metrics: Mapping[str, Any] = {}  # the newest metrics, with "Time"; empty unless they are fresh
     reasons: tuple[Reason, ...] = ()  # why it was not healthy, for each of its fresh metrics, the newest last
     state: str = "unknown"  # as EC2 says, such as running
-    group: str = ""  # its name
-    image: str = ""  # its id, if EC2 has told it
-    console: str = ""  # in words, what its console tells; only if it is launching, and its metrics are overdue
+    group: str = ""  # the group's name
+    image: str = ""  # the AMI's id, if EC2 has reported it
+    console: str = ""  # set only if the instance is launching, and its metrics are overdue
 
     @property
     def is_launching(self) -> bool:
@@ -61,7 +61,7 @@ class Member(NamedTuple):
 
 
 class Activity(NamedTuple):
-    """A launch or a termination. `time` is its end, or its start while it lasts."""
+    """A launch or a termination by Auto Scaling. `time` is the activity's end, or its start while it lasts."""
 
     description: str
     status: str
@@ -96,13 +96,16 @@ class Facts(NamedTuple):
     unknown: tuple[str, ...] = ()  # the calls that have failed, and whose facts are missing here
 
     def launching_for(self, member: Member) -> float:
-        """Seconds since the launch of an instance that is not in service yet; else 0."""
+        """Return the seconds since the launch of an instance that is not in service yet, or 0 for any other instance."""
         launch = next((one for one in self.activities if member.id in one.description), None)
         return self.now - launch.time if launch and member.is_launching else 0.0
 
 
 class Dispensable:
-    """Calls that a command can do without. It keeps why they failed. If `strict`, an error that lasts is raised."""
+    """A context for AWS calls that a command can do without. It swallows their errors, and keeps the reasons in `failures`.
+
+    If `strict` is set, a permanent error is raised all the same.
+    """
 
     def __init__(self, strict: bool) -> None:
         self.failures: list[str] = []
@@ -119,12 +122,14 @@ class Dispensable:
 
 
 def for_command(settings: Settings, choosing: bool, acting: bool) -> Facts:
-    """The few facts for a command that a member carries out. Raises UnknownFact, UsageError.
+    """Gather the few facts that are needed to send a command to a member. Raises UnknownFact, UsageError.
 
-    It needs the group, and for `acting` the record. EC2 and the metrics only help in `choosing` a member.
+    The group is always needed, and the record if `record_required` is set. EC2 and the metrics only help to choose a member.
     """
     found, now = discovery.groups(settings.aws, settings.cluster)
-    members, optional, record = list(members_of(found[settings.cluster])), Dispensable(strict=False), None
+    members = list(members_of(found[settings.cluster]))
+    optional = Dispensable(strict=False)
+    record = None
     if choosing:
         members = _living(settings, members, now, optional)
     with nullcontext() if acting else optional():
@@ -134,18 +139,21 @@ def for_command(settings: Settings, choosing: bool, acting: bool) -> Facts:
 
 
 def with_launches(settings: Settings, facts: Facts) -> Facts:
-    """The facts for a command, with what `gather` knows of new instances that have sent no metrics."""
+    """Add the scaling activities and the console summaries of new instances that have sent no metrics."""
     groups = sorted({member.group for member in facts.members if member.is_launching and not member.metrics})
-    with suppress(UnknownFact):  # the command does not depend on it
+    with suppress(UnknownFact):  # the command does not depend on the activities
         facts = facts._replace(activities=tuple(activity for group in groups for activity in _activities(settings, group)))
     return _with_consoles(settings.aws, facts)
 
 
 def gather(settings: Settings) -> Facts:
-    """Raises UnknownFact, and UsageError if there is no such cluster."""
-    cluster, store, logs = settings.cluster, S3Store(settings), LogGroup(settings.aws, settings.aws.log_group)
+    """Gather all facts about the cluster. Raises UnknownFact, and UsageError if there is no such cluster."""
+    cluster = settings.cluster
+    store = S3Store(settings)
+    logs = LogGroup(settings.aws, settings.aws.log_group)
     found, now = discovery.groups(settings.aws, cluster)
-    names, optional = [group["AutoScalingGroupName"] for group in found[cluster]], Dispensable(strict=True)
+    names = [group["AutoScalingGroupName"] for group in found[cluster]]
+    optional = Dispensable(strict=True)
     members = {member.id: member for member in _living(settings, list(members_of(found[cluster])), now, optional)}
     record, _ = records.read(store, cluster) or (None, "")
     levels = {number: claim.tls for number, claim in record.members.items() if claim.instance_id in members} if record else {}
@@ -158,25 +166,36 @@ def gather(settings: Settings) -> Facts:
         members=tuple(sorted(members.values())),
         record=record,
         pause=pause.read(store, cluster),
-        refreshes=tuple(one for name in names for one in _refresh(settings, name)),
-        activities=tuple(sorted((one for name in names for one in _activities(settings, name)), key=lambda one: -one.time)),
+        refreshes=tuple(refresh for name in names for refresh in _refresh(settings, name)),
+        activities=_fetch_activities_newest_first(settings, names),
         tls_steps=tls.refreshes,
         tls_holdouts=tuple(i for i, report in reports.items() if i in members and report.tls_wish != WANTED_LEVEL[tls.wish]),
         rebalances=not any(
-            one["ProcessName"] == "AZRebalance" and not group["AutoScalingGroupName"].endswith(OBSERVERS)
+            process["ProcessName"] == "AZRebalance" and not group["AutoScalingGroupName"].endswith(OBSERVERS)
             for group in found[cluster]
-            for one in group.get("SuspendedProcesses", ())
+            for process in group.get("SuspendedProcesses", ())
         ),
         recorded=max((entry.modified for entry in store.list(records.record_key(cluster))), default=0.0),
     )
     facts = _with_consoles(settings.aws, facts)
     late = (member for member in facts.members if not member.metrics and facts.launching_for(member) > MUTE)
     with optional():
-        mute = (one.id for one in late if not any(logs.read(int((now - facts.launching_for(one)) * 1000), None, one.id)))
-        facts = facts._replace(mute=tuple(mute))
+        without_logs = []
+        for instance in late:
+            launched_ms = int((now - facts.launching_for(instance)) * 1000)
+            if not any(logs.read(launched_ms, None, instance.id)):
+                without_logs.append(instance.id)
+        facts = facts._replace(mute=tuple(without_logs))
     images = {member.image for member in facts.members if member.image}
-    versions = versions_of(settings.aws, images, Dispensable(strict=False))  # without them, an image's id says as much
+    versions = versions_of(
+        settings.aws, images, Dispensable(strict=False)
+    )  # if the call fails, the images' ids are shown instead
     return facts._replace(versions=tuple(sorted(map(versions.__getitem__, images))), unknown=tuple(optional.failures))
+
+
+def _fetch_activities_newest_first(settings: Settings, group_names: Sequence[str]) -> tuple[Activity, ...]:
+    activities = (activity for name in group_names for activity in _activities(settings, name))
+    return tuple(sorted(activities, key=lambda activity: -activity.time))
 
 
 def _with_consoles(aws: Aws, facts: Facts) -> Facts:
@@ -201,7 +220,8 @@ def _read_console(aws: Aws, instance: str) -> str:
 
 def members_of(groups: Sequence[Any]) -> Iterator[Member]:
     for group in groups:
-        wanted, name = template_of(group), group["AutoScalingGroupName"]
+        wanted = template_of(group)
+        name = group["AutoScalingGroupName"]
         observer = name.endswith(OBSERVERS)
         for one in group["Instances"]:
             outdated = bool(wanted) and template_of(one) != wanted
@@ -209,9 +229,10 @@ def members_of(groups: Sequence[Any]) -> Iterator[Member]:
 
 
 def _living(settings: Settings, members: list[Member], now: float, optional: Dispensable) -> list[Member]:
-    """The members that EC2 is not known to have terminated, with their metrics unless they have stopped.
+    """Return the instances that EC2 is not known to have terminated, with their metrics unless they have stopped.
 
-    A group notices only after minutes that an instance has ended, and then lists it until its termination hook has ended.
+    A group notices only after minutes that an instance has ended, and then lists the instance until its termination hook has
+    ended.
     """
     instances = describe(settings.aws, [settings.cluster], members, optional)
     metrics: dict[str, list[dict[str, Any]]] = {}
@@ -229,10 +250,10 @@ def _living(settings: Settings, members: list[Member], now: float, optional: Dis
 
 
 def describe(aws: Aws, clusters: list[str], members: Sequence[Member], optional: Dispensable) -> dict[str, tuple[str, str]]:
-    """The state and the image of each instance that EC2 tells of. Without `clusters`: of all clusters.
+    """Return the state and the image of each instance that EC2 lists. An empty `clusters` stands for all clusters.
 
     While a zone is disrupted, EC2 answers only calls that name instances of other zones ("DescribeInstances" in its API
-    reference).
+    reference). So after a failure, each zone is asked separately.
     """
 
     def ask(subject: str, **which: object) -> dict[str, tuple[str, str]]:
@@ -257,19 +278,23 @@ def describe(aws: Aws, clusters: list[str], members: Sequence[Member], optional:
 
 
 def versions_of(aws: Aws, images: set[str], optional: Dispensable) -> dict[str, str]:
-    """For each image its versions of zkboot, ZooKeeper and Java, and its id. Only the image's owner sees the versions."""
+    """Return, for each image, a text with its versions of zkboot, ZooKeeper and Java, and its id.
+
+    The versions are tags, which only the image's owner sees.
+    """
     named = {image: image for image in images}
     with optional(), asking("ec2:DescribeImages", aws.region):
         wanted = [{"Name": "tag-key", "Values": ["zkboot:version"]}]
         for image in clients(aws).client("ec2").describe_images(Owners=["self"], Filters=wanted)["Images"]:
-            tags, own = discovery.tags_of(image), image["ImageId"]
+            tags = discovery.tags_of(image)
+            own = image["ImageId"]
             parts = f"ZooKeeper {tags.get('zkboot:zookeeper', '?')}, Java {tags.get('zkboot:java', '?')}, {own}"
             named[own] = f"{tags['zkboot:version']} ({parts})"
     return named
 
 
 def _metrics(logs: LogGroup, since: float) -> dict[str, list[dict[str, Any]]]:
-    """The metrics of each instance, the newest last."""
+    """Return the metrics that each instance has logged, the newest last."""
     found: dict[str, list[dict[str, Any]]] = {}
     for event in logs.read(int(since * 1000), None, "", pattern='"CloudWatchMetrics"'):
         instance, _, unit = event.stream.partition("/")
@@ -283,14 +308,13 @@ def _refresh(settings: Settings, group: str) -> Iterator[Refresh]:
     with asking("autoscaling:DescribeInstanceRefreshes", group):
         answer = clients(settings.aws).client("autoscaling").describe_instance_refreshes(AutoScalingGroupName=group, MaxRecords=1)
         for one in answer["InstanceRefreshes"][:1]:
-            began = one["StartTime"].timestamp() if "StartTime" in one else float("inf")  # it is still pending
+            began = one["StartTime"].timestamp() if "StartTime" in one else float("inf")  # the refresh is still pending
             yield Refresh(one["Status"], one.get("PercentageComplete", 0), one.get("StatusReason", ""), began)
 
 
 def _activities(settings: Settings, group: str) -> Iterator[Activity]:
     with asking("autoscaling:DescribeScalingActivities", group):
-        for one in (
-            clients(settings.aws).client("autoscaling").describe_scaling_activities(AutoScalingGroupName=group)["Activities"]
-        ):
+        answer = clients(settings.aws).client("autoscaling").describe_scaling_activities(AutoScalingGroupName=group)
+        for one in answer["Activities"]:
             time = one.get("EndTime", one["StartTime"]).timestamp()
             yield Activity(one.get("Description", ""), one["StatusCode"], one.get("StatusMessage", "").rstrip(". "), time)

@@ -1,7 +1,7 @@
-"""Why an instance is not in service, or does not serve, as far as the operator's machine can know it. No I/O.
+"""The reasons why an instance is not in service or does not serve, as far as the operator's machine can know them.
 
-The cause is always the instance's own: from its metrics (`zkboot.loop.blockers`), or else from its console, which needs neither a
-network nor a permission of the instance. Without both, the cause is called unknown.
+The cause always comes from the instance itself: from its metrics (`zkboot.loop.blockers`), or else from its console, which needs
+neither a network nor a permission of the instance. Without both, the cause is called unknown. This module does no I/O.
 """
 
 from collections.abc import Sequence
@@ -16,7 +16,11 @@ BLOCKING = (Code.BLOCKED, Code.CRASH_LOOP)
 
 
 class Holdup(NamedTuple):
-    """`problem` begins with the instance. It is `serious` unless it can be part of a normal launch or restart."""
+    """The reason why one instance is not in service or does not serve.
+
+    The text in `problem` begins with the instance's id. A problem is `serious` unless it can be part of a normal launch or
+    restart.
+    """
 
     member: Member
     problem: str
@@ -25,18 +29,18 @@ class Holdup(NamedTuple):
 
 
 def find_holdups(facts: Facts) -> list[Holdup]:
-    """The holdups of all instances, the serious ones first."""
+    """Return the problems of all instances, the serious problems first."""
     holdups = (_holdup_of(member, facts) for member in facts.members)
     return sorted(filter(None, holdups), key=lambda holdup: not holdup.serious)
 
 
 def other_holdups(facts: Facts, obstacles: Sequence[ZkbootError]) -> list[Holdup]:
-    """The holdups of the instances that none of these obstacles is about."""
+    """Return the problems of the instances that none of the `obstacles` mentions."""
     return [holdup for holdup in find_holdups(facts) if not any(holdup.member.id in error.problem for error in obstacles)]
 
 
 def failing_launches(facts: Facts) -> list[str]:
-    """The new instances that say that they cannot join, or that have said nothing for too long."""
+    """Return the ids of the new instances that report that they cannot join, or that have reported nothing for too long."""
     return [holdup.member.id for holdup in find_holdups(facts) if holdup.serious and holdup.member.is_launching]
 
 

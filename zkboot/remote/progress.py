@@ -10,24 +10,33 @@ from zkboot.remote.request import Request
 from zkboot.settings.keys import Settings
 from zkboot.text import readable
 
-UNIT = "zkboot-request"  # each command that comes through Run Command has its own unit, with a random end
-AGAIN = 5.0  # seconds before the first look, and between two looks
-EARLY = 3.0  # seconds by which this machine's idea of AWS's time may be ahead
+UNIT = "zkboot-request"  # each command that comes through Run Command has its own unit, with a random suffix
+AGAIN = 5.0  # also the delay before the first poll
+EARLY = 3.0  # this machine's estimate of AWS's time may be ahead by this much
 
 
 class Progress:
-    """Shows the lines that a member logs for one request. `now` is AWS's time before it is sent. `shown` has those lines."""
+    """A reader that shows the lines which a member logs for one request.
+
+    `now` is AWS's time before the request is sent. `shown_lines` has the lines that were shown so far.
+    """
 
     def __init__(self, settings: Settings, instance: str, request: Request, now: float, show: Callable[[str], None]) -> None:
         self.shown: list[str] = []
         self._group = LogGroup(settings.aws, settings.aws.log_group)
-        self._streams, self._heading = f"{instance}/{UNIT}", request.heading
-        self._since, self._show = round((now - EARLY) * 1000), show
-        self._stream, self._seen = "", set[str]()
+        self._streams = f"{instance}/{UNIT}"
+        self._heading = request.heading
+        self._since = round((now - EARLY) * 1000)
+        self._show = show
+        self._stream = ""
+        self._seen = set[str]()
         self._due = time.monotonic() + AGAIN if settings.aws.log_group else inf
 
     def look(self) -> None:
-        """Show what is new. The command does not depend on CloudWatch, so the first failure ends the looks."""
+        """Show the new lines, if a poll is due.
+
+        The command does not depend on CloudWatch, so the first failure ends the polling.
+        """
         if time.monotonic() < self._due:
             return
         try:

@@ -1,6 +1,7 @@
-"""Why a member is not healthy, or has refused a request. No I/O.
+"""The reasons why a member is not healthy, or has refused a request. This module does no I/O.
 
-Images up to 0.8.0 say that only in words. Only this module searches words, and only theirs, which no longer change.
+Images up to 0.8.0 give a reason only as text. Only this module matches text, and only the text of those images, which no longer
+changes.
 """
 
 from collections.abc import Mapping
@@ -10,7 +11,7 @@ from zkboot.model import Code
 
 
 class Reason(NamedTuple):
-    """See `Decision`. A later zkboot may have further codes."""
+    """The reason in a member's metrics, with the fields of its `Decision`. A later zkboot may send further codes."""
 
     text: str = ""
     code: str = Code.NONE
@@ -19,7 +20,8 @@ class Reason(NamedTuple):
 
 
 def of_metrics(metrics: Mapping[str, Any]) -> Reason:
-    text, choices = str(metrics.get("Reason", "")), metrics.get("Choices")
+    text = str(metrics.get("Reason", ""))
+    choices = metrics.get("Choices")
     if metrics.get("RecordUnknown") and not metrics.get("Code"):  # the only blocker that images up to 0.10.0 mark
         return Reason(text, Code.BLOCKED)
     if "Code" not in metrics:

@@ -1,7 +1,7 @@
-"""A command line on its way to a member, and the guards that the member applies to it.
+"""The request that carries a command line to a member, and the guards that the member applies to it.
 
-A command that asks for the cluster's name is sent twice. The first time, the member stops at its question and sends it back.
-The second request has the question that the operator has agreed to. The member goes on only if it comes to the same plan.
+A command that needs confirmation is sent twice. The first time, the member stops at the prompt and sends its question back. The
+second request has the plan that the operator has confirmed. The member continues only if it arrives at the same plan.
 """
 
 import base64
@@ -18,17 +18,17 @@ from zkboot import files
 from zkboot.errors import UnknownFact, UsageError, ZkbootError
 from zkboot.text import readable
 
-LIFE = 120  # seconds for which a request is valid
+LIFE = 120
 QUESTION = "zkboot asks: "  # begins the last line on standard error, if the member has a question
 AGAIN = "run the command again"
 UNREADABLE = "the request cannot be read"
-BEGUN = b"begun\n"  # in the file of a request; the answer follows
+BEGUN = b"begun\n"  # begins the file of a request; the result is appended
 
 
 class Question(NamedTuple):
     effect: str  # for the operator
     plan: str  # a digest of what would be done
-    before: str = ""  # replaces --before, so that "the newest moment" or "10m ago" stays the same transaction
+    before: str = ""  # replaces --before, so that the newest restore point or "10m ago" stays the same transaction
 
 
 class Answer(NamedTuple):
@@ -42,23 +42,26 @@ class Request(NamedTuple):
     expires: int  # seconds since 1970
     generation: int  # of the record that the operator saw; 0 without a record
     argv: list[str]
-    plan: str = ""  # these two are from the question that the operator has agreed to
+    plan: str = ""  # `plan` and `before` are from the question that the operator has confirmed
     before: str = ""
-    caller: str = ""  # the sender's ARN in its own words, which prove nothing
+    caller: str = ""  # the ARN that the sender claims, which proves nothing
 
     @property
     def heading(self) -> str:
-        """The beginning of the member's first log message."""
+        """The beginning of the member's first log message for this request."""
         return f"{'confirmed' if self.plan else 'requested'}: zkboot {readable(shlex.join(self.argv))}"
 
     def encoded(self) -> str:
-        """Text without any character that means something to a shell. Images up to 0.9.0 refuse the key `caller`."""
+        """Return the request as text without any character that is special to a shell.
+
+        An empty `caller` is left out, because images up to 0.9.0 refuse that key.
+        """
         fields = {key: value for key, value in self._asdict().items() if value or key != "caller"}
         return base64.urlsafe_b64encode(json.dumps(fields).encode()).decode()
 
 
 def decoded(text: str) -> Request:
-    """Raises UsageError."""
+    """Decode a request and validate the types of its fields. Raises UsageError."""
     try:
         request = Request(**json.loads(base64.urlsafe_b64decode(text)))
         typed = [*map(type, request)] == [str, int, int, list, str, str, str] and {*map(type, request.argv)} == {str}
@@ -70,7 +73,7 @@ def decoded(text: str) -> Request:
 
 
 def once(request: Request, run_dir: str, now: float, carry_out: Callable[[], Answer]) -> Answer:
-    """Carry a request out, if it is in time. A further copy of it waits for the first, and gets the same answer."""
+    """Execute a request unless it has expired. A duplicate of the request waits for the first copy, and gets the same result."""
     with files.unknown_on_error():
         os.makedirs(f"{run_dir}/requests", exist_ok=True)
         kept = os.fdopen(os.open(f"{run_dir}/requests/{request.id}", os.O_RDWR | os.O_CREAT, 0o600), "r+b", buffering=0)

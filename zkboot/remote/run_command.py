@@ -1,6 +1,6 @@
-"""Sends a request to one member with SSM Run Command, and waits for its end.
+"""The transport of a request to one member through SSM Run Command, and the wait for its result.
 
-Once SSM may have taken a request, the outcome is the member's own answer, or unknown. It is never "nothing was done".
+Once SSM may have accepted a request, the outcome is the member's own result, or unknown. It is never "nothing was done".
 """
 
 import time
@@ -17,17 +17,17 @@ from zkboot.remote import reasons
 from zkboot.remote.request import LIFE, UNREADABLE, Answer, Request
 from zkboot.settings.keys import Settings
 
-DELIVERY = 60  # seconds in which the agent must begin
-AGAIN = 1.0  # seconds between two looks
-PROBE = 60.0  # seconds without a sign of life, after which the agent must answer another command
-LOST = LIFE + 60.0  # seconds without a sign of life, after which the wait ends; by then the request is no longer valid
-LOOKING = 90.0  # seconds for the answer to a command that only looks
-LONGEST = 16000  # characters of a request that the documents accept
-# SendCommand has no token against repetition. So botocore must not repeat it unnoticed.
+DELIVERY = 60  # the agent must begin the command within this time
+AGAIN = 1.0
+PROBE = 60.0  # after this time without a sign of life, the agent must answer another command
+LOST = LIFE + 60.0  # the wait ends after this time without a sign of life; the request has expired
+LOOKING = 90.0
+LONGEST = 16000  # the stack's SSM documents accept no longer request
+# SendCommand has no idempotency token, so botocore must not retry the call unnoticed.
 ONCE = Config(read_timeout=20.0, retries={"mode": "standard", "total_max_attempts": 1})
 BRIEFLY = Config(retries={"mode": "standard", "total_max_attempts": 1})
 OF_THE_AGENT = "failed to run commands: exit status"  # the agent adds this to the errors
-WAITS = ("InProgress", "Pending", "Delayed", "Cancelling")  # states of a command that has not ended
+WAITS = ("InProgress", "Pending", "Delayed", "Cancelling")
 TOO_OLD = "the image of {} is too old to take commands from here"
 
 
@@ -36,14 +36,17 @@ class NoWay(ZkbootError):
 
 
 def caller(settings: Settings) -> str:
-    """The ARN of this machine's role or user, for the member's log; "" if STS does not tell it. No command depends on it."""
+    """Return the ARN of this machine's role or user for the member's log, or "" if STS fails. No command depends on the ARN."""
     with suppress(UnknownFact), asking("sts:GetCallerIdentity", "your credentials"):
         return str(Clients(settings.aws, more=BRIEFLY).client("sts").get_caller_identity()["Arn"])
     return ""
 
 
 def run(settings: Settings, level: str, instance: str, request: Request, tell: Callable[[str], None]) -> Answer:
-    """Raises NoWay; and UnknownFact if the request was not sent, or if the outcome is not known."""
+    """Send a request to an instance, and return the member's result.
+
+    Raises RequestUndeliverable. Raises UnknownFact if the request was not sent, or if the outcome is not known.
+    """
     if len(request.encoded()) > LONGEST:
         raise NoWay("the command line is too long for Run Command")
     agent = Agent(settings, instance)
@@ -68,7 +71,10 @@ def run(settings: Settings, level: str, instance: str, request: Request, tell: C
 
 
 class Agent:
-    """The SSM agent of one instance. `taken` counts the copies of a request that SSM may have taken."""
+    """A client for the SSM agent of one instance.
+
+    `copies_possibly_sent` counts the copies of a request that SSM may have accepted.
+    """
 
     def __init__(self, settings: Settings, instance: str) -> None:
         self.settings = settings
@@ -76,8 +82,12 @@ class Agent:
         self.taken = 0
 
     def send(self, level: str, request: Request) -> str:
-        """The command's id. A member carries a request out once, and gives each further copy the outcome of the first."""
-        document, once = f"zkboot-{self.settings.cluster}-{level}", Clients(self.settings.aws, more=ONCE)
+        """Send the request, with retries, and return the id of the SSM command.
+
+        A retry is safe, because a member executes a request once, and gives each duplicate the result of the first copy.
+        """
+        document = f"zkboot-{self.settings.cluster}-{level}"
+        once = Clients(self.settings.aws, more=ONCE)
         asked = {"InstanceIds": [self.instance], "DocumentName": document, "Parameters": {"request": [request.encoded()]}}
         attempts = 0
         while True:
@@ -88,7 +98,8 @@ class Agent:
             except UnknownFact as error:
                 cause = error.__cause__
                 refused = isinstance(cause, ClientError) and status_of(cause) < 500
-                self.taken += not (refused or _never_left(cause))
+                if not refused and not _never_left(cause):
+                    self.taken += 1
                 if isinstance(cause, ClientError) and not is_passing(cause):
                     raise self._no_way(code_of(cause), document) or error from cause
                 if error.lasts or attempts == ATTEMPTS:
@@ -109,7 +120,10 @@ class Agent:
         return None
 
     def state(self, command: str) -> tuple[str, Answer]:
-        """The status of a command, and what it has printed. Raises UnknownFact, also while SSM does not know it yet."""
+        """Return the status of a command, and its output so far.
+
+        Raises UnknownFact, also while SSM does not know the command yet.
+        """
         with asking("ssm:GetCommandInvocation", command):
             told = clients(self.settings.aws).client("ssm").get_command_invocation(CommandId=command, InstanceId=self.instance)
             errors = told.get("StandardErrorContent", "").partition(OF_THE_AGENT)[0]
@@ -120,13 +134,22 @@ class Agent:
 
 
 def _never_left(cause: BaseException | None) -> bool:
-    """botocore also reports a failure of TLS in the middle of the answer as a ConnectionError."""
+    """Whether the call failed before the request left this machine.
+
+    An SSLError does not count: botocore also reports a failure of TLS in the middle of the answer as a ConnectionError.
+    """
     return isinstance(cause, (Unusable, ConnectionError)) and not isinstance(cause, SSLError)
 
 
 def _await(agent: Agent, command: str, looks: bool, request: Request, tell: Callable[[str], None]) -> Answer:
-    """SSM says `InProgress` for two days if the instance or its agent has died. So only another command's answer shows life."""
-    heard, probe, trouble = time.monotonic(), "", "the agent has not fetched the command"
+    """Poll the command until it ends, and return its result. Raises UnknownFact if the agent shows no sign of life.
+
+    SSM says `InProgress` for two days if the instance or its agent has died. So only the answer to a second command, the probe,
+    shows that the agent is alive.
+    """
+    heard = time.monotonic()
+    probe = ""
+    trouble = "the agent has not fetched the command"
     while time.monotonic() - heard < (LOOKING if looks else LOST):
         time.sleep(AGAIN)
         try:
@@ -136,8 +159,11 @@ def _await(agent: Agent, command: str, looks: bool, request: Request, tell: Call
                 trouble = "the instance or its SSM agent does not answer"
             if status == "InProgress" and not looks and time.monotonic() - heard >= PROBE:
                 probe = probe or Agent(agent.settings, agent.instance).send("look", request._replace(argv=["config"]))
-                if (probed := agent.state(probe)[0]) not in WAITS:
-                    heard, probe = time.monotonic() if probed == "Ended" else heard, ""
+                probed, _ = agent.state(probe)
+                if probed == "Ended":
+                    heard = time.monotonic()
+                if probed not in WAITS:
+                    probe = ""
         except (NoWay, UnknownFact) as error:
             if isinstance(error, UnknownFact) and error.lasts:
                 raise
@@ -151,7 +177,10 @@ def _await(agent: Agent, command: str, looks: bool, request: Request, tell: Call
 
 
 def _of_zkboot(answer: Answer) -> Answer:
-    """zkboot says why it fails. If the agent or systemd fails instead, the command may go on in its own unit."""
+    """Return the result if it comes from zkboot, and raise UnknownFact otherwise.
+
+    zkboot always says why it fails. If the agent or systemd fails instead, the command may still run in its own unit.
+    """
     last = answer.errors.strip().rpartition("\n")[2]
     spoke = answer.output.strip() or last.startswith(("zkboot: ", "{"))
     if answer.code == DONE or (spoke and (answer.code <= HALTED or "ended by SIG" in last)):

@@ -1,4 +1,7 @@
-"""What the facts say: how healthy a cluster is, what change is under way, and whether it can still end well. No I/O."""
+"""The conclusions from a cluster's facts: its health, the changes in progress, and whether they can still succeed.
+
+This module does no I/O.
+"""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -13,12 +16,12 @@ from zkboot.remote.facts import Facts, Member
 from zkboot.remote.holdups import BLOCKING, failing_launches, find_holdups
 
 REFRESHING = ("Pending", "InProgress", "Baking", "Cancelling", "RollbackInProgress")
-LAUNCH_FIRST = "MinHealthyPercentage=100,MaxHealthyPercentage=110"  # without these, AWS terminates a member first
-SETTLED = 300.0  # seconds after its launch from which a blocked instance ends a wait; a new role needs some of them
-NO_DNS = 180.0  # seconds for which the leader may fail to update the DNS records: Route 53 throttles, and a new role needs time
+LAUNCH_FIRST = "MinHealthyPercentage=100,MaxHealthyPercentage=110"  # or else AWS terminates first
+SETTLED = 300.0  # a blocked instance ends a wait only this long after its launch, as a new IAM role needs time
+NO_DNS = 180.0  # Route 53 throttles, and a new IAM role needs time
 CROWDED = "most voters are in one zone, until Auto Scaling has moved one"
-IN_A_ROW = 3  # metrics in which a canary must be worse; an election or a burst of writes can spoil one comparison
-CURES = {  # for a launch that has failed, by the words of AWS's message
+IN_A_ROW = 3  # in a row, because an election or a burst of writes can spoil one comparison
+CURES = {  # each key is a regular expression for AWS's message about a failed launch
     "vCPU limit|VcpuLimitExceeded": (
         "raise the region's quota of vCPUs, and AWS tries again by itself; or run fewer instances. "
         "See docs/sizing-and-cost.md#quotas"
@@ -36,7 +39,7 @@ CURES = {  # for a launch that has failed, by the words of AWS's message
 
 
 class MemberHalted(Halted):
-    """A member has halted. The problem's text has the `choices` in one line."""
+    """A member has halted. The problem's text lists the `choices` in one line."""
 
     def __init__(self, problem: str, choices: tuple[str, ...]) -> None:
         super().__init__(problem, "see docs/halted.md")
@@ -57,7 +60,7 @@ class Health(StrEnum):
 
 
 def health_of(metrics: Mapping[str, Any], desired: int, serving: int) -> Health:
-    """`metrics` are the fresh ones of the whole ensemble. `serving` is how many instances serve."""
+    """Classify the health from the fresh `metrics` of the whole ensemble. `serving` is the number of instances that serve."""
     if not desired:
         return Health.OFF
     if metrics.get("Halted"):
@@ -84,13 +87,18 @@ def _differs(member: Member) -> bool:
 
 
 def of_ensemble(facts: Facts) -> dict[str, Any]:
-    """The leader's metrics, unless so many members have seen no quorum since that it cannot lead any more."""
+    """Return the leader's metrics, with the halts and the backup age of all members.
+
+    The result says that there is no quorum if so many members have seen none since the leader's metrics that it cannot still
+    lead.
+    """
     told = [member.metrics for member in facts.members]
     leader = max((one for one in told if "Tolerance" in one), key=lambda one: one["Time"], default={})
     # A new instance that reaches nobody says nothing about a leader that is known.
     witnesses = [member.metrics for member in facts.members if not leader or not member.is_launching or member.serves]
     later = [one.get("Quorum") for one in witnesses if one and one["Time"] > leader.get("Time", 0)]
-    found = {"Quorum": 0} if 1 not in later and 2 * later.count(0) > leader.get("Voters", 0) else dict(leader)
+    is_quorum_lost = 1 not in later and 2 * later.count(0) > leader.get("Voters", 0)
+    found = {"Quorum": 0} if is_quorum_lost else dict(leader)
     if "Voters" in found:  # a member may have ended since
         spare = sum(member.serves and not member.observer for member in facts.members) - (found["Voters"] // 2 + 1)
         found["Tolerance"] = min(found["Tolerance"], max(spare, 0))
@@ -99,7 +107,7 @@ def of_ensemble(facts: Facts) -> dict[str, Any]:
 
 
 def group_changes(members: Sequence[Member], desired: int) -> Iterator[str]:
-    """What Auto Scaling still has to do."""
+    """Describe the launches, terminations and replacements that Auto Scaling has not finished."""
     launching = sum(member.lifecycle.startswith("Pending") for member in members)
     in_service = sum(member.lifecycle == "InService" for member in members)
     counts = {
@@ -113,7 +121,6 @@ def group_changes(members: Sequence[Member], desired: int) -> Iterator[str]:
 
 
 def changes(facts: Facts) -> Iterator[str]:
-    """All that is under way."""
     yield from (f"instance refresh at {one.percent} %" for one in facts.refreshes if one.status in REFRESHING)
     yield from group_changes(facts.members, facts.desired)
     if facts.record and facts.desired:
@@ -121,14 +128,15 @@ def changes(facts: Facts) -> Iterator[str]:
             yield f"{facts.record.intent.command} on {facts.record.intent.instance_id}"
         if facts.record.state is not State.CREATED:
             yield f"{facts.record.state} generation {facts.record.generation}"
-        if due := {*facts.record.restart.waiting, facts.record.restart.current} & {member.id for member in facts.members}:
+        due = {*facts.record.restart.waiting, facts.record.restart.current} & {member.id for member in facts.members}
+        if due:
             yield f"{len(due)} to restart"
         if facts.tls_steps:
             yield f"{facts.tls_steps} more steps of TLS"
 
 
 def auth_problems(facts: Facts) -> list[str]:
-    """Why access that was taken away may still work, or why logins fail. Members with the same problem share one sentence."""
+    """Describe why revoked access may still work, or why logins fail. Members with the same problem share one sentence."""
     instances: dict[str, list[str]] = {}
     for member in facts.members:
         if member.metrics.get("AuthProblem"):
@@ -137,10 +145,12 @@ def auth_problems(facts: Facts) -> list[str]:
 
 
 def awaited(facts: Facts) -> list[str]:
-    """What `status --wait` still waits for; nothing if all is done."""
-    if (under_way := [*changes(facts), *auth_problems(facts), *facts.unknown]) or not facts.desired:
-        return under_way
-    if (found := health(facts)) is Health.DEGRADED:  # after each change, until the next metrics have come
+    """Return the conditions that `status --wait` still waits for. The list is empty if all is done."""
+    in_progress = [*changes(facts), *auth_problems(facts), *facts.unknown]
+    if in_progress or not facts.desired:
+        return in_progress
+    found = health(facts)
+    if found is Health.DEGRADED:  # after each change, until the next metrics have come
         silent = [f"{member.id} has not reported yet that it serves" for member in facts.members if not member.serves]
         wrong = [f"the tree of {member.id} differs from the others'" for member in facts.members if _differs(member)]
         return silent + wrong or ["the leader has not reported yet that all voters serve"]
@@ -154,10 +164,10 @@ def awaited(facts: Facts) -> list[str]:
 
 
 def obstacles(facts: Facts, since: float = 0.0, halts_since: float = 0.0, patience: float = 0.0) -> Iterator[ZkbootError]:
-    """Why waiting will not help, with the cure.
+    """Yield an error, with its fix, for each reason why further waiting will not help.
 
-    A launch that failed before `since` does not count, nor a halt or a blocker from before `halts_since`: the cause may be
-    gone. AWS repeats a launch that it has refused, so refusals count only after `patience` seconds without a success.
+    A launch that failed before `since` does not count, nor a halt or a blocker from before `halts_since`: the cause may be gone.
+    AWS retries a launch that it has refused, so refusals count only after `refusal_grace_seconds` without a success.
     """
     logs = f"zkboot logs --cluster {facts.cluster}"
     for member in facts.members:
@@ -201,7 +211,7 @@ def obstacles(facts: Facts, since: float = 0.0, halts_since: float = 0.0, patien
 
 
 def _blocked_launches(facts: Facts, since: float) -> Iterator[ZkbootError]:
-    """The new instances that were blocked in their last two metrics, the newer of which is from after `since`."""
+    """Yield an error for each new instance that was blocked in its last two metrics, if the newer ones are from after `since`."""
     for member, problem, next_step, serious in find_holdups(facts):
         if not serious or not member.metrics or member.metrics["Time"] < since or facts.launching_for(member) <= SETTLED:
             continue
@@ -213,17 +223,19 @@ def _blocked_launches(facts: Facts, since: float) -> Iterator[ZkbootError]:
 
 
 def _is_in_crash_loop(member: Member) -> bool:
-    """Whether the server of an instance with the newest launch template ends at its start. That ends a wait at once.
+    """Whether the server of an instance with the newest launch template exits soon after each start. That ends a wait at once.
 
-    Images up to 0.10.0 give no detail, and say nothing of a crash loop in the turn of a start. So their earlier metrics count.
+    Images up to 0.10.0 give no detail, and do not report a crash loop in the cycle of a start. So their earlier metrics count
+    too.
     """
     telling = [*(reason for reason in member.reasons if not reason.detail), *member.reasons[-1:]]
     return not member.outdated and not member.serves and any(reason.code == Code.CRASH_LOOP for reason in telling)
 
 
 def _failed_launches(facts: Facts, since: float, patience: float, logs: str) -> Iterator[ZkbootError]:
-    for new in (one for one in facts.members if one.lifecycle.startswith("Pending") and not one.outdated):
-        codes, its_logs = [reason.code for reason in new.reasons], f"{logs} --instance {new.id}"
+    for new in (member for member in facts.members if member.lifecycle.startswith("Pending") and not member.outdated):
+        codes = [reason.code for reason in new.reasons]
+        its_logs = f"{logs} --instance {new.id}"
         if codes[-IN_A_ROW:] == [Code.BAD_CANARY] * IN_A_ROW:
             problem = f"the canary {new.id} is bad, so no member is replaced: {new.reasons[-1].detail}"
             yield ZkbootError(problem, _go_back(its_logs))
@@ -237,7 +249,7 @@ def _failed_launches(facts: Facts, since: float, patience: float, logs: str) -> 
         if facts.now - refused[-1].time >= patience or not patience:
             cure = _cure(refused[0].message) or "AWS tries again; if this stays, correct the cause, then apply again"
             yield ZkbootError(f"AWS refuses to launch an instance: {refused[0].message}", cure)
-    elif ended and ended[0].status == "Cancelled":  # its successor is launched at once, so it is seldom the newest
+    elif ended and ended[0].status == "Cancelled":  # seldom the newest launch, as a successor is launched at once
         cure = _cure(ended[0].message) or _go_back(logs)
         yield ZkbootError(f"a new instance did not come into service: {ended[0].message}", cure)
 

@@ -1,0 +1,96 @@
+"""The commands that read the tree's past from the backups and the stream: `history`, `show` and `top`."""
+
+import sys
+from argparse import Namespace
+
+from zkboot.cli.backup_options import BEFORE, OF, PLACE, SINCE, ZNODE
+from zkboot.cli.command import FROM_ANYWHERE, Group, command, one_of, option
+from zkboot.cli.hints import place_of
+from zkboot.cli.places import open_cluster_backups
+from zkboot.cli.shared import print_as
+from zkboot.errors import DONE, FAILED, WAITING, UnknownFact, ZkbootError
+
+
+@command(
+    Group.BACKUPS,
+    "zkboot history /configs/app",
+    ZNODE,
+    option("--below", "also all znodes below it"),
+    SINCE,
+    *PLACE,
+    OF,
+    *FROM_ANYWHERE,
+)
+def history(options: Namespace) -> int:
+    """Tell when a znode was created, changed and deleted.
+
+    It reads the backups and the stream in the bucket, and needs no server. For each change it shows the time, the transaction
+    (zxid), the size of the data and the client's session. `zkboot show` and `zkboot restore` take the zxid. It names each gap in
+    the stream, with --json on stderr. If it finds no change, the exit code is 1; it is 3 if a gap may hide one.
+    """
+    from zkboot.cli import past
+    from zkboot.restore import history, moment
+
+    since = moment.point_of(options.since)
+    _, repository, cluster_id = open_cluster_backups(options)
+    told = history.read(repository, cluster_id, options.path, options.below, since)
+    print_as(options, told, lambda told: past.format_history(told, options.below, place_of(options)), past.history_json)
+    if options.json and not told.is_complete:
+        print(*past.history_limits(told), sep="\n", file=sys.stderr)
+    if told.events:
+        return DONE
+    return FAILED if told.is_complete else WAITING
+
+
+@command(
+    Group.BACKUPS,
+    "zkboot show /configs/app --at 2026-11-22T10:47:00Z",
+    ZNODE,
+    one_of(option("--at TIME|ZXID", "right after that time or transaction"), BEFORE),
+    option("--raw", "write only the data, byte for byte"),
+    *PLACE,
+    OF,
+    *FROM_ANYWHERE,
+)
+def show(options: Namespace) -> int:
+    """Show a znode as it was at any moment.
+
+    It shows data, ACLs and the names of the children, from the bucket, and needs no server. Without --at and --before it shows
+    the newest moment in the bucket. Characters that control a terminal are escaped; --raw writes the data as it is. The exit code
+    is 1 if the znode did not exist; it is 3 if the bucket does not reach that moment, and the znode did not exist before.
+    """
+    from zkboot.cli import past
+    from zkboot.restore import moment
+    from zkboot.zookeeper.znodes import Depth
+
+    point = moment.point_of(options.before) if options.at is None else moment.up_to(options.at)
+    _, repository, cluster_id = open_cluster_backups(options)
+    found = moment.find(repository, point, cluster_id)
+    depth = Depth.ALONE if options.raw else Depth.NAMES
+    told = past.seen(options.path, found, moment.znodes_at(repository, found, options.path, depth))
+    if not options.raw:
+        print_as(options, told, past.show, past.show_json)
+    elif told.znode is None:
+        raise (UnknownFact if found.gap else ZkbootError)(past.show(told))
+    else:
+        sys.stdout.buffer.write(told.znode.data)
+    if told.znode:
+        return DONE
+    return WAITING if found.gap else FAILED
+
+
+@command(Group.LOOK, "zkboot top --since '30m ago'", SINCE, *PLACE, OF, *FROM_ANYWHERE)
+def top(options: Namespace) -> int:
+    """Show the largest and fastest-growing subtrees, and who writes most.
+
+    It reads the newest backup and the stream, so it works while the ensemble is down and costs the servers nothing. On a member
+    it adds the addresses of the sessions, except with tls = "required". Without --since, growth and writes are those of the last
+    hour, as far as the newest backup reaches back. Sizes are estimates.
+    """
+    from zkboot.cli import past
+    from zkboot.restore import moment, top
+
+    since = moment.point_of(options.since)
+    settings, repository, cluster_id = open_cluster_backups(options)
+    print_as(options, top.read(repository, settings, cluster_id, since), past.top, past.top_json)
+    return DONE

@@ -1,0 +1,41 @@
+"""The way by which an operator's command makes the serving members read the cluster record at once."""
+
+from contextlib import suppress
+
+from zkboot.actions.context import ActionContext, password
+from zkboot.actions.members import takes_password
+from zkboot.errors import Stale, UnknownFact
+from zkboot.loop.observe import Seen
+from zkboot.model import Action, Change, Decision, Observation, Quorum
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.settings.loading import Settings
+from zkboot.steps import step
+from zkboot.world import World
+
+
+def wake_members(world: World, settings: Settings, seen: Observation | None) -> bool:
+    """Make the serving members read the record, by writing their configuration again unchanged. Return whether that worked.
+
+    Members that serve read the record only after a reconfiguration. One call is not enough, because a member may have read the
+    record right before the intent was written. The write goes through this node's own server if possible, which stops last.
+    """
+    quorum = seen.quorum if seen is not None else None
+    if seen is None or not isinstance(quorum, Quorum):
+        return False
+    leader = quorum.configuration.server(quorum.leader)
+    assert leader is not None
+    with suppress(Stale, UnknownFact):
+        secret = password(context_for_command(world, settings, Seen(seen, "")))
+        with step("wake"):
+            through = seen.me.address if takes_password(ClusterView(seen)) else leader.address
+            world.server.reconfigure(through, secret, Change((leader,), (), quorum.configuration.version))
+        return True
+    return False
+
+
+def context_for_command(world: World, settings: Settings, found: Seen) -> ActionContext:
+    """Build the context that actions need, for an operator's command instead of a cycle."""
+    seen = found.observation
+    return ActionContext(
+        world, settings, seen, ClusterView(seen), found.etag, Decision(1, Action.OBEY, ""), lambda text: None, lambda: None
+    )
