@@ -11,9 +11,8 @@ from typing import NamedTuple
 
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import Repository, Usable
-from zkboot.restore import moment
-from zkboot.restore.moment import END, Moment, Point
-from zkboot.stream import replay
+from zkboot.stream import cutoff_search, replay, search
+from zkboot.stream.point_in_time import END, Moment, Point
 from zkboot.stream.replay import Span, Stream
 
 
@@ -37,7 +36,7 @@ class Coverage(NamedTuple):
 
 def find(repository: Repository, cluster_id: str, since: Point = END) -> Coverage:
     """The past from `since` on; without it, as far back as the stream reaches. Raises TooEarly, UsageError, UnknownFact."""
-    end, listed = moment.find(repository, END, cluster_id), repository.catalogue()
+    end, listed = search.find(repository, END, cluster_id), repository.catalogue()
     stream = replay.stream_of(repository, cluster_id)
     history = stream.history_of(end.generation)
     restorable, end = end, _beyond_gap(end, stream, listed.date)
@@ -61,9 +60,35 @@ def find(repository: Repository, cluster_id: str, since: Point = END) -> Coverag
     )
 
 
+def earliest(repository: Repository, cluster_id: str, since: Point = END) -> Moment:
+    """Return the chain to the latest transaction from the oldest backup that the stream continues without a gap.
+
+    With `since`, the backup is no older than that point needs. Raises NoBackupBeforeRestorePoint, UsageError, UnknownFact.
+    """
+    latest = search.find(repository, END, cluster_id)
+    chain_to_since = None
+    if since != END:
+        with suppress(search.TooEarly):
+            chain_to_since = search.find(repository, since, cluster_id)
+    oldest_name = chain_to_since.entry.name if chain_to_since else ""
+    stream = chain_to_since.stream if chain_to_since else replay.stream_of(repository, cluster_id)
+    usable = repository.usable(
+        repository.catalogue(), cluster_id, lambda e: oldest_name <= e.name < latest.entry.name and not e.differs, stream.adopted
+    )
+    older_backups = list(usable)
+    for entry, manifest in reversed(older_backups):
+        lineage = stream.histories(manifest).get(stream.history_of(latest.generation))
+        spans = lineage.whole_way(manifest.last, latest.last) if lineage else None
+        if lineage and spans:
+            return latest._replace(entry=entry, manifest=manifest, stream=lineage, parts=tuple(spans))
+    if chain_to_since and older_backups:  # a restore has discarded the transactions at `since`
+        return earliest(repository, cluster_id)
+    return latest
+
+
 def _beyond_gap(end: Moment, stream: Stream, now: float) -> Moment:
     """The last transaction of the stream, even if a gap keeps a restore from reaching it."""
-    newest = moment.target(stream, END) if end.gap else None
+    newest = cutoff_search.target(stream, END) if end.gap else None
     if newest is None or newest.last <= end.last or stream.history_of(newest.generation) != stream.history_of(end.generation):
         return end
     instant = stream.instant(newest.last)
@@ -104,8 +129,8 @@ def _way(stream: Stream, begin: int, end: Moment) -> Iterator[Span]:
 def _backup_before(repository: Repository, cluster_id: str, since: Point, backups: Sequence[Usable]) -> Usable | None:
     """The newest of these backups that is from before the moment; None without a moment, or if all are later."""
     if since != END:
-        with suppress(moment.TooEarly):
-            name = moment.find(repository, since, cluster_id).entry.name
+        with suppress(search.TooEarly):
+            name = search.find(repository, since, cluster_id).entry.name
             return next((backup for backup in reversed(backups) if backup[0].name <= name), None)
     return None
 

@@ -1,0 +1,42 @@
+"""Carries out a confirmed `RestorePlan`: writes its source into the cluster record, and runs cycles until the ensemble serves.
+
+If the cluster has a record, the restore is an intent, like the other commands of `zkboot.operator`. If it has none, as in a new
+region or with a new bucket, `first_record` creates the cluster from the backup.
+"""
+
+from zkboot.errors import DONE, FAILED
+from zkboot.loop.repeat import bootstrap
+from zkboot.loop.turn import Say, Turn
+from zkboot.operator import commands
+from zkboot.record import store as records
+from zkboot.restore import first_record
+from zkboot.restore.plans import Chosen
+from zkboot.settings.loading import Settings
+from zkboot.world import World
+
+
+def restore(world: World, settings: Settings, say: Say, chosen: Chosen, live: bool) -> int:
+    """Restore the cluster as planned, and return the exit code.
+
+    Raises Refused before anything was changed, and Halted if members do not stop in time. The caller marks the inactive cluster,
+    makes the new generation's first backup, and then prints `plan.success_message`.
+    """
+    last_cycle: list[Turn] = []
+
+    def log_and_remember(cycle: Turn) -> None:
+        last_cycle[:] = [cycle]
+        say(cycle)
+
+    if chosen.recorded:
+        exit_code = commands.replace(world, settings, log_and_remember, "restore", live, chosen.source)
+    else:
+        first_record.begin(world, settings, chosen.source, chosen.whole)
+        exit_code = bootstrap(world, settings, log_and_remember)
+    if exit_code != DONE:
+        return exit_code
+    stored = records.read(world.store, settings.cluster)
+    if stored is None or stored[0].source != chosen.source:
+        fallback = "the ensemble continues with the newest data of its members"
+        say(last_cycle[0]._replace(sentence=f"not restored: {chosen.told} could not be used, and {fallback}"))
+        return FAILED
+    return DONE
