@@ -1,9 +1,26 @@
-"""Restoring: finds a point in time in the backups and the stream, and brings it back whole, in part, or in a drill.
+"""Restores: brings the data at a restore point back, for the whole cluster, for one subtree, into a folder, or in a drill.
 
-A restore of the whole cluster goes this way:
+A restore of the whole cluster passes through these functions, in this order:
 
-1. `cli.bucket.restore` opens the `Repository` that the flags name.
-2. `whole.choose` finds the cluster and the `moment`, verifies it, and writes it as a `Source`.
-3. `whole.restore` puts that into the record: by `operator.commands`, or by `first_record` if there is none.
-4. The seed's turn (`actions.seeding.seed`) has `unpack` download it, and builds its disk from that.
+1. The command's function `restore` in `zkboot.cli` opens the backup location, and builds a `plans.RestoreRequest`.
+2. `planning.plan_restore` turns the request into a `plans.RestorePlan`, which the operator confirms:
+   - `source_selection.select_backup` decides which cluster's data is restored.
+   - `zkboot.stream.search.find_restore_chain` finds the backup and the spans of the stream that lead to the restore point.
+   - `planning.verify_chain_and_capacity` verifies both, and checks that they fit this node.
+3. `execution.execute_restore_plan` writes the plan's `Source` into the cluster record, as an intent. If the cluster has no
+   record, `first_record.create_record_for_restore` creates it. Then the command runs cycles until the ensemble serves.
+4. The seed's cycle (`zkboot.actions`) calls `node_backups.NodeBackups.download_to_quarantine`. There,
+   `seed_files.resolve_source` finds the backup and the spans that the record names, and `seed_files.unpack` writes them into
+   the quarantine folder, through `file_writer`. The cycle builds the seed's disk from these files.
+5. `active_cluster.mark_inactive_cluster` writes a moved marker, if the data came from another cluster of the same name.
+
+The other commands begin with the same search:
+
+| command | modules |
+|---|---|
+| `restore --path` | `subtree_restore`, with `past_znodes`, `subtree_diff` and `live_subtree` |
+| `restore --to` | `datadir_export` |
+| `verify --drill` | `drill`, with `scratch_server` |
+| `history` | `history_reader`, with `stream_coverage` |
+| `top` | `tree_usage` |
 """

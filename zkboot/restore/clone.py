@@ -1,4 +1,4 @@
-"""What an operator must know before a cluster gets the data of a cluster with another name, as staging gets production's."""
+"""The warning before a cluster gets the data of a cluster with another name, as when staging gets production's data."""
 
 from collections.abc import Iterable
 from itertools import chain
@@ -8,6 +8,7 @@ from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import Repository
 from zkboot.restore import moment
 from zkboot.settings.keys import Settings
+from zkboot.stream.point_in_time import Moment
 from zkboot.zookeeper.blocks import Block
 from zkboot.zookeeper.transactions import SET_ACL, Acl, effect_of
 from zkboot.zookeeper.znodes import in_snapshot
@@ -15,8 +16,8 @@ from zkboot.zookeeper.znodes import in_snapshot
 USE = 15  # in the permissions of an ACL: read, write, create and delete
 
 
-def warning(repository: Repository, settings: Settings, state: moment.Moment) -> str:
-    """Raises Damaged, UnknownFact."""
+def warning(repository: Repository, settings: Settings, state: Moment) -> str:
+    """Return the warning about the other cluster's secrets, addresses and ACLs. Raises Damaged, UnknownFact."""
     theirs = state.manifest.cluster
     text = f"The znodes may hold secrets and addresses of {theirs}: applications of {settings.cluster} may then connect there"
     if closed := closed_znodes(repository, settings.cluster, state.manifest, state.stream.blocks(state.parts)):
@@ -27,14 +28,21 @@ def warning(repository: Repository, settings: Settings, state: moment.Moment) ->
 
 
 def closed_znodes(repository: Repository, cluster: str, manifest: Manifest, stream: Iterable[Block]) -> set[str]:
-    """The znodes on which some right belongs only to certificates that `cluster` has not issued, after these transactions."""
+    """Return the znodes on which some permission belongs only to certificates that `cluster` has not issued.
+
+    The ACLs are those after the backup and `stream_blocks`.
+    """
     closed: set[str] = set()
 
     def note(path: str, acls: Iterable[Acl]) -> None:
-        rights = {True: 0, False: 0}  # by whether they are those of such a certificate
+        foreign_permissions = 0  # of certificates that this cluster has not issued
+        other_permissions = 0
         for acl in acls:
-            rights[acl.scheme == "x509" and f"O={cluster}" not in acl.id.split(",")] |= acl.perms & USE
-        if rights[True] & ~rights[False]:
+            if acl.scheme == "x509" and f"O={cluster}" not in acl.id.split(","):
+                foreign_permissions |= acl.perms & USE
+            else:
+                other_permissions |= acl.perms & USE
+        if foreign_permissions & ~other_permissions:
             closed.add(path)
         else:
             closed.discard(path)
@@ -45,7 +53,8 @@ def closed_znodes(repository: Repository, cluster: str, manifest: Manifest, stre
 
     for block in chain(moment.of_backup(repository, manifest, load), stream):
         if closed or b"x509" in block.data:
-            for change in (one for record in block.records() if record.changes for one in effect_of(record, "a log").changes):
+            writes = (record for record in block.records() if record.changes)
+            for change in chain.from_iterable(effect_of(record, "a log").changes for record in writes):
                 if change.creates or change.deletes or change.kind == SET_ACL:
                     note(change.path or "/", change.acls)
     return closed

@@ -1,6 +1,6 @@
-"""Which transactions of a cluster's past the bucket has, and which it lacks.
+"""Finds which of a cluster's past transactions the bucket has, and which it lacks.
 
-A restore needs a stream without a gap (`moment`). `zkboot history` reads whatever is there, and names the gaps.
+A restore needs a stream without a gap (`zkboot.stream.search`). `zkboot history` reads whatever is there, and names the gaps.
 """
 
 from collections.abc import Iterator, Sequence
@@ -17,7 +17,7 @@ from zkboot.stream.replay import Span, Stream
 
 
 class Gap(NamedTuple):
-    """The stream lacks the transactions after `after`, up to `last`. Times are in seconds since 1970, and None if unknown."""
+    """The missing transactions after `after_zxid`, up to `last_zxid`. Times are in seconds since 1970, and None if unknown."""
 
     after: int
     last: int
@@ -26,28 +26,34 @@ class Gap(NamedTuple):
 
 
 class Coverage(NamedTuple):
-    """`end.manifest` is the backup to begin with, and `end.parts` are the spans of the stream after it, around the `gaps`."""
+    """The readable past of a cluster. `chain` has the backup to begin with, and the spans of the stream around the `gaps`."""
 
     end: Moment
     gaps: tuple[Gap, ...] = ()
     backups_after_gaps: tuple[Manifest, ...] = ()  # the first backup after each gap, oldest first
-    unread_backups: int = 0  # the number of backups before `end.manifest`; 0 if that one is from before the moment asked for
+    unread_backups: int = 0  # the backups before the chain's backup; 0 if that backup is from before `since`
 
 
 def find(repository: Repository, cluster_id: str, since: Point = END) -> Coverage:
-    """The past from `since` on; without it, as far back as the stream reaches. Raises TooEarly, UsageError, UnknownFact."""
-    end, listed = search.find(repository, END, cluster_id), repository.catalogue()
+    """Return the readable past from `since` on, or else as far back as the stream reaches.
+
+    Raises NoBackupBeforeRestorePoint, UsageError, UnknownFact.
+    """
+    restorable = search.find(repository, END, cluster_id)
+    listed = repository.catalogue()
     stream = replay.stream_of(repository, cluster_id)
-    history = stream.history_of(end.generation)
-    restorable, end = end, _beyond_gap(end, stream, listed.date)
+    history = stream.history_of(restorable.generation)
+    end = _beyond_gap(restorable, stream, listed.date)
     usable = repository.usable(listed, cluster_id, lambda e: e.name <= end.entry.name and not e.differs, stream.adopted)
     backups = [backup for backup in reversed(list(usable)) if _is_in_history(stream, backup[1], history)]
     if backups:
         stream = stream.histories(backups[0][1])[history]
-    if not (backups := [backup for backup in backups if _leads_to(stream, backup[1], end)]):
+    backups = [backup for backup in backups if _leads_to(stream, backup[1], end)]
+    if not backups:
         return Coverage(restorable)
-    asked = _backup_before(repository, cluster_id, since, backups)
-    entry, manifest = first = asked or _oldest_with_stream(stream, backups)
+    backup_before_since = _backup_before(repository, cluster_id, since, backups)
+    first_backup = backup_before_since or _oldest_with_stream(stream, backups)
+    entry, manifest = first_backup
     parts, gaps = _split(stream, manifest.last, _way(stream, manifest.last, end))
     gaps = [gap._replace(began=stream.instant(gap.after), ended=stream.instant(gap.last + 1)) for gap in gaps]
     gaps = [gap for gap in gaps if since.has_come(gap.last, gap.ended or inf)]
@@ -56,7 +62,7 @@ def find(repository: Repository, cluster_id: str, since: Point = END) -> Coverag
         end._replace(entry=entry, manifest=manifest, stream=stream, parts=tuple(parts)),
         tuple(gaps),
         tuple(dict.fromkeys(filter(None, following))),
-        0 if asked else backups.index(first),
+        0 if backup_before_since else backups.index(first_backup),
     )
 
 
@@ -87,7 +93,7 @@ def earliest(repository: Repository, cluster_id: str, since: Point = END) -> Mom
 
 
 def _beyond_gap(end: Moment, stream: Stream, now: float) -> Moment:
-    """The last transaction of the stream, even if a gap keeps a restore from reaching it."""
+    """Return the chain with the stream's last transaction as its end, even if a gap keeps a restore from reaching it."""
     newest = cutoff_search.target(stream, END) if end.gap else None
     if newest is None or newest.last <= end.last or stream.history_of(newest.generation) != stream.history_of(end.generation):
         return end
@@ -97,37 +103,46 @@ def _beyond_gap(end: Moment, stream: Stream, now: float) -> Moment:
 
 
 def _is_in_history(stream: Stream, backup: Manifest, history: int) -> bool:
-    """Whether a backup was made in this history, or is the adopted one with which it began."""
+    """Whether a backup was made in this lineage, or is the adopted backup with which the lineage began."""
     if backup.cluster_id == stream.whose.cluster_id:
         return stream.history_of(backup.generation) == history
     return history in stream.whose.began and stream.whose.began[history].backup == backup.name
 
 
 def _kept_until(stream: Stream, generation: int, end: Moment) -> float:
-    """The last transaction of a generation that the later ones, up to `end`, have kept. A restore may have given up the rest."""
-    kept, later = inf, end.generation
-    while later > generation and (began := stream.whose.began.get(later)) and began.parent:
-        kept, later = min(kept, began.zxid), began.parent
+    """Return a generation's last zxid that its descendants up to `end` have kept. A restore may have discarded the rest."""
+    kept = inf
+    later = end.generation
+    while later > generation:
+        began = stream.whose.began.get(later)
+        if began is None or not began.parent:
+            break
+        kept = min(kept, began.zxid)
+        later = began.parent
     return kept
 
 
 def _leads_to(stream: Stream, backup: Manifest, end: Moment) -> bool:
-    """Whether the end continues this backup, be it over a gap."""
+    """Whether the data at `end` descends from this backup, even across a gap."""
     is_adopted = backup.cluster_id != stream.whose.cluster_id
     is_kept = is_adopted or backup.last <= _kept_until(stream, backup.generation, end)
     return is_kept and stream.way(backup.last, end.last) is not None
 
 
 def _way(stream: Stream, begin: int, end: Moment) -> Iterator[Span]:
-    """The spans from a transaction to the end. Across a gap, `Stream.way` may include what a restore has given up."""
+    """Yield the spans from `after_zxid` to `end`, without the transactions that a restore has discarded.
+
+    Across a gap, `Stream.find_spans_between` may include such transactions.
+    """
     for span in stream.way(begin, end.last) or ():
         kept = inf if span.is_gap else _kept_until(stream, stream.generation_of(span.last) or end.generation, end)
-        if span.after < (last := int(min(span.last, kept))):
+        last = int(min(span.last, kept))
+        if span.after < last:
             yield Span(span.after, last)
 
 
 def _backup_before(repository: Repository, cluster_id: str, since: Point, backups: Sequence[Usable]) -> Usable | None:
-    """The newest of these backups that is from before the moment; None without a moment, or if all are later."""
+    """Return the newest of these backups from before `since`; None if `since` is `LATEST`, or if all backups are later."""
     if since != END:
         with suppress(search.TooEarly):
             name = search.find(repository, since, cluster_id).entry.name
@@ -136,7 +151,7 @@ def _backup_before(repository: Repository, cluster_id: str, since: Point, backup
 
 
 def _oldest_with_stream(stream: Stream, backups: Sequence[Usable]) -> Usable:
-    """The oldest backup with a part of the stream between it and the next one. Older backups outlive their stream."""
+    """Return the oldest backup with a part of the stream between it and the next backup. Older backups outlive their stream."""
     for backup, (_, following) in pairwise(backups):
         last = backup[1].last
         later = (segment for segment in stream.segments if max(last, segment.after) < segment.last)
@@ -146,7 +161,7 @@ def _oldest_with_stream(stream: Stream, backups: Sequence[Usable]) -> Usable:
 
 
 def _split(stream: Stream, begin: int, way: Iterator[Span]) -> tuple[list[Span], list[Gap]]:
-    """The spans of a way that the stream has, and the gaps between them."""
+    """Return the parts of the wanted spans that the stream has, and the gaps between these parts."""
     parts: list[Span] = []
     gaps: list[Gap] = []
     for span in way:

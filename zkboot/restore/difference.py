@@ -1,7 +1,7 @@
-"""Compares a part of the tree as it was with the same part as it is now, and plans the transactions that bring it back.
+"""Compares a subtree as it was with the same subtree as it is now, and plans the transactions that bring the past back.
 
-Pure decisions, without I/O. A tree is a dictionary of znodes by path. `then` and `now` each have a znode and everything below it.
-`then` may also have the znodes above it, if they are missing now.
+The functions are pure, without I/O. `past` and `current` each map paths to a znode and all its descendants. `past` may also have
+the ancestors of that znode, if they are missing now.
 """
 
 import collections
@@ -16,14 +16,14 @@ from zkboot.zookeeper.znodes import ANYBODY, Stat, Znode, parent_of
 
 Tree = Mapping[str, Znode]
 SEQUENTIAL = re.compile("[0-9]{10}$")  # the end of the name that a server gives to a sequential znode
-MAY_CREATE = 4  # the permission to create children
-COUNTING = Znode(b"", ANYBODY, Stat(0, 0, 0, 0, 0, 0, 0, 0, 0))  # the child that lets its parent count on
-AROUND = 64  # bytes: at least what ZooKeeper adds to the path, the data and the ACLs of a change in a transaction
-AROUND_ACL = 12  # bytes: the same for each ACL
+MAY_CREATE = 4  # the bit in an ACL that allows the creation of children
+COUNTING = Znode(b"", ANYBODY, Stat(0, 0, 0, 0, 0, 0, 0, 0, 0))  # created and deleted to raise its parent's counter
+AROUND = 64  # at least what ZooKeeper adds to the path, the data and the ACLs of a change in a transaction
+AROUND_ACL = 12  # at least what ZooKeeper adds to the scheme and the id of each ACL
 
 
 class Change(NamedTuple):
-    """A znode to be created (`now` is None), changed, or deleted (`then` is None)."""
+    """A znode to be created (`current` is None), changed, or deleted (`past` is None)."""
 
     path: str
     then: Znode | None
@@ -31,7 +31,7 @@ class Change(NamedTuple):
 
     @property
     def size(self) -> int:
-        """At most this many bytes of a transaction are for this change."""
+        """The most bytes that this change takes in a transaction."""
         size = AROUND + len(self.path.encode())
         if self.then is not None:
             size += len(self.then.data)
@@ -40,12 +40,12 @@ class Change(NamedTuple):
 
     @property
     def frees(self) -> bool:
-        """Whether it makes room under a quota."""
+        """Whether the change makes room under a quota."""
         return self.now is not None and (self.then is None or len(self.then.data) < len(self.now.data))
 
 
 class Count(Change):
-    """A znode to be created and deleted in the same transaction, so that no client ever sees it."""
+    """A child that is created and deleted in one transaction. It raises its parent's sequence counter, and no client sees it."""
 
     @property
     def size(self) -> int:
@@ -53,7 +53,7 @@ class Count(Change):
 
 
 class Acls(NamedTuple):
-    """New ACLs for a znode that exists. ZooKeeper has no transaction for this."""
+    """New ACLs for an existing znode. ZooKeeper's multi has no operation for ACLs, so each change is a request of its own."""
 
     path: str
     then: tuple[Acl, ...]
@@ -62,7 +62,7 @@ class Acls(NamedTuple):
 
 
 class Counter(NamedTuple):
-    """A parent that would give out sequence numbers again: its next one would be `now`, and must be `then`."""
+    """A parent that would give out sequence numbers again: its next number would be `current`, and must be `past`."""
 
     path: str
     then: int
@@ -70,10 +70,10 @@ class Counter(NamedTuple):
 
 
 class Plan(NamedTuple):
-    """What brings the past back. Each list is in the order in which it is carried out: no znode is ever without its parent."""
+    """The changes that bring a subtree back. Each list is in the order of execution, so no znode is ever without its parent."""
 
     create: tuple[Change, ...]
-    change: tuple[Change, ...]  # other data
+    change: tuple[Change, ...]
     acls: tuple[Acls, ...]
     delete: tuple[Change, ...]
     counters: tuple[Counter, ...]
@@ -81,12 +81,12 @@ class Plan(NamedTuple):
 
     @property
     def changes(self) -> tuple[Change, ...]:
-        """What transactions do, beginning with all that makes room under a quota."""
+        """The deletions, data changes and creations, beginning with all changes that make room under a quota."""
         return tuple(sorted(self.delete + self.change + self.create, key=lambda change: not change.frees))
 
     @property
     def numbers(self) -> int:
-        """How many sequence numbers are used up. Each takes two writes."""
+        """The number of sequence numbers to be used up. Each takes two writes."""
         return sum(counter.then - counter.now for counter in self.counters)
 
     @property
@@ -95,9 +95,9 @@ class Plan(NamedTuple):
 
 
 def plan(then: Tree, now: Tree, delete_newer: bool) -> Plan:
-    """What is different, and what to do about it.
+    """Return the changes that turn the current subtree into the past subtree.
 
-    Ephemeral znodes belong to the session of a living client: they are neither created, nor changed, nor deleted.
+    Ephemeral znodes belong to the session of a live client, so they are neither created, nor changed, nor deleted.
     """
     past = {path: znode for path, znode in then.items() if znode.kind != "ephemeral"}
     lasting = {path: znode for path, znode in now.items() if znode.kind != "ephemeral"}
@@ -115,11 +115,12 @@ def plan(then: Tree, now: Tree, delete_newer: bool) -> Plan:
 
 
 def counters(past: Tree, now: Tree) -> Iterator[Counter]:
-    """The parents that must count on once all znodes of the past are there, so that new sequential names follow the former ones.
+    """Yield the parents whose sequence counter must be raised, so that new sequential names follow the old ones.
 
     ZooKeeper numbers a new sequential znode by how many children its parent has ever had. Programs draw numbers with znodes that
-    they delete at once, so every parent counts. An empty container does not: the server would delete it, with its counter. Nor
-    does a plain folder: its children have names of their own, and all its other numbers are those that new generations skipped.
+    they delete at once, so any parent may need its counter. There are two exceptions. The server would delete an empty container,
+    with its counter. And a plain folder's children have names of their own, while all its other numbers are those that new
+    generations skipped.
     """
     children = collections.Counter(parent_of(path) for path in past if path != "/")
     missing = collections.Counter(parent_of(path) for path in past if path not in now)
@@ -132,20 +133,20 @@ def counters(past: Tree, now: Tree) -> Iterator[Counter]:
 
 
 def counting(counters: Iterable[Counter], name: str) -> Iterator[Change]:
-    """What lets the parents count on. Only a new child does that, so each change creates the child `name` and deletes it."""
+    """Yield the changes that raise the counters. Only a new child does that, so each change creates and deletes `child_name`."""
     for counter in counters:
         yield from repeat(Count(f"{counter.path.rstrip('/')}/{name}", COUNTING, None), counter.then - counter.now)
 
 
 def closed(acls: Iterable[Acl]) -> tuple[Acl, ...]:
-    """The ACLs of a parent that is still counting: no client can draw a number there."""
+    """Return the ACLs for a parent whose counter is still being raised, so that no client can draw a number there."""
     return tuple(acl._replace(perms=acl.perms & ~MAY_CREATE) for acl in acls)
 
 
 def closing(plan: Plan) -> tuple[Plan, list[Acls]]:
-    """The same plan, in which new parents are `closed` while they count; and the ACLs that open them afterwards.
+    """Return a plan in which clients cannot create children of new parents, and the ACL changes that allow it again afterwards.
 
-    A parent that an interrupted command has left closed stays so until then, too.
+    A parent that an interrupted command has left blocked also stays blocked until its counter is raised.
     """
     counted = {counter.path for counter in plan.counters}
     opening = {acls.path: acls for acls in plan.acls if acls.path in counted and set(acls.now) == set(closed(acls.then))}
@@ -161,7 +162,7 @@ def closing(plan: Plan) -> tuple[Plan, list[Acls]]:
 
 
 def above(paths: Iterable[str]) -> Iterator[str]:
-    """All znodes above these, the root excepted, each once."""
+    """Yield each ancestor of these paths once, except the root."""
     seen = {""}
     for path in paths:
         while (path := path.rpartition("/")[0]) not in seen:
@@ -170,14 +171,15 @@ def above(paths: Iterable[str]) -> Iterator[str]:
 
 
 def transactions(changes: Iterable[Change], limit: int) -> Iterator[list[Change]]:
-    """The changes in as few transactions as possible, each of at most `limit` bytes. A longer change is a transaction alone."""
+    """Group the changes into as few transactions of at most `max_bytes` as possible. A larger change is a transaction alone."""
     part: list[Change] = []
     size = 0
     for change in changes:
         more = change.size
         if part and size + more > limit:
             yield part
-            part, size = [], 0
+            part = []
+            size = 0
         part.append(change)
         size += more
     if part:

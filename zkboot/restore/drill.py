@@ -1,8 +1,8 @@
-"""Drills: a drill restores a backup to a scratch server, and compares the server's data with the backup's.
+"""A drill restores a backup to a scratch server, and compares the server's data with the backup's.
 
-It takes the steps of a restore, with the same code: it unpacks the backup and the stream, ends all sessions, skips sequence
-numbers, and prepares the snapshot for a start. The server then writes its whole tree into a new snapshot. The drill reads every
-znode in it, and compares their number and their ACLs with what it has calculated from the files without a server.
+The drill takes the steps of a restore, with the same code: it writes the files of the backup and the stream, ends all sessions,
+skips sequence numbers, and prepares the snapshot for a start. The server then writes its whole tree into a new snapshot. The
+drill reads every znode of that snapshot, and compares their number and their ACLs with what it has computed from the files alone.
 
 The server itself compares its tree with the digests that the ensemble's leader wrote into the log. A leader computes some digests
 wrongly, so a mismatch proves nothing against the backup. The drill then raises its alarm, and the backup still counts as drilled.
@@ -19,20 +19,20 @@ from zkboot.backup.repository import Repository
 from zkboot.backup.sequence import expect_fit
 from zkboot.backup.verify import Tell, figures
 from zkboot.errors import Damaged, UnknownFact, ZkbootError
-from zkboot.restore import moment
-from zkboot.restore.moment import Moment
 from zkboot.restore.scratch import Scratch, TooSmall, scratch
 from zkboot.restore.unpacked import Files, Folders
 from zkboot.restore.verify import NO_STREAM, verify_stream
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
+from zkboot.stream import search
+from zkboot.stream.point_in_time import END, Moment
 from zkboot.text import readable, span
 from zkboot.zookeeper import acls, formats, own_load, tree, txnlog
 from zkboot.zookeeper.rewind import EPOCH_MARGIN
 from zkboot.zookeeper.transactions import effect_of
 
-FAILED = "drill-failed"  # a file in node.state_dir: not every failure is the fault of the backup, and gives it a mark
-SHOWN = 10  # paths in an error message; the drill's log has all
+FAILED = "drill-failed"  # in node.state_dir; a failure that may not be the backup's fault leaves no marker
+SHOWN = 10  # in an error message; the drill's log has all paths
 
 
 class LostAcls(ZkbootError):
@@ -44,7 +44,7 @@ class DigestMismatch(ZkbootError):
 
 
 class Took(NamedTuple):
-    """How long the parts of a drill took, in seconds."""
+    """The durations of a drill's phases."""
 
     unpacking: float  # includes download, verification and the end of the sessions
     start: float
@@ -55,12 +55,12 @@ class Took(NamedTuple):
 
 
 def drill(repository: Repository, settings: Settings, manifest: Manifest, by: str, tell: Tell) -> None:
-    """Unpack a backup, verify it, start a server from it, and compare the data. The results are stored as marks of the backup.
+    """Extract and verify a backup, start a server from it, and compare the data. The results are stored as the backup's markers.
 
     If the stream continues the backup, the server also gets all transactions of the stream, as in a restore.
 
-    Raises Damaged if the archive is damaged, Unfit, UnknownFact if memory or disk space are short, and ZkbootError if the server
-    does not start or has other data. This may be the fault of this machine, so the backup stays valid. It also stays valid after
+    Raises Damaged if the tarball is damaged, Unfit, UnknownFact if memory or disk space are short, and ZkbootError if the server
+    does not start or has other data. That may be the fault of this machine, so the backup stays valid. It also stays valid after
     LostAcls and DigestMismatch.
     """
     note = f"{settings.node.state_dir}/{FAILED}"
@@ -77,12 +77,16 @@ def drill(repository: Repository, settings: Settings, manifest: Manifest, by: st
 
 
 def failure(settings: Settings, passed: float) -> str:
-    """Why this node's last drill failed, unless one has `passed` since (by the store's clock); else "". Raises OSError."""
+    """Return why this node's last drill failed; "" if it did not, or if a drill has passed since. Raises OSError.
+
+    `last_passed_at` is by S3's clock.
+    """
     when, _, why = (files.read_text(f"{settings.node.state_dir}/{FAILED}") or "0").partition(" ")
     return why if float(when) >= passed else ""
 
 
 def _with_stream(repository: Repository, settings: Settings, manifest: Manifest, by: str, tell: Tell) -> None:
+    """Drill the backup with its stream. If the stream does not fit or gives other data, drill the backup alone."""
     expect_fit(manifest, settings)
     stream = _after(repository, manifest)
     if stream is None:
@@ -102,9 +106,9 @@ def _with_stream(repository: Repository, settings: Settings, manifest: Manifest,
 
 
 def _after(repository: Repository, manifest: Manifest) -> Moment | None:
-    """The end of the stream, if a restore to it begins with this backup."""
-    with suppress(moment.TooEarly):
-        end = moment.find(repository, moment.END, manifest.cluster_id)
+    """Return the chain to the latest transaction, if it begins with this backup and has transactions of the stream; else None."""
+    with suppress(search.TooEarly):
+        end = search.find(repository, END, manifest.cluster_id)
         if end.manifest.name == manifest.name and end.parts:
             return end
     return None
@@ -118,10 +122,13 @@ def _drill(
     repository: Repository, settings: Settings, manifest: Manifest, by: str, tell: Tell, stream: Moment | None = None
 ) -> None:
     listed = repository.catalogue()
-    age, last, needed = listed.date - listed.named(manifest.name).as_of, manifest.last, NO_STREAM
+    age = listed.date - listed.named(manifest.name).as_of
+    last = manifest.last
+    needed = NO_STREAM
     if stream is not None:
         stream, needed = verify_stream(stream)
-        age, last = stream.age, stream.last
+        age = stream.age
+        last = stream.last
         stream = stream if stream.parts else None
     with scratch(settings, manifest, needed) as server:
         try:
@@ -166,7 +173,7 @@ def _drill(
 
 
 class Restored(NamedTuple):
-    """The result of a restore to a scratch server. `found` has the ensemble's digest if the server's tree matched it."""
+    """The result of a restore to a scratch server. `loaded_tree` has the ensemble's digest if the server's tree matched it."""
 
     wanted: tree.Tree
     found: tree.Tree
@@ -176,9 +183,10 @@ class Restored(NamedTuple):
 
 
 def _restore(server: Scratch, manifest: Manifest, last: int, unpacking: float) -> Restored:
-    """Start the server from its unpacked files as a seed starts, and check its tree. Raises Damaged if the tree differs."""
+    """Start the server from its extracted files as a seed starts, and check its tree. Raises Damaged if the tree differs."""
     folder = f"{server.data}/version-2"
-    wanted, began = expected(server.data), time.monotonic()
+    wanted = expected(server.data)
+    began = time.monotonic()
     server.disk.rewind(max(manifest.epoch, last >> 32) + EPOCH_MARGIN)
     unpacking += time.monotonic() - began
     with files.unknown_on_error():
@@ -186,7 +194,7 @@ def _restore(server: Scratch, manifest: Manifest, last: int, unpacking: float) -
         (snapshot,) = formats.named(folder, formats.SNAPSHOT)
     with step("start scratch server"):
         took = Took(unpacking, server.start())
-    server.stop()  # the check of the ACLs may need its memory
+    server.stop()  # the check of the ACLs may need the server's memory
     # The rewind has changed the tree, so its digest can no longer be the ensemble's. The server has compared them before that.
     found = loaded(manifest, server.data, rewound)._replace(digest=None)
     compare(manifest, wanted, found, last)
@@ -212,7 +220,9 @@ def _after_rewind(wanted: tree.Tree, folder: str, last: int) -> tuple[tree.Tree,
         for record in txnlog.read_log(log.path, formats.LONGEST):
             growth += sum(1 if created else -1 for _, created in effect_of(record, log.path).paths)
             last = record.zxid
-    return wanted if wanted.nodes is None else wanted._replace(nodes=wanted.nodes + growth), last
+    if wanted.nodes is not None:
+        wanted = wanted._replace(nodes=wanted.nodes + growth)
+    return wanted, last
 
 
 def _some_of(paths: list[str]) -> str:
@@ -220,7 +230,7 @@ def _some_of(paths: list[str]) -> str:
 
 
 def unpack(repository: Repository, manifest: Manifest, data_dir: str) -> float:
-    """Unpack the archive's files below `data_dir`, and verify every byte. Returns how many seconds that took."""
+    """Extract the tarball's files below `data_dir`, and verify every byte. Return how many seconds that took."""
     began = time.monotonic()
     with files.unknown_on_error(), Files(Folders(data_dir, data_dir)) as written, step("unpack"):
         written.unpack(manifest, repository.archive(manifest.name), "unpacking", zlib)  # as gzip would
@@ -228,7 +238,7 @@ def unpack(repository: Repository, manifest: Manifest, data_dir: str) -> float:
 
 
 def add(stream: Moment, data_dir: str) -> float:
-    """Write the stream's transactions as further logs. Returns how many seconds that took."""
+    """Write the stream's transactions as further logs. Return how many seconds that took."""
     began = time.monotonic()
     with files.unknown_on_error(), Files(Folders(data_dir, data_dir)) as written, step("add stream"):
         written.add(stream.stream.blocks(stream.parts, "adding"))
@@ -236,7 +246,7 @@ def add(stream: Moment, data_dir: str) -> float:
 
 
 def expected(data_dir: str) -> tree.Tree:
-    """The tree that a server should have, calculated from the files that it starts from."""
+    """Return the tree that a server should have, computed from the files that it starts from."""
     folder = f"{data_dir}/version-2"
     with files.unknown_on_error():
         (snapshot,) = formats.named(folder, formats.SNAPSHOT)
@@ -244,9 +254,9 @@ def expected(data_dir: str) -> tree.Tree:
 
 
 def loaded(manifest: Manifest, data_dir: str, last: int) -> tree.Tree:
-    """The tree that the server has loaded, from the snapshot that it wrote before it served.
+    """Return the tree that the server has loaded, from the snapshot that it wrote before it served.
 
-    Raises Damaged if this snapshot does not end with the transaction `last`.
+    Raises Damaged if this snapshot does not end with `last_zxid`.
     """
     with files.unknown_on_error():
         newest = formats.named(f"{data_dir}/version-2", formats.SNAPSHOT)[-1]
@@ -256,13 +266,13 @@ def loaded(manifest: Manifest, data_dir: str, last: int) -> tree.Tree:
 
 
 def compare(manifest: Manifest, wanted: tree.Tree, found: tree.Tree, last: int) -> None:
-    """Raises Damaged if both trees differ. A value that is missing on one side is not a difference."""
+    """Raise Damaged if the two trees differ. A value that is missing on one side is not a difference."""
     if differ := difference(wanted, found):
         raise Damaged(f"{manifest.name}: {differ} (at 0x{last:x})")
 
 
 def difference(wanted: tree.Tree, found: tree.Tree) -> str:
-    """How the tree of a server that started from some files differs from the tree in these files; "" if it does not."""
+    """Return how the tree that a server loaded differs from the tree in its files; "" if the two do not differ."""
     if wanted.nodes is not None and wanted.nodes != found.nodes:
         return f"a server that starts from it has {found.nodes} znodes, its files have {wanted.nodes}"
     if wanted.digest is None or found.digest is None or wanted.digest.version != found.digest.version:

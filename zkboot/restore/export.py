@@ -1,6 +1,6 @@
-"""`zkboot restore --to`: writes a moment of a cluster into a folder, as the dataDir of any ZooKeeper server.
+"""`zkboot restore --to`: writes a cluster's data at a restore point into a folder, as the dataDir of any ZooKeeper server.
 
-It only reads the bucket, and needs neither a node nor Java.
+The export only reads the bucket, and needs neither a node nor Java.
 """
 
 import operator
@@ -12,21 +12,21 @@ from zkboot import files
 from zkboot.backup.repository import Repository
 from zkboot.backup.verify import Tell
 from zkboot.errors import UsageError, ZkbootError
-from zkboot.restore import moment
-from zkboot.restore.moment import Point
 from zkboot.restore.unpacked import Files, Folders
 from zkboot.settings.sizing import MIB
+from zkboot.stream import search
+from zkboot.stream.point_in_time import END, Point
 from zkboot.zookeeper import acls, formats
 from zkboot.zookeeper.blocks import Block
 
-EXPORTED = "zkboot-export"  # a file with the names and sizes of the others, by which `import` knows that none is missing
-BUFFER = 0xFFFFF  # bytes: ZooKeeper's default for jute.maxbuffer
+EXPORTED = "zkboot-export"  # lists the other files with their sizes, so that `zkboot import` notices a missing file
+BUFFER = 0xFFFFF  # ZooKeeper's own default
 
 
 def write(repository: Repository, cluster_id: str, name: str | None, point: Point | None, folder: str, tell: Tell) -> int:
-    """Write the backup `name`, or else that moment. Returns the last transaction. After an error the folder is empty again."""
+    """Export the named backup, or else the data at the restore point. Return the last zxid. An error leaves the folder empty."""
     folder = os.path.abspath(folder)
-    state = None if name else moment.find(repository, point or moment.END, cluster_id)
+    state = None if name else search.find(repository, point or END, cluster_id)
     manifest = state.manifest if state else repository.manifest(repository.catalogue().named(name or "").name)
     new = f"{folder}/unfinished"  # a server must not start from half of the files
     largest = manifest.largest
@@ -65,7 +65,7 @@ def write(repository: Repository, cluster_id: str, name: str | None, point: Poin
 
 
 def is_untouched(folder: str) -> bool:
-    """Whether a folder has exactly the snapshot and the logs that `write` has put into its version-2. Raises OSError."""
+    """Whether a version-2 folder has exactly the snapshot and the logs that `export_datadir` wrote there. Raises OSError."""
     return files.read_text(f"{folder}/{EXPORTED}") == _inventory(folder)
 
 

@@ -1,7 +1,7 @@
-"""Writes the record of a cluster that is created from a backup: in a new region, or with a new bucket.
+"""Writes the cluster record of a cluster that is created from a backup, in a new region or with a new bucket.
 
-The backup's ensemble may still exist in its region, and may return. So the cluster gets an id of its own, unless it has one.
-Its stream is then a folder that no other ensemble writes to, and no restore can mix the two histories.
+The backup's ensemble may still exist in its region, and may return. So the cluster gets a new id, unless it already has an id
+here. Its stream is then a folder that no other ensemble writes to, and no restore can mix the two lineages.
 """
 
 import uuid
@@ -25,8 +25,8 @@ from zkboot.world import World
 def begin(world: World, settings: Settings, source: str, whole: bool = False) -> None:
     """Write the cluster's first record here, with this node as the seed that restores the backup `source`.
 
-    `whole` says that it is proved to have every acknowledged write.
-    This is allowed only if no living node has data of the cluster. Raises Refused before anything was changed.
+    `lossless` says that the source provably has every acknowledged write. The record is written only if no live node has data of
+    the cluster. Raises Refused before anything was changed.
     """
     commands.expect_no_pause(world, settings)
     seen = observe(world, settings, Notes(world)).observation
@@ -34,10 +34,15 @@ def begin(world: World, settings: Settings, source: str, whole: bool = False) ->
     refusal = why_not_now(seen) or who_has_data(world, seen, reports)
     if refusal:
         raise Refused(f"nothing was done: cluster {settings.cluster} has no record, and {refusal}")
-    identities = [i for r in reports.values() for i in (r.identity, *(a.identity for a in r.archives)) if i is not None]
-    backup, known = world.backups.backup(source), cluster_id(world, settings, identities)
-    # No generation is given out twice. An earlier restore under this id may have left its own only in the copy. Another place may
-    # lack the later ones, or is read as it was before them. `highest` leaps over what an unreadable bucket may hold.
+    identities: list[Identity] = []
+    for r in reports.values():
+        reported = (r.identity, *(quarantined.identity for quarantined in r.archives))
+        identities += [identity for identity in reported if identity is not None]
+    backup = world.backups.backup(source)
+    known = cluster_id(world, settings, identities)
+    # No generation number may be used twice. An earlier restore under this id may have left its generation only in the copy
+    # bucket. Another backup location may lack later generations, or may be read as it was before them. The highest generation
+    # includes a margin for a bucket that cannot be read.
     generation, epoch = world.backups.highest(known) if known else (0, 0)
     unseen = backup.identity.generation + LEAP if known and source_of(source).place else 0
     former = Record(
@@ -45,7 +50,7 @@ def begin(world: World, settings: Settings, source: str, whole: bool = False) ->
         nonce="",
         cluster_id=known or uuid.uuid4().hex,
         scope=seen.me.scope,
-        generation=max([unseen, generation, *(i.generation for i in identities)]),
+        generation=max([unseen, generation, *(identity.generation for identity in identities)]),
         state=State.RESTORING,
         seed="",
         started=False,
@@ -67,7 +72,7 @@ def begin(world: World, settings: Settings, source: str, whole: bool = False) ->
 
 
 def why_not_now(seen: Observation) -> str:
-    """Why the cluster cannot be created now, by what is running; "" if it can."""
+    """Return why the observed state forbids creating the cluster now; "" if nothing does."""
     if seen.record is not None:
         return "another node is just writing it: run the command again"
     if isinstance(seen.quorum, Quorum):
@@ -79,8 +84,9 @@ def why_not_now(seen: Observation) -> str:
 
 
 def who_has_data(world: World, seen: Observation, reports: dict[str, Report]) -> str:
-    """Which living nodes have data of the cluster, or may have; "" if all are empty."""
-    me, back = seen.me.instance_id, "put the record back, as `zkboot plan` says"
+    """Return a message about the live nodes that have data of the cluster, or may have; "" if all nodes are empty."""
+    me = seen.me.instance_id
+    back = "put the record back, as `zkboot plan` says"
     if seen.disk.state is not DiskState.EMPTY:
         return f"this node's disk is not empty ({seen.disk.state}): {back}"
     if seen.disk.archives:
@@ -96,7 +102,7 @@ def who_has_data(world: World, seen: Observation, reports: dict[str, Report]) ->
 
 
 def cluster_id(world: World, settings: Settings, identities: list[Identity]) -> str | None:
-    """The cluster id that is known here, or None. Raises Refused if there are two."""
+    """Return the cluster id in the reports or in the cluster id marker; else None. Raises Refused if there are two ids."""
     witness = world.store.secret(settings.aws.witness)
     known = {i.cluster_id for i in identities} | ({witness} if witness else set())
     if len(known) > 1:

@@ -1,4 +1,4 @@
-"""What happened to a znode: when it was created, changed and deleted, by which session, and in which transaction."""
+"""Reads a znode's history: when it was created, changed and deleted, by which session, and in which transaction."""
 
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
@@ -7,12 +7,12 @@ from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import Repository
 from zkboot.restore import coverage, moment
 from zkboot.restore.coverage import Gap
-from zkboot.restore.moment import END, Moment, Point
+from zkboot.stream.point_in_time import END, Moment, Point
 from zkboot.zookeeper.transactions import SETS, Change, effect_of, header_of
 from zkboot.zookeeper.znodes import Depth, Znode
 
-LONGEST_PAUSE = 30.0  # seconds between two steps of a recursive delete
-LONGEST_DELETE = 3600.0  # seconds that all its steps take
+LONGEST_PAUSE = 30.0  # between two steps of a recursive delete
+LONGEST_DELETE = 3600.0  # for all steps together
 
 
 class Event(NamedTuple):
@@ -22,25 +22,26 @@ class Event(NamedTuple):
     instant: float  # seconds since 1970, by the leader's clock
     what: str  # created, changed, ACLs changed, deleted
     path: str
-    session: int | None  # None if only the znode itself tells of the change
+    session: int | None  # None if the event is known only from the znode's stat
     size: int | None  # bytes of its data after the change; None if that is unknown
 
 
 class History(NamedTuple):
-    """The known events since a backup. `whole.manifest` is this backup, and `whole` the moment up to which they were read.
+    """The known events of a znode. `chain` has the backup and the spans of the stream from which they were read.
 
-    From before the backup, and from the `gaps`, there is only what the znodes in a backup tell: when they were created, and when
-    they were changed last.
+    For the time before that backup, and for the `gaps`, the only evidence is the stat of the znodes in a backup: when they were
+    created, and when they were last changed.
     """
 
     path: str
     events: tuple[Event, ...]
     whole: Moment
     since: Point = END
-    cleared: tuple[int, int] | None = None  # if the last event ended a recursive delete: its first zxid, and its other znodes
+    # If the last event ended a recursive delete: the delete's first zxid, and the number of deleted descendants.
+    cleared: tuple[int, int] | None = None
     gaps: tuple[Gap, ...] = ()
     deleted_in_gaps: tuple[str, ...] = ()  # the paths of znodes that existed before a gap, and are not in the backup after it
-    unread_backups: int = 0  # the number of backups that are older than `whole.manifest`
+    unread_backups: int = 0  # the backups that are older than the chain's backup
 
     @property
     def is_complete(self) -> bool:
@@ -49,8 +50,9 @@ class History(NamedTuple):
 
 
 def read(repository: Repository, cluster_id: str, path: str, below: bool, since: Point = END) -> History:
-    """The life of the znode `path`; with `below`, also of all znodes below it. Raises ZkbootError, Damaged, UnknownFact."""
-    covered, depth = coverage.find(repository, cluster_id, since), Depth.ALL if below else Depth.ALONE
+    """Return the history of the znode `path`, and optionally of its descendants. Raises ZkbootError, Damaged, UnknownFact."""
+    covered = coverage.find(repository, cluster_id, since)
+    depth = Depth.ALL if below else Depth.ALONE
     whole = covered.end
     tree = moment.subtree_of(repository, whole.manifest, path, depth)
     events = sorted(event for name, znode in tree.znodes.items() for event in _of_znode(name, znode))
@@ -69,19 +71,21 @@ def read(repository: Repository, cluster_id: str, path: str, below: bool, since:
         events.sort(key=lambda event: event.zxid)  # stable, so the changes of one transaction keep their order
     events = [event for event in events if since.has_come(event.zxid, event.instant)]
     cleared = None
-    if events and (last := events[-1]).what == "deleted":
-        cleared = _cleared(last, events if below and since == END else _before(whole, last))
+    if events and events[-1].what == "deleted":
+        deletion = events[-1]
+        has_all_descendant_events = below and since == END
+        cleared = _cleared(deletion, events if has_all_descendant_events else _before(whole, deletion))
     return History(path, tuple(events), whole, since, cleared, covered.gaps, tuple(sorted(deleted)), covered.unread_backups)
 
 
 def _existing(events: Iterable[Event], backup: Manifest) -> set[str]:
-    """The paths that a backup should have, if these events were all that happened before it."""
+    """Return the paths that a backup should have, if these events were all that happened before it."""
     latest = {event.path: event.what for event in events if event.zxid <= backup.last}
     return {path for path, what in latest.items() if what != "deleted"}
 
 
 def _before(whole: Moment, last: Event) -> Iterator[Event]:
-    """The changes in the transactions that lead up to this event, and name a znode below its own."""
+    """Yield the changes in the transactions that lead up to a deletion, and that name a descendant of the deleted znode."""
     for block in whole.stream.blocks(whole.parts):
         if block.transactions and block.instant(block.transactions - 1) >= last.instant - LONGEST_DELETE:
             for record in block.between(0, last.zxid).having([f"{last.path}/".encode()]):
@@ -93,20 +97,29 @@ def _before(whole: Moment, last: Event) -> Iterator[Event]:
 
 
 def _cleared(last: Event, events: Iterable[Event]) -> tuple[int, int] | None:
-    """ZooKeeper has no recursive delete: a client deletes the znodes below one after the other, and then the znode itself."""
-    first, count, instant = last.zxid, 0, 0.0
+    """Return the first zxid and the number of descendants of the recursive delete that ended with `deletion`; None if none did.
+
+    ZooKeeper has no recursive delete: a client deletes the descendants one after the other, and then the znode itself.
+    """
+    first_zxid = last.zxid
+    count = 0
+    previous_at = 0.0
     for event in events:
         if event.session != last.session or not event.path.startswith(f"{last.path}/"):
             continue
-        if event.what != "deleted" or event.instant - instant > LONGEST_PAUSE:
+        if event.what != "deleted" or event.instant - previous_at > LONGEST_PAUSE:
             count = 0
         if event.what == "deleted":
-            first, count, instant = first if count else event.zxid, count + 1, event.instant
-    return (first, count) if count and last.instant - instant <= LONGEST_PAUSE else None
+            if not count:
+                first_zxid = event.zxid
+            count += 1
+            previous_at = event.instant
+    return (first_zxid, count) if count and last.instant - previous_at <= LONGEST_PAUSE else None
 
 
 def _of_znode(path: str, znode: Znode) -> list[Event]:
-    stat, size = znode.stat, len(znode.data)
+    stat = znode.stat
+    size = len(znode.data)
     created = Event(stat.czxid, stat.ctime / 1000, "created", path, None, size if stat.mzxid == stat.czxid else None)
     if stat.mzxid == stat.czxid:
         return [created]

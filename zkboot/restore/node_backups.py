@@ -1,4 +1,4 @@
-"""The backups, as a turn needs them: `zkboot.world.BackupsApi` says what each method does."""
+"""Gives a cycle access to the backups and the stream. `zkboot.world.BackupsApi` documents each method."""
 
 import json
 import os
@@ -14,23 +14,27 @@ from zkboot.backup.source import Source, source_of
 from zkboot.backup.verify import Tell
 from zkboot.errors import Damaged, UnknownFact, ZkbootError
 from zkboot.model import Backup, Identity, Origin, Record, Report
-from zkboot.restore import moment, succession, traces, unpack
-from zkboot.restore.moment import Moment, TooEarly
+from zkboot.restore import succession, traces, unpack
 from zkboot.restore.unpack import of_manifest, streamed
 from zkboot.settings.loading import Settings
-from zkboot.stream import replay, ship
+from zkboot.stream import log_tails, replay, search, ship
 from zkboot.stream.beginnings import Beginning
 from zkboot.stream.buckets import Buckets
+from zkboot.stream.point_in_time import END, Moment
 from zkboot.stream.replay import DamagedStream
+from zkboot.stream.search import TooEarly
 from zkboot.stream.tail import Tail
 from zkboot.text import span
 from zkboot.zookeeper.rewind import EPOCH_MARGIN
 
-# Generations that a bucket which cannot be read may show: an earlier restore may have leapt, and its cluster may have gone on.
+# The margin of generations for a bucket that cannot be read. An earlier restore may have skipped generations there, and its
+# cluster may have begun more since.
 UNSEEN = 2 * LEAP
 
 
 class NodeBackups:
+    """The implementation of `BackupsApi` on a cluster's buckets."""
+
     def __init__(self, buckets: Buckets, settings: Settings, back_up: Callable[[Tell], None]) -> None:
         """`back_up` makes a backup of this node's data."""
         self._buckets = buckets
@@ -47,11 +51,12 @@ class NodeBackups:
         return newest_in(self._first, cluster_id)
 
     def reaching(self, cluster_id: str, zxid: int) -> Backup | None:
-        end = moment.reaching(self._first, cluster_id, zxid)
+        end = log_tails.reaching(self._first, cluster_id, zxid)
         return of_moment(end) if end is not None and end.cluster_id == cluster_id else None
 
     def better_copy(self, cluster_id: str, zxid: int) -> str:
-        if (copy := self._buckets.copy) is None:
+        copy = self._buckets.copy
+        if copy is None:
             return ""
         command = f"`zkboot restore --from {copy.place} --of {cluster_id}`"
         try:
@@ -64,9 +69,10 @@ class NodeBackups:
         return f"{command} goes back to {newest.zxid:#x}{age}: the copy has the newest data"
 
     def copy_ahead(self, cluster_id: str, zxid: int) -> Backup | None:
-        if (copy := self._buckets.copy) is None:
+        copy = self._buckets.copy
+        if copy is None:
             return None
-        # A node that has halted for the copy's writes must not give them up because one later request fails.
+        # The answer is cached: a node that has halted for the copy bucket's writes must not give them up after a failed request.
         note = f"{self._settings.node.state_dir}/copy-ahead"
         try:
             ahead = newest_with_writes_after(copy, cluster_id, zxid)
@@ -80,7 +86,8 @@ class NodeBackups:
         return ahead
 
     def highest(self, cluster_id: str) -> tuple[int, int]:
-        used, leap = [(0, 0)], 0
+        used = [(0, 0)]  # pairs of a generation and an epoch
+        leap = 0
         for repository in self._buckets.both:
             try:
                 backups = repository.usable(repository.catalogue(), cluster_id)
@@ -89,17 +96,19 @@ class NodeBackups:
             except UnknownFact:
                 leap = UNSEEN
                 continue
-            leap = UNSEEN if stream.whose.refused and repository.streamed else leap
+            if stream.whose.refused and repository.streamed:
+                leap = UNSEEN
             used += [(segment.generation, segment.last >> 32) for segment in stream.segments]
             used += [(generation, 0) for generation in stream.whose.began]
         generations, epochs = zip(*used, strict=True)
         return max(generations) + leap, max(epochs) + leap * EPOCH_MARGIN
 
     def moved(self, cluster_id: str) -> str:
-        state_dir, warning = self._settings.node.state_dir, ""
+        state_dir = self._settings.node.state_dir
+        warning = ""
         with suppress(OSError):
             warning = moved.remembered(state_dir)
-        with suppress(ZkbootError, OSError):  # the failure of another region must not stop this one from healing
+        with suppress(ZkbootError, OSError):  # the failure of another region must not stop this cluster from healing
             warning = succession.warning(self._buckets, cluster_id)
             moved.remember(state_dir, warning)
         return warning
@@ -121,7 +130,8 @@ class NodeBackups:
         own = wanted.prefix == self._first.prefix  # this node must not write under another cluster's prefix
         try:
             with progress.kept(keep):
-                unpack.to_archive(unpack.find(self._repository(wanted), wanted), self._settings, name, identity, server_id, tell)
+                resolved = unpack.find(self._repository(wanted), wanted)
+                unpack.to_archive(resolved, self._settings, name, identity, server_id, tell)
         except DamagedStream as damage:
             if own:
                 damage.mark(self._first)
@@ -152,31 +162,33 @@ class NodeBackups:
             self._back_up(tell)
 
     def _logs(self) -> Tail:
-        """The server's transaction logs. The simulation has its own in this place."""
+        """Return a reader of the server's transaction logs. The simulation overrides this method."""
         return ship.logs_of(self._settings)
 
 
 def newest_in(repository: Repository, cluster_id: str) -> Backup | None:
-    """The newest state of a cluster: a backup and the stream after it, or the newest usable backup alone."""
+    """Return a cluster's newest restorable data: a backup and the stream after it, or the newest usable backup alone."""
     try:
-        end = moment.find(repository, moment.END, cluster_id)
+        end = search.find(repository, END, cluster_id)
     except TooEarly:
         return newest_alone(repository, cluster_id)
     if end.parts:
         return of_moment(end)
     alone = newest_alone(repository, cluster_id)
-    return alone._replace(age=None, unread=end.gap) if alone and end.stream.whose.refused and end.gap else alone
+    if alone and end.stream.whose.refused and end.gap:
+        return alone._replace(age=None, unread=end.gap)
+    return alone
 
 
 def newest_with_writes_after(repository: Repository, cluster_id: str, zxid: int) -> Backup | None:
-    """The newest state of a cluster, unless only sessions and refused writes lie between `zxid` and it. Raises ZkbootError."""
+    """Return a cluster's newest restorable data; None if only sessions and refused writes follow `zxid`. Raises ZkbootError."""
     newest = newest_in(repository, cluster_id)
     if newest is None or newest.zxid <= zxid:
         if newest and newest.unread:
             raise UnknownFact(newest.unread)
         return None
     with suppress(Damaged, TooEarly):  # transactions that cannot be examined count as writes
-        end = moment.find(repository, moment.END, cluster_id)
+        end = search.find(repository, END, cluster_id)
         parts = end.stream.whole_way(zxid, newest.zxid)
         if parts is not None and not any(record.changes for record in end.stream.records(parts)):
             return None
@@ -198,12 +210,13 @@ def _read_note(path: str) -> Backup | None:
 
 
 def newest_alone(repository: Repository, cluster_id: str) -> Backup | None:
-    """The newest usable backup, even if nobody has read it back: `unpack` verifies it.
+    """Return the newest usable backup, even if it was never read back, because `seed_files.unpack` verifies it.
 
-    A backup that was made without a quorum counts as old as the last one that is known to hold all data. One that differed in
-    its drill is the last choice, and has no age: only an operator restores it.
+    A backup that was made without a quorum counts as old as the last backup that is known to hold all data. A backup that failed
+    its drill is the last choice, and has no age, so that only an operator restores it.
     """
-    listed, newest = repository.catalogue(), None
+    listed = repository.catalogue()
+    newest = None
     for entry, manifest in repository.usable(listed, cluster_id, lambda entry: entry.differs is None):
         newest = newest or of_manifest(manifest, None)
         if catalogue.has_all(entry, manifest):
@@ -212,6 +225,7 @@ def newest_alone(repository: Repository, cluster_id: str) -> Backup | None:
 
 
 def of_moment(state: Moment) -> Backup:
+    """Return the facts about a restore chain that the decision table needs."""
     if not state.parts:
         return of_manifest(state.manifest, state.age)
     return streamed(state.manifest, state.generation, state.last, state.age, state.cluster_id)

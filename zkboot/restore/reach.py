@@ -1,4 +1,4 @@
-"""How far the stream goes on from a backup, and where transactions are missing. A listing of the bucket tells it."""
+"""Finds from a listing of the bucket how far the stream continues a backup, and where transactions are missing."""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -8,25 +8,26 @@ from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import Repository
 from zkboot.errors import Damaged
 from zkboot.model import Identity
-from zkboot.restore.moment import SETTLED, missing
 from zkboot.stream import replay, segments
+from zkboot.stream.point_in_time import missing
+from zkboot.stream.search import SETTLED
 from zkboot.stream.segments import Segment
 from zkboot.text import span
 
 SAMPLES = 8  # segments that are read to estimate the size of many
-SILENT = 600.0  # seconds: all members send at least an empty segment each minute
+SILENT = 600.0  # each voter uploads at least an empty segment each minute
 
 
 class Reach(NamedTuple):
-    """The stream after a backup."""
+    """How far the stream continues a backup without a gap."""
 
     last: int  # the last transaction that the backup and the stream have without a gap
-    age: float | None  # seconds since a member last said that nothing came after it; None if no member did, or not for an hour
-    beyond: int | None = None  # the stream has later transactions, but not those up to this one
+    age: float | None  # since a member last confirmed that zxid as its newest; None if no member did within an hour
+    beyond: int | None = None  # the stream has later transactions, but lacks those up to this zxid
 
     @property
     def gap(self) -> str:
-        """Why a new backup is needed; "" if the stream goes on."""
+        """The reason why a new backup is needed; "" if the stream is continuous and current."""
         if self.beyond is not None:
             return missing(self.last, self.beyond)
         if self.age is None:
@@ -40,9 +41,9 @@ class Reach(NamedTuple):
 
 
 def of_backups(repository: Repository, listed: Catalogue) -> Reach | None:
-    """The stream after the newest verified backup. Raises UnknownFact.
+    """Return how far the stream continues the newest verified backup. Raises UnknownFact.
 
-    None if there is no such backup, if it was made just now, or if the stream is off.
+    The result is None if there is no such backup, if it was made just now, or if the stream is off.
     """
     newest = listed.newest_verified
     if not repository.streamed or newest is None or listed.date - newest.as_of < SETTLED:
@@ -56,7 +57,7 @@ def of_backups(repository: Repository, listed: Catalogue) -> Reach | None:
 
 
 def look(repository: Repository, ensemble: Identity, begin: int) -> Reach:
-    """How far the stream of this generation goes on from transaction `begin`. Raises UnknownFact."""
+    """Return how far the stream of this generation goes on from `after_zxid`. Raises UnknownFact."""
     listed, now = _after(repository, ensemble, begin)
     stream = reach(listed, begin, now)
     sent = replay.Stream(repository.store, (one for one in listed if one.last == stream.last))
@@ -65,9 +66,10 @@ def look(repository: Repository, ensemble: Identity, begin: int) -> Reach:
 
 
 def _after(repository: Repository, ensemble: Identity, begin: int) -> tuple[list[Segment], float]:
-    """The segments of this generation from transaction `begin` on, and the time of the store's clock.
+    """Return the segments of this generation from `after_zxid` on, and the time of S3's clock.
 
-    There may be many segments before that, so only those shortly before it are listed. All are, if none of these leads on.
+    There may be many earlier segments, so the listing begins shortly before that zxid. The whole generation is listed only if no
+    segment in the short listing has that zxid.
     """
     prefix = repository.streams
     folder = segments.key_of(prefix, ensemble, 0, 0, 0).rpartition("/")[0] + "/"
@@ -80,7 +82,7 @@ def _after(repository: Repository, ensemble: Identity, begin: int) -> tuple[list
 
 
 def reach(found: Sequence[Segment], begin: int, now: float) -> Reach:
-    """See `look`. `now` is the time of the store's clock."""
+    """Return how far these segments go on from `after_zxid` without a gap. `now` is the time of S3's clock."""
     chosen = segments.chain(found, begin)
     last = chosen[-1].last if chosen else begin
     still = segments.still_at(found, last)
@@ -89,8 +91,10 @@ def reach(found: Sequence[Segment], begin: int, now: float) -> Reach:
 
 
 def volume(repository: Repository, backup: Manifest) -> int:
-    """About how many bytes of log a restore makes of the stream after a backup. Raises Damaged, UnknownFact."""
-    store, ensemble = repository.store, Identity(backup.cluster_id, backup.generation)
+    """Estimate how many bytes of log a restore makes of the stream after a backup. Raises Damaged, UnknownFact."""
+    store = repository.store
+    ensemble = Identity(backup.cluster_id, backup.generation)
     chain = segments.chain(_after(repository, ensemble, backup.last)[0], backup.last)
     some = chain[:: max(len(chain) // SAMPLES, 1)]
-    return sum(len(segments.inflated(store.get(one.key) or b"", one.key)) for one in some) * len(chain) // max(len(some), 1)
+    sample_bytes = sum(len(segments.inflated(store.get(one.key) or b"", one.key)) for one in some)
+    return sample_bytes * len(chain) // max(len(some), 1)

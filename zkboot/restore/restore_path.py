@@ -1,6 +1,6 @@
-"""`zkboot restore --path`: brings one znode and everything below it back, while the ensemble serves.
+"""`zkboot restore --path`: brings one znode and its descendants back, while the ensemble serves.
 
-The former znodes come from a backup and the stream. They are compared with the living ones, and only the differences are written.
+The past znodes come from a backup and the stream. They are compared with the live znodes, and only the differences are written.
 """
 
 import json
@@ -15,9 +15,10 @@ from zkboot.backup.repository import Repository
 from zkboot.errors import Ended, Stale, UnknownFact, UsageError, ZkbootError
 from zkboot.operator.commands import Refused
 from zkboot.record import store as records
-from zkboot.restore import difference, moment, subtree
+from zkboot.restore import difference, moment, restore_point_parser, subtree
 from zkboot.restore.difference import Acls, Change, Count, Plan, Tree
 from zkboot.settings.loading import Settings
+from zkboot.stream import search
 from zkboot.text import for_shell, instant, mib, readable
 from zkboot.world import World
 from zkboot.zookeeper import membership
@@ -25,15 +26,15 @@ from zkboot.zookeeper.membership import IDENTITY_NODE, Session
 from zkboot.zookeeper.znodes import Znode, path_of
 
 PROTECTED = ("/zookeeper", IDENTITY_NODE)  # ZooKeeper's own znodes, and zkboot's
-SHOWN = 20  # lines of each list; --json prints all
-LARGEST = (1 << 20) - 1  # bytes of a transaction: a longer one would make the clients wait, even if the servers accept it
+SHOWN = 20  # --json prints all lines
+LARGEST = (1 << 20) - 1  # a longer transaction would make the clients wait, even if the servers accept it
 AGAIN = "run the command again: it writes what is still missing"
-LOGGED = 90  # bytes in a log for each number that a parent counts on, beside twice its path
-SPARE = 1024  # bytes of a request that are not its operations
+LOGGED = 90  # for each step of a parent's sequence counter, besides twice the parent's path
+SPARE = 1024  # the room in a request for everything except its operations
 
 
 def checked(path: str) -> str:
-    """The path as the ensemble names the znode. Raises UsageError."""
+    """Return the path in ZooKeeper's spelling. Raises UsageError, also for a protected path."""
     whole = path_of(path)
     top = "/".join(whole.split("/")[:2])
     if top in PROTECTED:
@@ -43,11 +44,11 @@ def checked(path: str) -> str:
 
 
 class Living(NamedTuple):
-    """The way to the ensemble: through this node's own server, as the super user."""
+    """The access to the serving ensemble: through this node's own server, as the super user."""
 
     open: Callable[[], AbstractContextManager[Session]]
-    limit: int  # bytes of a transaction
-    longest: int = LARGEST  # bytes of a request that the servers accept
+    limit: int
+    longest: int = LARGEST  # the servers' jute.maxbuffer
 
     @classmethod
     def of(cls, world: World, settings: Settings) -> "Living":
@@ -56,7 +57,8 @@ class Living(NamedTuple):
             raise ZkbootError(
                 f"the parameter {settings.aws.secret} is missing in SSM; without it zkboot cannot write every znode"
             )
-        address, zookeeper = world.metadata.me().address, settings.zookeeper
+        address = world.metadata.me().address
+        zookeeper = settings.zookeeper
         return cls(
             lambda: membership.session(
                 address, zookeeper.client_port, settings.timing.client_timeout, password, world.tls.to_connect()
@@ -67,33 +69,34 @@ class Living(NamedTuple):
 
 
 class Past(NamedTuple):
-    """The former znodes, and the moment that they are from."""
+    """The znodes of a subtree at a restore point, and the facts about that point."""
 
     tree: Tree
-    last: int  # the last transaction before that moment
-    instant: float  # when it was made, in seconds since 1970
-    backup: str  # the backup that ends there, if the stream does not tell when the transaction was made
-    gap: str  # why this is not the moment that was asked for, or ""
+    last: int  # the last transaction before the restore point
+    instant: float  # when that transaction was made, in seconds since 1970
+    backup: str  # the backup that ends with that transaction, if the stream does not have the transaction's time; else ""
+    gap: str  # why the znodes are older than the requested restore point; "" if they are not
 
 
 def past_of(world: World, repository: Repository, settings: Settings, before: str) -> Callable[[str], Past]:
-    """How to read the former znodes: as they were before the typed time or zxid. Raises UsageError, ZkbootError."""
-    point = moment.point_of(before)
+    """Return a function that reads a subtree as it was before the typed time or zxid. Raises UsageError, ZkbootError."""
+    point = restore_point_parser.point_of(before)
     recorded = records.read(world.store, settings.cluster)
     if recorded is None:
         raise UnknownFact(f"cluster {settings.cluster} has no record: zkboot writes it again as soon as the ensemble serves")
-    asked = moment.find(repository, point, recorded[0].cluster_id)
-    when, backup = (asked.entry.began, asked.manifest.name) if asked.instant is None else (asked.instant, "")
+    asked = search.find(repository, point, recorded[0].cluster_id)
+    timestamp = asked.entry.began if asked.instant is None else asked.instant
+    backup_name = asked.manifest.name if asked.instant is None else ""
 
     def past(top: str) -> Past:
         tree = moment.counted_on(asked, moment.znodes_at(repository, asked, top), top)
-        return Past(tree, asked.last, when, backup, asked.gap)
+        return Past(tree, asked.last, timestamp, backup_name, asked.gap)
 
     return past
 
 
 class Found(NamedTuple):
-    """What `restore --path` is about to do."""
+    """The past subtree at `path`, and the plan by which `restore --path` would bring it back."""
 
     path: str
     past: Past
@@ -101,9 +104,9 @@ class Found(NamedTuple):
 
 
 def compare(living: Living, past: Callable[[str], Past], path: str, delete_newer: bool, reuse_numbers: bool = False) -> Found:
-    """Compare the znode `path` with what it was. `past` gives the former znodes from a path on. Changes nothing.
+    """Compare the live subtree at `path` with its past, which `read_past` gives. Nothing is changed.
 
-    Raises Refused if the znode did not exist then, or cannot come back.
+    Raises Refused if the znode did not exist at the restore point, or cannot be restored.
     """
     with living.open() as session:
         session.wait(session.client.sync_async("/"))  # this node's server may be behind
@@ -123,19 +126,22 @@ def compare(living: Living, past: Callable[[str], Past], path: str, delete_newer
 
 
 def expect_possible(former: Tree, now: Tree, plan: Plan, longest: int) -> None:
-    """Raises Refused if it is certain that a znode cannot come back."""
+    """Raise Refused if it is certain that a znode cannot be restored."""
     for path, znode in now.items():
         if znode.kind == "ephemeral" and path in former and former[path].kind != "ephemeral":
             stop = f"stop the client with session 0x{znode.stat.owner % (1 << 64):x} first"
             raise Refused(f"{readable(path)} is an ephemeral znode now: nothing was done", stop)
     for change in plan.changes:
-        if change.size > longest and (length := subtree.length(change)) > longest:
+        if change.size <= longest:  # this upper bound is cheaper than the exact length
+            continue
+        length = subtree.length(change)
+        if length > longest:
             more = f"set zookeeper.jute_maxbuffer = {length} or more on every node"
             raise Refused(f"{readable(change.path)} is larger than the servers accept: nothing was done", more)
 
 
 def history_of(path: str) -> str:
-    """The command that an operator can copy."""
+    """Return the `zkboot history` command for a path, quoted so that an operator can copy it."""
     return f"zkboot history {for_shell(path)}"
 
 
@@ -144,19 +150,21 @@ def exists(session: Session, path: str) -> bool:
 
 
 def is_part(name: str, path: str) -> bool:
-    """Whether this is the znode `path`, or one below it or above it."""
+    """Whether `name` is the znode `path`, one of its descendants, or one of its ancestors."""
     return name == path or is_below(name, [path]) or is_below(path, [name])
 
 
 def is_below(name: str, tops: Iterable[str]) -> bool:
-    """Whether this is one of the znodes `tops`, or below one of them."""
+    """Whether `name` is one of the `roots`, or a descendant of one of them."""
     return any(name == top or name.startswith(f"{top.rstrip('/')}/") for top in tops)
 
 
 def write(living: Living, plan: Plan, tell: Callable[[str], None]) -> None:
-    """Carry the plan out. If the ensemble refuses, or a signal ends it, the message says what is done by then."""
+    """Write the plan's changes. If the ensemble refuses a change, or a signal arrives, the error says how much was written."""
     plan, opening = difference.closing(plan)
-    total, done, begun = len(plan.changes), 0, False
+    total = len(plan.changes)
+    done = 0
+    begun = False
     changed: list[Acls] = []
 
     def reached() -> str:
@@ -166,12 +174,13 @@ def write(living: Living, plan: Plan, tell: Callable[[str], None]) -> None:
     try:
         with living.open() as session, progress.shown("writing", total + plan.numbers, "changes") as moved:
             try:
-                for acls in plan.acls:  # first, so that nobody reads former data who might not read them then
+                for acls in plan.acls:  # ACLs come first, so that no client reads past data that it could not read then
                     subtree.set_acls(session, acls.path, acls.then, acls.version)
                     changed.append(acls)
                 for part in committed(session, plan, living.limit):
                     written = sum(not isinstance(change, Count) for change in part)
-                    done, begun = done + written, True
+                    done += written
+                    begun = True
                     moved(len(part))
                     if done < total and progress.screen is None:
                         tell(f"{done} of {total} znodes are written")
@@ -191,7 +200,7 @@ def write(living: Living, plan: Plan, tell: Callable[[str], None]) -> None:
 
 
 def committed(session: Session, plan: Plan, limit: int) -> Iterator[list[Change]]:
-    """Commit the transactions of the plan, and yield each when it is done."""
+    """Commit the plan's transactions, and yield the changes of each transaction once it is committed."""
     counting = difference.counting(plan.counters, f"zkboot-{secrets.token_hex(4)}")
     for part in difference.transactions(chain(plan.changes, counting), limit):
         subtree.expect_same(session, part)
@@ -208,7 +217,7 @@ def committed(session: Session, plan: Plan, limit: int) -> Iterator[list[Change]
 
 
 def take_back(session: Session, changed: Iterable[Acls]) -> None:
-    """Give these znodes the ACLs again that they had, except where a client has changed them since."""
+    """Give these znodes their previous ACLs back, except where a client has changed the ACLs since."""
     for acls in changed:
         with suppress(Stale):
             subtree.set_acls(session, acls.path, acls.now, acls.version + 1)
@@ -218,7 +227,7 @@ def take_back(session: Session, changed: Iterable[Acls]) -> None:
 
 
 def as_text(found: Found) -> str:
-    """What will be done, as lists. Long ones are shortened."""
+    """Return the planned changes as lists for the operator. Long lists are shortened."""
     plan = found.plan
     lists = {
         "create": [f"{change.path} ({size(change.then)})" for change in plan.create],
@@ -241,7 +250,7 @@ def as_text(found: Found) -> str:
 
 
 def consequences(plan: Plan) -> Iterator[str]:
-    """What will not be as it was, and what counting costs."""
+    """Yield a sentence about what will not be as it was, and a sentence about the cost of raising the counters."""
     if any(change.then and change.then.stat.version for change in plan.create):
         yield "The versions of created znodes begin again at 0: restart clients that remember a version."
     if plan.counters:
@@ -250,7 +259,8 @@ def consequences(plan: Plan) -> Iterator[str]:
 
 
 def as_json(found: Found) -> str:
-    past, plan = found.past, found.plan
+    past = found.past
+    plan = found.plan
     return json.dumps(
         {
             "path": found.path,
@@ -268,7 +278,7 @@ def as_json(found: Found) -> str:
 
 
 def moment_of(past: Past) -> str:
-    """`as of 2026-11-22T07:16:02Z (transaction 0x500000a30)`"""
+    """Return words such as `as of 2026-11-22T07:16:02Z (transaction 0x500000a30)`."""
     when = f"backup {past.backup}" if past.backup else instant(past.instant)
     gap = f", because {past.gap}" if past.gap else ""
     return f"as of {when} (transaction 0x{past.last:x}){gap}"

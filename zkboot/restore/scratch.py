@@ -1,7 +1,7 @@
 """The scratch server of a drill: a separate server on a loopback port, which starts from a backup's files.
 
-It belongs to no ensemble and has no super user. At the end, the server and its folder are removed, even if the drill fails. If
-zkboot is killed, the server is killed too, and the next drill or the next run of the drills' timer removes the folder.
+The server belongs to no ensemble and has no super user. At the end, the server and its folder are removed, even if the drill
+fails. If zkboot is killed, the server is killed too, and the next drill or the next run of the drills' timer removes the folder.
 """
 
 import os
@@ -24,11 +24,11 @@ from zkboot.zookeeper import configuration, fourletter, service, zoo_cfg
 from zkboot.zookeeper.disk import NodeDisk
 
 LOOPBACK = "127.0.0.1"
-OF_A_TREE = 8  # bytes of heap for each byte of a snapshot or a log: small znodes need that much
-BESIDE_THE_HEAP = 96 * sizing.MIB  # bytes of memory for the JVM itself
-BESIDE_THE_FILES = 128 * sizing.MIB  # bytes of disk for a new log
+OF_A_TREE = 8  # a snapshot or a log of small znodes needs that much
+BESIDE_THE_HEAP = 96 * sizing.MIB  # the JVM's memory besides its heap
+BESIDE_THE_FILES = 128 * sizing.MIB  # for a new transaction log
 LAST_WORDS = 5  # lines of the server's log in an error message
-PAUSE = 0.1  # seconds
+PAUSE = 0.1
 # The input of this shell ends when zkboot ends. After an orderly end there is no pid file, because the server was stopped.
 KILL_WITH_ZKBOOT = 'read -r _; read -r pid _ <"$0" && kill -KILL "$pid"'
 # The settings that a server may need to read a data folder. None of them opens a port or connects to other machines.
@@ -49,7 +49,7 @@ class TooSmall(UnknownFact):
 
 
 class Scratch:
-    """A scratch server. `folder` belongs to it alone, and is removed with all files in it."""
+    """A standalone ZooKeeper server for one drill. `folder` belongs to this server alone, and is removed with all its files."""
 
     def __init__(self, settings: Settings, heap: int) -> None:
         self.folder = f"{settings.node.state_dir}/drill"
@@ -65,13 +65,13 @@ class Scratch:
         defined = tuple(flag for flag in settings.zookeeper.jvm_flags if flag.startswith("-Dzookeeper."))
         flags = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", *defined)
         zookeeper = settings.zookeeper._replace(heap=f"{heap // sizing.MIB}m", jvm_flags=flags)
-        self.port = 0  # on the loopback address, since the start
+        self.port = 0  # on the loopback address; `start` chooses it
         self._settings = settings._replace(node=node, zookeeper=zookeeper)
         self._service = service.Supervised(self._settings)
         self.disk = NodeDisk(self._settings)  # the code that prepares a member's data also prepares this server's
 
     def start(self) -> float:
-        """Start the server, and wait until it serves. Returns how many seconds that took.
+        """Start the server, and wait until it serves. Return how many seconds that took.
 
         Raises ZkbootError with the last lines of the server's log if the server ends, or if the start takes too long.
         """
@@ -110,20 +110,16 @@ class Scratch:
 
     def _last_words(self) -> str:
         with files.unknown_on_error():
-            said = files.read_text(f"{self.folder}/zookeeper.log") or ""
-        told = [
-            line for line in said.splitlines() if "ERROR" in line or "Exception" in line or "Error" in line
-        ] or said.splitlines()
-        return " | ".join(told[-LAST_WORDS:]) or "it said nothing"
+            lines = (files.read_text(f"{self.folder}/zookeeper.log") or "").splitlines()
+        error_lines = [line for line in lines if "ERROR" in line or "Exception" in line or "Error" in line]
+        return " | ".join((error_lines or lines)[-LAST_WORDS:]) or "it said nothing"
 
 
 @contextmanager
 def scratch(settings: Settings, manifest: Manifest, stream: Verified = NO_STREAM) -> Iterator[Scratch]:
-    """A scratch server with an empty folder and enough room for the backup and the stream after it.
+    """Yield an unstarted scratch server with an empty folder, and with enough room for the backup and the stream after it.
 
-    It is removed when the context ends.
-
-    Raises UnknownFact if memory or disk space are short now.
+    The server is removed when the context ends. Raises InsufficientResources if memory or disk space are short now.
     """
     heap = heap_for(settings, manifest, sizing.memory_of_machine(), stream.created)
     with emptied(Scratch(settings, heap)) as found:
@@ -133,7 +129,7 @@ def scratch(settings: Settings, manifest: Manifest, stream: Verified = NO_STREAM
 
 @contextmanager
 def emptied(server: Scratch) -> Iterator[Scratch]:
-    """The server, without anything that an earlier one left in its folder. It is removed when the context ends."""
+    """Remove what an earlier drill left in the server's folder, yield the server, and remove it when the context ends."""
     server.remove()
     command = ["sh", "-c", KILL_WITH_ZKBOOT, f"{server.folder}/run/zookeeper.pid"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL, start_new_session=True):
@@ -144,24 +140,25 @@ def emptied(server: Scratch) -> Iterator[Scratch]:
 
 
 def heap_for(settings: Settings, manifest: Manifest, memory: int, created: int = 0) -> int:
-    """The scratch server's heap, in bytes: enough for the backup's tree, but never more than the ensemble's own servers have.
+    """Return the scratch server's heap in bytes: enough for the backup's tree, but no more than the ensemble's own servers have.
 
-    The ensemble's servers hold the same tree, so their heap is enough. `created` are the bytes that the stream adds to the tree.
+    The ensemble's servers hold the same tree, so their heap is enough. `created_bytes` is what the stream adds to the tree.
     """
     return heap_of(settings, manifest.bytes + created, [file.path for file in manifest.files], memory)
 
 
 def heap_of(settings: Settings, size: int, paths: Iterable[str], memory: int) -> int:
-    """The same as `heap_for`, for files with these names, of `size` bytes together."""
+    """Return the heap in bytes for data files with these paths, of `size` bytes together. See `compute_heap_for_backup`."""
     most = sizing.bytes_of(settings.zookeeper.heap or sizing.heap(memory))
     packed = any(path.endswith((".gz", ".snappy")) for path in paths)
     return most if packed else min(max(OF_A_TREE * size, sizing.SMALLEST_HEAP), most)
 
 
 def expect_room(settings: Settings, manifest: Manifest, heap: int, stream: int = 0) -> None:
-    """Raises UnknownFact if memory or disk space are short."""
+    """Raise InsufficientResources if memory or disk space are too short for the drill."""
     with files.unknown_on_error():
-        available, free = sizing.available_memory(), shutil.disk_usage(settings.node.state_dir).free
+        available = sizing.available_memory()
+        free = shutil.disk_usage(settings.node.state_dir).free
     if available < heap + BESIDE_THE_HEAP:
         raise TooSmall(
             f"no drill here: the scratch server needs {mib(heap + BESIDE_THE_HEAP)} of memory, {mib(available)} are available;"

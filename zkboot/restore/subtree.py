@@ -1,7 +1,7 @@
-"""Reads a znode and everything below it from the living ensemble, and writes many znodes in one transaction.
+"""Reads a subtree from the serving ensemble, and writes many znodes in one transaction.
 
-kazoo's own transactions cannot create containers or znodes with a TTL, so the transaction is packed here: `MultiOperationRecord`
-and `MultiResponse` in ZooKeeper 3.9.
+kazoo's own transactions cannot create containers or znodes with a TTL. So this module serializes the request itself, as
+`MultiOperationRecord` and `MultiResponse` in ZooKeeper 3.9 define it.
 """
 
 import struct
@@ -22,10 +22,10 @@ from zkboot.zookeeper.membership import Session
 from zkboot.zookeeper.transactions import Acl
 from zkboot.zookeeper.znodes import Stat, Znode
 
-AT_ONCE = 200  # znodes: a server lets its clients wait when it has 1,000 requests
+AT_ONCE = 200  # a server throttles its clients when it has 1,000 outstanding requests
 HEADER = struct.Struct(">i?i")  # before each operation of a transaction, and before each result: its type, the end, an error
 END = HEADER.pack(-1, True, -1)
-REQUEST = 8  # bytes before each request: its number and its type
+REQUEST = 8  # the request's xid and its type
 REFUSED = -1  # the type of every result of a refused transaction
 # For each kind of znode, the type of the operation and the flags that create it.
 CREATE = {
@@ -40,7 +40,7 @@ MEANWHILE = {
     exceptions.NotEmptyError: "got a child meanwhile",
     exceptions.ThrottledOpError: "was not written, because the ensemble is overloaded",
 }
-# Refusals that last: the cause, and what to do.
+# The errors that a retry does not cure, each with its cause and the operator's next step.
 LASTING = {
     exceptions.QuotaExceededError: ("a hard quota is exceeded", "raise the quota, or make room, such as with --delete-newer"),
     exceptions.InvalidACLError: ("the servers do not know a scheme of its ACLs", "add its authProvider to zookeeper.extra"),
@@ -54,7 +54,7 @@ class OverQuota(ZkbootError):
 
 
 def read(session: Session, top: str, without: Sequence[str] = ()) -> dict[str, Znode]:
-    """The znode `top` and everything below it, as they are now; {} if it does not exist. `without` is left out."""
+    """Return the znode `root` and its descendants as they are now, without `excluded_paths`; {} if `root` does not exist."""
     znodes: dict[str, Znode] = {}
     level = deque([top])
     while level:
@@ -65,7 +65,7 @@ def read(session: Session, top: str, without: Sequence[str] = ()) -> dict[str, Z
         for path, *answers in asked:
             try:
                 (data, stat), (acls, acl_stat), children = map(session.wait, answers)
-            except exceptions.NoNodeError:  # deleted this moment
+            except exceptions.NoNodeError:  # a client has just deleted the znode
                 continue
             own = tuple(Acl(acl.perms, acl.id.scheme, acl.id.id) for acl in acls)
             has_session = stat.ephemeralOwner != 0  # a server shows clients no other owners
@@ -76,16 +76,19 @@ def read(session: Session, top: str, without: Sequence[str] = ()) -> dict[str, Z
 
 
 def _stat(stat: Any, aversion: int) -> Stat:
-    """A client sees twice the number of children ever created, less the present ones; the files have that number itself."""
+    """Convert the stat that a client sees into the stat that the data files have.
+
+    A client sees as `cversion` twice the number of children ever created, less the present children. The files have that number.
+    """
     created = (stat.cversion + stat.numChildren) % (1 << 32) // 2  # twice the number may have overflowed
     times = stat.czxid, stat.mzxid, stat.ctime, stat.mtime
     return Stat(*times, stat.version, created, aversion, stat.ephemeralOwner, stat.pzxid)
 
 
 def expect_same(session: Session, changes: Sequence[Change]) -> None:
-    """Check that the znodes which exist are the ones that were read. Raises Stale.
+    """Raise Stale if a znode that is to be changed or deleted is no longer the znode that was read.
 
-    The transaction checks their versions, but a znode that was deleted and created again can have the same version.
+    The transaction checks the versions, but a znode that was deleted and created again can have the same version.
     """
     present = [change for change in changes if change.now is not None]
     for at in range(0, len(present), AT_ONCE):
@@ -98,7 +101,7 @@ def expect_same(session: Session, changes: Sequence[Change]) -> None:
 
 
 def set_acls(session: Session, path: str, acls: Sequence[Acl], version: int) -> None:
-    """Give a living znode these ACLs. Raises Stale if the present ones are not of this version."""
+    """Give a live znode these ACLs. Raises Stale if its present ACLs do not have this version."""
     session.renew()
     try:
         session.wait(session.client.set_acls_async(path, _acls(acls), version))
@@ -129,12 +132,12 @@ def _refusal(path: str, code: int) -> ZkbootError:
 
 
 def length(change: Change) -> int:
-    """The bytes of a request with this change alone. A server closes the connection if they exceed its limit."""
+    """Return the bytes of a request with this change alone. A server closes the connection if a request exceeds its limit."""
     return REQUEST + len(_operation(change)) + len(END)
 
 
 class Multi:
-    """A transaction, as kazoo sends it. The answer is the error of each operation; nothing if the transaction was done."""
+    """A multi request in the form that kazoo sends. The answer is each operation's error code, or empty after a commit."""
 
     type = transactions.MULTI
 
@@ -154,7 +157,8 @@ class Multi:
 
 
 def _operation(change: Change) -> bytes:
-    then, now = change.then, change.now
+    then = change.then
+    now = change.now
     if then is None:
         assert now is not None
         return _headed(transactions.DELETE, Delete(change.path, now.stat.version).serialize())

@@ -1,16 +1,16 @@
 """Decides which of two clusters is the active one, after one was restored from the other.
 
-The inactive cluster gets a mark (`backup.moved`). It raises an alarm, and never reseeds or restores automatically. A cluster that
-runs, or may run, gets a mark from another cluster only on the operator's word.
+The inactive cluster gets a moved marker. It then raises an alarm, and never reseeds or restores automatically. A cluster that
+runs, or may run, gets a marker from another cluster only if the operator says so.
 
-| the source of the restore | who is marked |
+| the source of the restore | which cluster gets the marker |
 |---|---|
 | its stream has stopped | the source: the restore is a move |
 | its stream goes on | the restored cluster: the restore is a rehearsal |
-| its stream is off, or cannot be read | nobody |
+| its stream is off, or cannot be read | neither |
 | the operator says that the clients stay in the restored cluster | the source |
 
-A move back follows the same rules. A cluster with another name, such as staging, leaves no mark.
+A move back follows the same rules. A cluster with another name, such as staging, leaves no marker.
 """
 
 from collections.abc import Mapping, Sequence
@@ -32,8 +32,8 @@ from zkboot.settings.keys import Settings
 from zkboot.stream import replay, ship
 from zkboot.stream.buckets import Buckets
 
-SENDING = 3.0  # seconds that a segment may need to arrive
-SHUTDOWN = 600.0  # seconds by which the last backup of a group that is scaled to zero may follow its last segment
+SENDING = 3.0  # how long a segment may need to arrive
+SHUTDOWN = 600.0  # how long after its last segment a group that is scaled to zero may make its final backup
 
 
 class NoEvidence(UnknownFact):
@@ -45,18 +45,18 @@ class SourceCluster(NamedTuple):
 
     cluster_id: str
     backup: Manifest
-    repository: Repository  # where its data was read, as that place is now
+    repository: Repository  # the location from which its data was read, in its present state (without `--as-of`)
 
 
 def source_cluster_id(source: Source, backup: Manifest, own_id: str, settings: Settings) -> str | None:
-    """The id of the cluster that competes with this one after the restore; None if there is no such cluster."""
+    """Return the id of the cluster that competes with this cluster after the restore; None if there is no such cluster."""
     source_id = source.cluster_id or backup.cluster_id
     is_import = backup.mode == IMPORT and not source.cluster_id
     return None if backup.cluster != settings.cluster or source_id == own_id or is_import else source_id
 
 
 def find_source_cluster(buckets: Buckets, settings: Settings, record: Record) -> SourceCluster | None:
-    """The competing cluster that the record's generation was restored from, if any. Raises Damaged, UnknownFact."""
+    """Return the competing cluster that the record's generation was restored from, if any. Raises Damaged, UnknownFact."""
     if record.origin is None or record.origin.parent or not record.source:
         return None
     source = source_of(record.source)
@@ -71,21 +71,25 @@ def find_source_cluster(buckets: Buckets, settings: Settings, record: Record) ->
 
 
 def _open(buckets: Buckets, settings: Settings, place: Place) -> Repository:
-    """Prefer the cluster's own client of a bucket, because that gives up quickly."""
+    """Return the repository at a location. The cluster's own client of a bucket is preferred, because it has short timeouts."""
     return next((own for own in buckets.both if own.place == place), None) or places.read_only(settings, place)
 
 
 def announce(buckets: Buckets, settings: Settings, record: Record, now: float, tell: Tell) -> None:
-    """Mark the inactive cluster after a restore, as far as the source's stream shows which that is. See `BackupsApi.announce`."""
+    """Mark the inactive cluster after a restore, as far as the source's stream shows which cluster that is.
+
+    See `BackupsApi.write_move_marker`.
+    """
     try:
         source = find_source_cluster(buckets, settings, record)
         if source is None:
             return
         assert record.origin is not None
-        own_id, zxid = record.cluster_id, record.origin.zxid
+        own_id = record.cluster_id
+        zxid = record.origin.zxid
         if not _has_moved_to(source, own_id) and source_is_running(source, buckets, record.origin.at, now, settings):
             buckets.mark_moved(own_id, Mark(source.cluster_id, zxid, Why.REHEARSAL), tell)
-            if not _has_moved_to(source, own_id):  # the operator's word may have come meanwhile, and it wins
+            if not _has_moved_to(source, own_id):  # `--clients-stay-here` may have run meanwhile, and it wins
                 return
         buckets.mark_moved(source.cluster_id, Mark(own_id, zxid), tell)
     except (Damaged, Denied) as error:
@@ -93,19 +97,19 @@ def announce(buckets: Buckets, settings: Settings, record: Record, now: float, t
 
 
 def _has_moved_to(source: SourceCluster, own_id: str) -> bool:
-    """Whether the source's own mark names this cluster already.
+    """Whether the source's moved marker already names this cluster.
 
-    Only the place of the source's data counts. This cluster's first bucket keeps the source's old mark after a move back, because
-    the source cannot delete it there.
+    Only the location of the source's data counts. This cluster's primary bucket keeps the source's old marker after a move back,
+    because the source cannot delete it there.
     """
     mark = moved.read(source.repository, source.cluster_id)
     return mark is not None and mark.to == own_id
 
 
 def source_is_running(source: SourceCluster, buckets: Buckets, began: float, now: float, settings: Settings) -> bool:
-    """Whether the source has sent a segment since the restore `began`. False means that its stream has provably stopped.
+    """Whether the source has uploaded a segment since the restore began. False means that its stream has provably stopped.
 
-    This cluster's own buckets are asked too: the source would read its mark there. Raises UnknownFact, NoEvidence.
+    This cluster's own buckets are listed too, because the source would read its marker there. Raises UnknownFact, NoEvidence.
     """
     last_segment = last_backup = 0.0
     for repository in (source.repository, *(own for own in buckets.both if own.place != source.repository.place)):
@@ -128,20 +132,21 @@ def source_is_running(source: SourceCluster, buckets: Buckets, began: float, now
 
 
 def longest_silence(settings: Settings) -> float:
-    """The most seconds between two segments of a cluster that runs."""
+    """Return the longest time between two segments of a running cluster."""
     return min(ship.QUIET, settings.timing.recover_interval) + ship.INTERVAL + SENDING
 
 
 def find_competitors(buckets: Buckets, settings: Settings, record: Record, named: str | None) -> dict[str, int]:
-    """The clusters to mark if the clients stay here, each with the last transaction that both have, or 0 if that is unknown.
+    """Return the clusters to mark if the clients stay here, each with the last zxid that both clusters have, or 0 if unknown.
 
-    They are the source of the last restore, the cluster that this one's own mark names, and the cluster that the operator has
-    `named`, if that has backups here. Raises UnknownFact.
+    These are the source of the last restore, the cluster that this cluster's own marker names, and the cluster `named_id`, if it
+    has backups here. Raises UnknownFact.
     """
     marks, unknown = marks_of(buckets.both, record.cluster_id)
     competitors = {mark.to: mark.zxid for mark in marks.values() if forms.NAME.fits(mark.to)}
     with suppress(ZkbootError):  # the backup may have been pruned since, or its region is lost
-        if (source := find_source_cluster(buckets, settings, record)) and record.origin:
+        source = find_source_cluster(buckets, settings, record)
+        if source and record.origin:
             competitors[source.cluster_id] = record.origin.zxid
     if named and named not in competitors and any(named in repository.writers() for repository in buckets.both):
         competitors[named] = 0
@@ -151,9 +156,9 @@ def find_competitors(buckets: Buckets, settings: Settings, record: Record, named
 
 
 def keep_clients_here(buckets: Buckets, own_id: str, competitors: Mapping[str, int]) -> None:
-    """Mark the competitors as moved, and delete this cluster's own mark, in each bucket that answers.
+    """Mark the competitors as moved, and delete this cluster's own marker, in each bucket that answers.
 
-    Raises UnknownFact if a bucket does not.
+    Raises UnknownFact if a bucket does not answer.
     """
     failures = []
     for repository in buckets.both:
@@ -167,13 +172,14 @@ def keep_clients_here(buckets: Buckets, own_id: str, competitors: Mapping[str, i
 
 
 def command_to_stay(other_id: str) -> str:
-    """The command by which an operator says that the clients stay in this cluster, and not in the other."""
+    """Return the command by which an operator says that the clients stay in this cluster, and not in the other cluster."""
     return f"`zkboot restore --clients-stay-here --of {other_id or 'OTHER_CLUSTER_ID'}`"
 
 
 def marks_of(repositories: Sequence[Repository], cluster_id: str) -> tuple[dict[Repository, Mark], UnknownFact | None]:
-    """A cluster's mark in each bucket that has one, and the error of a bucket that does not answer."""
-    marks, unknown = {}, None
+    """Return a cluster's moved marker from each bucket that has it, and the error of a bucket that does not answer."""
+    marks = {}
+    unknown = None
     for repository in repositories:
         try:
             if mark := moved.read(repository, cluster_id):
@@ -184,18 +190,18 @@ def marks_of(repositories: Sequence[Repository], cluster_id: str) -> tuple[dict[
 
 
 def warning(buckets: Buckets, cluster_id: str) -> str:
-    """That the data goes on in another cluster, and what to type; "" if it goes on here. Raises UnknownFact."""
+    """Return the warning that another cluster is the active one, with the next step; "" without a marker. Raises UnknownFact."""
     marked, unknown = marks_of(buckets.both, cluster_id)
     if unknown and not marked:
         raise unknown
     if not marked:
         return ""
-    *_, (there, mark) = marked.items()
+    repository, mark = list(marked.items())[-1]
     stay = f"{command_to_stay(mark.to)}, which restores nothing, and marks the other cluster instead"
     if mark.why is Why.REHEARSAL:
         return f"this cluster is {mark}, which was still running. If this is no rehearsal, and the clients stay here, type {stay}"
     where = f"in cluster {mark.to}" if mark.to else "elsewhere"
-    history = f"`zkboot history / --below --since {mark.zxid + 1:#x} --from {there.place} --of {cluster_id}`"
+    history = f"`zkboot history / --below --since {mark.zxid + 1:#x} --from {repository.place} --of {cluster_id}`"
     return (
         f"this cluster's data was restored {where}, and goes on there: keep clients away from here. "
         + (f"{history} lists what was written only here. " if mark.zxid else "")

@@ -1,11 +1,11 @@
-"""`zkboot top`: which subtrees are large or grow, and which paths and sessions write most, from a backup and the stream.
+"""`zkboot top`: ranks large and growing subtrees, and the paths and sessions that write most, from a backup and the stream.
 
-Memory does not grow with the tree: znodes are counted by their parent, and if there are too many parents, the small ones are
-counted with the znode above them. So sums are right for large subtrees, and may be too low for small ones.
+Memory does not grow with the tree: znodes are counted at their parent, and if there are too many parents, the small parents are
+counted at their own parents. So sums are right for large subtrees, and may be too low for small subtrees.
 
-A change or a deletion does not tell how large the data was. So the sizes of up to `KEPT` znodes are remembered. In a larger tree
-these are a sample: data from a threshold on is always in it. Smaller data is in it with the chance size / threshold, drawn by its
-path, and counts as large as the threshold. So each sum is right on average.
+A change or a deletion in the log does not say how large the data was before. So the sizes of up to `MAX_SAMPLED_SIZES` znodes are
+remembered. In a larger tree these sizes are a sample. Data of at least a threshold size is always in the sample. Smaller data is
+in it with the probability size / threshold, drawn by its path, and counts as large as the threshold. So each sum is unbiased.
 """
 
 import re
@@ -21,34 +21,35 @@ from zlib import crc32
 
 from zkboot.backup.repository import Repository
 from zkboot.errors import UnknownFact
-from zkboot.restore import moment
-from zkboot.restore.moment import END, Moment, Point
+from zkboot.restore import coverage, moment
 from zkboot.settings.keys import Settings
+from zkboot.stream import search
+from zkboot.stream.point_in_time import END, Moment, Point
 from zkboot.zookeeper import configuration, fourletter
 from zkboot.zookeeper.blocks import Block
 from zkboot.zookeeper.transactions import CREATE, DELETE, SET_DATA
 from zkboot.zookeeper.znodes import Walk
 
-MOST = 50_000  # paths, and sessions, that are counted apart
-KEPT = 100_000  # sizes of znodes that are remembered
-LARGE = 16 << 10  # bytes: such data is counted at the znode itself, and not at its parent
+MOST = 50_000  # for paths, and again for sessions
+KEPT = 100_000
+LARGE = 16 << 10  # such data is counted at the znode itself, and not at its parent
 SPREAD = 2_654_435_761  # multiplying by it spreads the checksums of similar paths over 32 bits
-IN_HEAP = 350  # bytes that a server needs for a znode, beside its path and data
-RECENT = 3600.0  # seconds before the last transaction, if the operator names no beginning
+IN_HEAP = 350  # besides the znode's path and data
+RECENT = 3600.0  # before the last transaction, if the operator gives no --since
 CONNECTION = re.compile(r"/(\S+:[0-9]+)\[[0-9]+\]\(.*?\bsid=(0x[0-9a-f]+)")  # in the answer to `cons`
 EXPLAINS = 0.9  # a subtree is not listed if one of its children has this share of it
 
 
 @dataclass(slots=True)
 class Tally:
-    """What is counted at one path."""
+    """The counters for one path or one session."""
 
-    seen: int = 0  # znodes that were there or were created
+    seen: int = 0  # the znodes in the snapshot, and those created since
     deleted: int = 0
     size: int = 0  # bytes of paths and data
     writes: int = 0
-    written: int = 0  # bytes
-    znodes_before: int = 0  # when the recent time began
+    written: int = 0
+    znodes_before: int = 0  # when the time window began
     size_before: int = 0
 
     @property
@@ -69,8 +70,10 @@ class Line(NamedTuple):
 
 
 class Top(NamedTuple):
+    """The rankings that `zkboot top` prints. Growth and writes are those of a time window that ends with the last transaction."""
+
     end: Moment
-    period: tuple[float, float] | None  # the times of the first and the last recent transaction
+    period: tuple[float, float] | None  # the times of the first and the last transaction in the window
     whole: Line
     largest: list[Line]
     growing: list[Line]
@@ -80,12 +83,12 @@ class Top(NamedTuple):
 
 
 class Counts:
-    """First `load` a snapshot, then `follow` the transactions after it."""
+    """The tallies by path and by session. Call `load_snapshot` first, and then `count_transactions` for each later block."""
 
     def __init__(self) -> None:
         self.paths = defaultdict[bytes, Tally](Tally)  # the root's path is empty
         self.sessions = defaultdict[int, Tally](Tally)
-        self._sizes: dict[bytes, int] = {}  # the sample
+        self._sizes: dict[bytes, int] = {}
         self._threshold = 1  # bytes
 
     def load(self, file: BinaryIO, name: str) -> None:
@@ -100,7 +103,8 @@ class Counts:
                 self._fold()
 
     def follow(self, block: Block) -> None:
-        paths, sessions = self.paths, self.sessions
+        paths = self.paths
+        sessions = self.sessions
         for session, kind, path, size, _, _ in block.steps():
             length = len(path) + size if size > 0 else len(path)
             if kind == CREATE:
@@ -112,29 +116,33 @@ class Counts:
                 tally.deleted += 1
                 tally.size -= len(path)
             elif kind == SET_DATA:
-                tally = paths[path := path.rstrip(b"/")]
+                path = path.rstrip(b"/")  # noqa: PLW2901 the tallies name the root by an empty path
+                tally = paths[path]
             else:
                 continue
             self._resize(path, size)
             tally.writes += 1
             tally.written += length
-            tally = sessions[session]
-            tally.writes += 1
-            tally.written += length
+            session_tally = sessions[session]
+            session_tally.writes += 1
+            session_tally.written += length
         if len(paths) > MOST:
             self._fold()
         if len(sessions) > MOST:
             self.sessions = defaultdict(Tally, nlargest(MOST // 2, sessions.items(), key=lambda one: one[1].writes))
 
     def begin(self) -> None:
-        """The recent time begins."""
+        """Begin the time window: reset the counts of writes, and remember the present sizes as the base for growth."""
         self.sessions.clear()
         for tally in self.paths.values():
-            tally.writes, tally.written, tally.znodes_before, tally.size_before = 0, 0, tally.znodes, tally.size
+            tally.writes = tally.written = 0
+            tally.znodes_before = tally.znodes
+            tally.size_before = tally.size
 
     def _resize(self, path: bytes, size: int) -> None:
-        """The znode's data has this size now."""
-        sizes, threshold = self._sizes, self._threshold
+        """Replace the znode's remembered data size by `size`, in the sample and in the tallies."""
+        sizes = self._sizes
+        threshold = self._threshold
         if path in sizes:
             former = sizes.pop(path)
             self._tally(path, former).size -= max(former, threshold)
@@ -148,27 +156,35 @@ class Counts:
         return self.paths[path if size >= LARGE else path.rpartition(b"/")[0]]
 
     def _thin_out(self) -> None:
-        """Double the threshold until a quarter of the sample is gone. What this does to a sum is no growth."""
+        """Double the threshold until a quarter of the sample is gone. The resulting change of a sum does not count as growth."""
         while len(self._sizes) > KEPT * 3 // 4:
-            former, self._threshold = self._threshold, 2 * self._threshold
-            for path, size in [one for one in self._sizes.items() if one[1] < self._threshold]:
+            old_threshold = self._threshold
+            self._threshold *= 2
+            for path, size in [item for item in self._sizes.items() if item[1] < self._threshold]:
                 stays = _drawn(path, self._threshold) < size
                 if not stays:
                     del self._sizes[path]
-                tally, more = self._tally(path, size), self._threshold * stays - max(size, former)
-                tally.size += more
-                tally.size_before += more
+                correction = (self._threshold if stays else 0) - max(size, old_threshold)
+                tally = self._tally(path, size)
+                tally.size += correction
+                tally.size_before += correction
 
     def _fold(self) -> None:
+        """Add the tallies of the lightest paths to their parents, until at most half of `MAX_TALLIES` remain."""
         paths = self.paths
+
+        def weigh_path(path: bytes) -> int:
+            tally = paths[path]
+            return tally.seen + tally.writes + abs(tally.size) // IN_HEAP
+
         while len(paths) > MOST // 2:
-            light = sorted(paths, key=lambda path: (one := paths[path]).seen + one.writes + abs(one.size) // IN_HEAP)
-            for path in sorted(light[: -MOST // 4], reverse=True):  # children first
+            lightest_first = sorted(paths, key=weigh_path)
+            for path in sorted(lightest_first[: -MOST // 4], reverse=True):  # children first
                 if path:
                     paths[path.rpartition(b"/")[0]].add(paths.pop(path))
 
     def subtrees(self, measure: Callable[[Tally], tuple[int, int]], most: int) -> list[Line]:
-        """The subtrees with the highest sums, by the heap that they take."""
+        """Return the subtrees with the highest sums of `measure`, ranked by the heap that their znodes and bytes would take."""
         sums = {path: measure(tally) for path, tally in self.paths.items()}
         for path in self.paths:
             while (path := path.rpartition(b"/")[0]) not in sums:
@@ -177,13 +193,17 @@ class Counts:
             above = path.rpartition(b"/")[0]
             sums[above] = sums[above][0] + sums[path][0], sums[above][1] + sums[path][1]
         weights = {path: number * IN_HEAP + size for path, (number, size) in sums.items()}
-        explained = {above for path in weights if path and weights[path] >= EXPLAINS * weights[above := path.rpartition(b"/")[0]]}
+        explained = set()
+        for path in filter(None, weights):
+            above = path.rpartition(b"/")[0]
+            if weights[path] >= EXPLAINS * weights[above]:
+                explained.add(above)
         listed = (path for path, weight in weights.items() if weight > 0 and path not in explained)
         return [Line(_name(path), *sums[path]) for path in nlargest(most, listed, key=weights.__getitem__)]
 
 
 def _drawn(path: bytes, limit: int) -> int:
-    """A number below `limit` that looks random, and is always the same for a path."""
+    """Return a number below `limit` that looks random, and is always the same for a path."""
     return (crc32(path) * SPREAD & 0xFFFFFFFF) * limit >> 32
 
 
@@ -192,20 +212,25 @@ def _name(path: bytes) -> str:
 
 
 def read(repository: Repository, settings: Settings, cluster_id: str, since: Point = END, most: int = 10) -> Top:
-    """Without `since`, the last hour is recent, as far as it follows the newest backup's snapshot. Raises ZkbootError."""
+    """Return the rankings, each with at most `limit` rows. Raises ZkbootError.
+
+    Without `since`, the time window is the last hour, as far as that hour follows the snapshot of the newest backup.
+    """
     if since == END:
-        end = moment.find(repository, END, cluster_id, differed=True)
+        end = search.find(repository, END, cluster_id, differed=True)
         since = Point(instant=(end.instant or end.entry.began) - RECENT)
     else:
-        end = moment.earliest(repository, cluster_id, since)
-    counts, period = Counts(), None
+        end = coverage.earliest(repository, cluster_id, since)
+    counts = Counts()
+    period = None
     for block in chain(moment.of_backup(repository, end.manifest, counts.load), end.stream.blocks(end.parts)):
         recent = block if period else _from(block, since)
         counts.follow(block.between(0, recent.after))
         if recent.transactions:
             if period is None:
                 counts.begin()
-            period = period[0] if period else recent.instant(0), recent.instant(recent.transactions - 1)
+            window_start = period[0] if period else recent.instant(0)
+            period = window_start, recent.instant(recent.transactions - 1)
             counts.follow(recent)
     if period is None:
         counts.begin()
@@ -228,7 +253,7 @@ def _from(block: Block, since: Point) -> Block:
 
 
 def addresses(settings: Settings) -> dict[str, str]:
-    """The address of each connected session. Only a member knows the servers, and reaches them."""
+    """Return the client address of each connected session; {} unless this machine is a member, which can reach the servers."""
     with suppress(OSError, UnknownFact):
         members = configuration.committed(settings.node.conf_dir)
         servers = [(server.address, server.client_port) for server in members.servers] if members else []

@@ -1,4 +1,4 @@
-"""What an earlier cluster has left in the buckets of backups. No empty cluster begins over it."""
+"""Finds backups that an earlier cluster has left in the buckets. No empty cluster is created over such backups."""
 
 from zkboot.aws import places
 from zkboot.backup.repository import Repository
@@ -8,7 +8,7 @@ from zkboot.stream.buckets import Buckets
 
 
 def in_buckets(buckets: Buckets, settings: Settings) -> str:
-    """The traces in words, with the flags that restore them; "" if there is none. Raises UnknownFact."""
+    """Return a message about leftover backups, with the flags that restore them; "" if there are none. Raises UnknownFact."""
     first = _in_bucket(buckets.first, settings, [])
     try:
         copy = _in_bucket(buckets.copy, settings, [f"--from {buckets.copy.place}"]) if buckets.copy else ""
@@ -23,7 +23,8 @@ def _in_bucket(repository: Repository, settings: Settings, flags: list[str]) -> 
     if repository.store.list(repository.prefix).objects:
         trace = f"backup data under {repository.place}"
     elif places.has_versions(settings, repository.place):
-        trace, flags = f"a deleted backup under {repository.place}", [*flags, "--as-of TIME"]
+        trace = f"a deleted backup under {repository.place}"
+        flags = [*flags, "--as-of TIME"]
     else:
         return ""
     if not flags:

@@ -1,6 +1,6 @@
-"""Downloads a backup and the stream after it to this node's disk, as an archive beside the data.
+"""Builds the seed's files: `unpack` downloads a backup and the stream after it into this node's quarantine folder.
 
-Each byte is verified before it is kept. `zookeeper.disk` then builds the new data from these files.
+Each byte is verified before it is kept. The seed's cycle then builds the new data folder from these files.
 """
 
 import errno
@@ -26,8 +26,8 @@ from zkboot.zookeeper.formats import Snapshot
 from zkboot.zookeeper.generation import Generation
 from zkboot.zookeeper.walks import Walks
 
-TOO_LARGE = "too-large"  # a file in node.run_dir
-SPARE = 128 << 20  # bytes that a server needs beside its data: it allocates logs in steps of 64 MiB
+TOO_LARGE = "too-large"  # in node.run_dir: the size of a stream that did not fit, and its source
+SPARE = 128 << 20  # a server preallocates its logs in steps of 64 MiB
 
 
 class DoesNotFit(NoRoom, Halted):
@@ -37,31 +37,37 @@ class DoesNotFit(NoRoom, Halted):
 
 
 class Download(NamedTuple):
-    """What a `source` consists of."""
+    """The backup and the stream that a `Source` in the cluster record names."""
 
     repository: Repository
     source: Source
     manifest: Manifest
-    stream: Stream | None  # it leads from the backup to the source's last transaction
+    stream: Stream | None  # leads from the backup to the source's last zxid; None if the source is the backup alone
 
     @property
     def backup(self) -> Backup:
-        if self.stream is None or (last := self.source.last) is None:
+        """The facts about this source that the decision table needs."""
+        last = self.source.last
+        if self.stream is None or last is None:
             return of_manifest(self.manifest, 0.0)
         return streamed(self.manifest, self.stream.generation_of(last), last, 0.0, self.source.cluster_id)
 
 
 def find(repository: Repository, source: Source) -> Download:
-    """Raises Damaged if the backup or a part of the stream is missing, UnknownFact."""
+    """Read a source's manifest, and list its stream. Raises Damaged if the backup or a segment is missing, UnknownFact."""
     manifest = repository.manifest(source.name)
     stream = None if source.last is None else replay.leading(repository, manifest, source.last, source.cluster_id)
     return Download(repository, source, manifest, stream)
 
 
 def to_archive(download: Download, settings: Settings, name: str, identity: Identity, server_id: int, tell: Tell) -> None:
-    """Write the archive `name`, for the seed with that identity. Raises Damaged, Unfit, DoesNotFit, UnknownFact."""
+    """Write the source's files into quarantine as `quarantine_name`, for the seed with that identity.
+
+    Raises Damaged, Unfit, SeedDiskTooSmall, UnknownFact.
+    """
     archives = Archives(settings.node.data_dir, settings.node.data_log_dir, settings.node.conf_dir)
-    manifest, backup = download.manifest, download.backup
+    manifest = download.manifest
+    backup = download.backup
     try:
         with files.unknown_on_error():
             data, log = archives.clear(name)
@@ -90,7 +96,9 @@ def to_archive(download: Download, settings: Settings, name: str, identity: Iden
 
 
 def _write_backup(download: Download, unpacked: Files, tell: Tell) -> Snapshot | None:
-    manifest, name, began = download.manifest, download.manifest.name, time.monotonic()
+    manifest = download.manifest
+    name = manifest.name
+    began = time.monotonic()
     tell(f"restoring {name}: an archive of {mib(manifest.size)}, {mib(manifest.bytes)} in {len(manifest.files)} files")
     snapshot = unpacked.unpack(manifest, download.repository.archive(name), "restoring")
     tell(f"the backup {name} is whole: verified to 0x{manifest.last:x}, {figures(manifest, time.monotonic() - began)}")
@@ -98,12 +106,15 @@ def _write_backup(download: Download, unpacked: Files, tell: Tell) -> Snapshot |
 
 
 def _write_stream(download: Download, settings: Settings, unpacked: Files, room: int, tell: Tell) -> None:
-    """Write the stream's transactions after the backup. Raises OSError if they are more than `room` bytes."""
-    stream, last, began = download.stream, download.source.last, time.monotonic()
+    """Write the stream's transactions after the backup. Raises OSError if they are more than `max_bytes`."""
+    stream = download.stream
+    last = download.source.last
+    began = time.monotonic()
     if stream is None or last is None:
         return
     parts = stream.way(download.manifest.last, last) or ()
-    if (size := unpacked.add(stream.blocks(parts, "adding"), room)) > room:
+    size = unpacked.add(stream.blocks(parts, "adding"), room)
+    if size > room:
         files.make_folder(settings.node.run_dir)
         files.write(f"{settings.node.run_dir}/{TOO_LARGE}", f"{size} {download.source}")
         raise OSError(errno.ENOSPC, "the stream does not fit")
@@ -112,13 +123,16 @@ def _write_stream(download: Download, settings: Settings, unpacked: Files, room:
 
 
 def _known_size(download: Download, settings: Settings) -> int:
-    """The bytes of its stream, if an earlier attempt found that they do not fit; else 0."""
+    """Return the size of the source's stream, if an earlier attempt found that it does not fit; else 0."""
     size, _, source = (files.read_text(f"{settings.node.run_dir}/{TOO_LARGE}") or "").partition(" ")
     return int(size) if source == str(download.source) else 0
 
 
 def streamed(manifest: Manifest, generation: int, last: int, age: float, cluster_id: str = "") -> Backup:
-    """A backup that the stream continues up to `last`. `cluster_id` is that of the stream, if it is not the backup's."""
+    """Return the decision table's facts about a backup that the stream continues up to `last_zxid`.
+
+    `cluster_id` names the stream's cluster, if that is not the backup's cluster.
+    """
     identity = Identity(cluster_id or manifest.cluster_id, generation)
     adopted = identity.cluster_id != manifest.cluster_id
     return Backup(manifest.name, identity, max(manifest.epoch, last >> 32), last, age, streamed=True, adopted=adopted)
@@ -128,14 +142,11 @@ def of_manifest(manifest: Manifest, age: float | None) -> Backup:
     return Backup(manifest.name, Identity(manifest.cluster_id, manifest.generation), manifest.epoch, manifest.last, age)
 
 
-# --- room
+# --- disk space
 
 
 def expect_room(manifest: Manifest, settings: Settings, stream: int = 0) -> None:
-    """Raises NoRoom if the disks do not have enough free space, UnknownFact.
-
-    They need it for the backup's files, and for `stream` bytes of transactions after it.
-    """
+    """Raise NoRoom unless the disks have room for the backup's files and for `stream_bytes` of later logs. Raises UnknownFact."""
     with files.unknown_on_error():
         for folder, needed in needs(manifest, settings, stream).items():
             if files.room(folder) < needed:
@@ -143,15 +154,16 @@ def expect_room(manifest: Manifest, settings: Settings, stream: int = 0) -> None
 
 
 def room_for_stream(manifest: Manifest, settings: Settings) -> int:
-    """The bytes that the disk of the logs has left beside the backup. Raises OSError."""
+    """Return the bytes that the disk of the logs has left besides the backup. Raises OSError."""
     *_, (folder, needed) = needs(manifest, settings).items()
     return files.room(folder) - needed
 
 
 def needs(manifest: Manifest, settings: Settings, stream: int = 0) -> dict[str, int]:
-    """How many bytes are needed on each disk. A disk is named by a folder on it. Raises OSError."""
-    node, by_device = settings.node, dict[int, tuple[str, int]]()
-    snapshot = manifest.files[0].size  # the server writes a second one before it serves
+    """Return how many bytes the restore needs on each disk. A disk is named by a folder on it. Raises OSError."""
+    node = settings.node
+    by_device: dict[int, tuple[str, int]] = {}
+    snapshot = manifest.files[0].size  # counted twice: the server writes a second snapshot before it serves
     for folder, size in ((node.data_dir, 2 * snapshot), (node.log_dir, manifest.bytes - snapshot + stream)):
         above = os.path.dirname(folder)
         files.make_folder(above)
@@ -162,7 +174,7 @@ def needs(manifest: Manifest, settings: Settings, stream: int = 0) -> dict[str, 
 
 
 def full(manifest: Manifest, settings: Settings, stream: int = 0) -> str:
-    """The message for a full disk: how much space is missing on which disk, and what to do."""
+    """Return the message for a full disk: how much space is needed on which disk, and what to do."""
     needed = needs(manifest, settings, stream).items()
     lines = [f"{mib(size)} in {folder}, where {mib(files.room(folder))} are free" for folder, size in needed]
     return (

@@ -1,6 +1,6 @@
-"""Writes the files of a backup and of the stream, for a restore or a drill.
+"""Writes the snapshot and the logs of a backup and of the stream to disk, for a restore or a drill.
 
-The download, the unpacking and the writing each have a thread, and take the time of the slowest.
+The download, the decompression and the writing each have a thread, so together they take the time of the slowest.
 """
 
 import math
@@ -19,14 +19,14 @@ from zkboot.zookeeper import formats
 from zkboot.zookeeper.blocks import Block
 from zkboot.zookeeper.formats import Snapshot
 
-AHEAD = 8  # pieces of about 1 MiB that one thread may be ahead of the next
-LOG = 64 << 20  # bytes of a log: the next backup and the stream's sender read the last one from its beginning
-SYNCED = 32 << 20  # bytes that are written before the disk must have them, so that little is left at the end
+AHEAD = 8  # how many chunks of about 1 MiB one thread may be ahead of the next
+LOG = 64 << 20  # limited, because the next backup and the log shipper read the last log from its beginning
+SYNCED = 32 << 20  # so that little is left for the fsync at the end of a file
 
 
 @contextmanager
 def ahead(pieces: Iterator[bytes]) -> Iterator[Iterator[bytes]]:
-    """The same pieces, which a thread reads before they are needed."""
+    """Yield an iterator over the same chunks, which a thread reads before they are needed."""
     with ThreadPoolExecutor(1) as reader:
 
         def read() -> Iterator[bytes]:
@@ -49,13 +49,13 @@ class Folders(NamedTuple):
 
 
 class Files:
-    """Writes the files of a backup, one after the other. Each file is synced to the disk before the next one begins."""
+    """A writer of snapshots and logs, one after the other. Each file is synced to the disk before the next file begins."""
 
     def __init__(self, folders: Folders) -> None:
         self._folders = folders
         self._path = ""
         self._descriptor = -1
-        self._unsynced = 0  # bytes
+        self._unsynced = 0
         self._writer = ThreadPoolExecutor(1)
         self._writing = deque[Future[None]]()
         for folder in dict.fromkeys(folders):
@@ -74,7 +74,7 @@ class Files:
                 os.close(self._descriptor)
 
     def unpack(self, manifest: Manifest, archived: Iterator[bytes], doing: str, library: Inflater = FAST) -> Snapshot | None:
-        """Write the files of a backup, and verify every byte. Returns the snapshot's facts. Raises Damaged."""
+        """Write the files of a backup, and verify every byte. Return the snapshot's facts. Raises Damaged."""
         with progress.shown(f"{doing} {manifest.name}", manifest.bytes) as moved, ahead(archived) as pieces:
 
             def store(path: str, piece: bytes) -> None:
@@ -84,12 +84,15 @@ class Files:
             return archive.check(manifest, pieces, store, library=library)
 
     def add(self, blocks: Iterable[Block], room: float = math.inf) -> int:
-        """Write transactions as further logs. Returns their size in bytes. Those beyond `room` bytes are only counted."""
-        size, path, full = 0, "", 0
+        """Write transactions as further logs, and return their size in bytes. Blocks beyond `max_bytes` are only counted."""
+        size = 0
+        path = ""
+        full = 0
         for block in blocks:
             if size + block.size <= room:
                 if size >= full:
-                    path, full = f"version-2/log.{block.after + 1:x}", size + LOG
+                    path = f"version-2/log.{block.after + 1:x}"
+                    full = size + LOG
                     self.write(path, formats.LOG_BEGIN + bytes(8))
                 self.write(path, block.logged)
             size += block.size
@@ -98,12 +101,13 @@ class Files:
     def write(self, path: str, piece: bytes) -> None:
         """Append bytes to a file. The path is from a verified manifest, so it cannot lead out of the folder.
 
-        Raises OSError, perhaps that of an earlier piece.
+        Raises OSError, which may be the error of an earlier chunk.
         """
         if path != self._path:
             self._finish()
             folder = self._folders.log if path.startswith("version-2/log.") else self._folders.data
-            self._path, self._descriptor = path, files.create(f"{folder}/{path}")
+            self._descriptor = files.create(f"{folder}/{path}")
+            self._path = path
         if len(self._writing) == AHEAD:
             self._writing.popleft().result()
         self._writing.append(self._writer.submit(self._append, piece))
@@ -117,12 +121,13 @@ class Files:
             self._unsynced = 0
 
     def _finish(self) -> None:
-        """Close the present file, when all of it is on the disk."""
+        """Wait for the pending writes, sync the open file to the disk, and close it."""
         while self._writing:
             self._writing.popleft().result()
         if self._descriptor >= 0:
             os.fsync(self._descriptor)
             os.close(self._descriptor)
-            self._descriptor, self._unsynced = -1, 0
+            self._descriptor = -1
+            self._unsynced = 0
             for folder in dict.fromkeys(self._folders):
                 files.sync_folder(f"{folder}/version-2")

@@ -1,17 +1,17 @@
-"""Reads the stream after a backup once, before a restore or a drill uses it."""
+"""Verifies and measures the stream after a backup, before a restore or a drill uses it."""
 
 from itertools import pairwise
 from operator import sub
 from typing import NamedTuple
 
-from zkboot.restore.moment import Moment
+from zkboot.stream.point_in_time import Moment
 from zkboot.stream.replay import DamagedStream
 from zkboot.zookeeper.blocks import PAYLOAD, WHOSE
 from zkboot.zookeeper.transactions import CREATES, MULTI
 
 
 class Verified(NamedTuple):
-    """What the transactions after the backup need, in bytes."""
+    """The sizes of the transactions after a backup."""
 
     size: int
     longest: int
@@ -23,14 +23,20 @@ NO_STREAM = Verified(0, 0, 0)
 
 
 def verify_stream(found: Moment) -> tuple[Moment, Verified]:
-    """Read the stream once. Returns the moment to which it really leads: damage in all its copies ends it earlier."""
-    size, longest, created, reached, instant = 0, 0, 0, found.manifest.last, None
+    """Read the chain's spans once. Return the chain, cut before a transaction that is damaged in all copies, and its sizes."""
+    total_bytes = largest_bytes = created_bytes = 0
+    reached_zxid = found.manifest.last
+    timestamp = None
     try:
         for block in found.stream.blocks(found.parts, "verifying"):
-            size, reached, instant = size + block.size, block.last, block.instant(block.transactions - 1)
-            longest = max(longest, max(map(sub, block.edges[1:], block.edges)) - PAYLOAD - 1)
-            created += sum(end - at for at, end in pairwise(block.edges) if WHOSE.unpack_from(block.data, at)[1] in ADDING)
+            total_bytes += block.size
+            reached_zxid = block.last
+            timestamp = block.instant(block.transactions - 1)
+            largest_bytes = max(largest_bytes, max(map(sub, block.edges[1:], block.edges)) - PAYLOAD - 1)
+            created_bytes += sum(
+                end - start for start, end in pairwise(block.edges) if WHOSE.unpack_from(block.data, start)[1] in ADDING
+            )
     except DamagedStream as damage:
-        parts = tuple(part._replace(last=min(part.last, reached)) for part in found.parts if part.after < reached)
-        return found._replace(last=reached, instant=instant, gap=str(damage), parts=parts), Verified(size, longest, created)
-    return found, Verified(size, longest, created)
+        spans = tuple(span._replace(last=min(span.last, reached_zxid)) for span in found.parts if span.after < reached_zxid)
+        found = found._replace(last=reached_zxid, instant=timestamp, gap=str(damage), parts=spans)
+    return found, Verified(total_bytes, largest_bytes, created_bytes)

@@ -1,4 +1,4 @@
-"""Reads a time or a transaction as an operator types it. Every command uses this one reader."""
+"""Parses a time or a zxid as an operator types it. Every command uses this parser."""
 
 import re
 import time
@@ -16,21 +16,21 @@ TIMES = "a time such as 2026-11-22T10:47:00Z, '10m ago', or Unix seconds or mill
 
 
 class When(NamedTuple):
-    """Exactly one of the two is set."""
+    """A parsed zxid or a parsed time. Exactly one of the two fields is set."""
 
     zxid: int | None = None
     instant: float | None = None  # seconds since 1970
 
 
 def read(text: str, now: float | None = None) -> When:
-    """A time (UTC if it has no time zone) or a zxid, such as 0x100000a31 or 4294969905. Raises UsageError."""
+    """Parse a time (UTC if it has no time zone) or a zxid, such as 0x100000a31 or 4294969905. Raises UsageError."""
     if moment := _read(text, now):
         return moment
     raise UsageError(f"{text!r} is no time and no transaction", f"write {TIMES}, or a zxid such as 0x100000a31")
 
 
 def read_time(text: str, now: float | None = None) -> float:
-    """The same, for a command that takes no zxid: seconds since 1970. Raises UsageError."""
+    """Parse a time into seconds since 1970, for a command that takes no zxid. Raises UsageError."""
     moment = _read(text, now)
     if moment is None or moment.instant is None:
         raise UsageError(f"{text!r} is {'a transaction, not a' if moment else 'no'} time", f"write {TIMES}")
@@ -45,7 +45,8 @@ def _read(text: str, now: float | None) -> When | None:
         if ago := AGO.fullmatch(text):
             return When(instant=(time.time() if now is None else now) - int(ago[1]) * SECONDS[ago[2][0]])
         if number := NUMBER.fullmatch(text):
-            whole, value = int(number[2]), float(text.removeprefix("@"))
+            whole = int(number[2])
+            value = float(text.removeprefix("@"))
             if whole in MILLISECONDS:
                 return When(instant=value / 1000)
             if whole < ZXIDS.start:

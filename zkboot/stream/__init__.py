@@ -1,5 +1,13 @@
-"""The stream: each member sends its committed transactions to the bucket, every few seconds.
+"""The stream: each voter uploads its committed transactions to the bucket, every few seconds.
 
-A backup and the stream behind it give the data of any moment back. `segments` is the format, `docs/backup-and-recovery.md` the
-manual.
+A backup and the stream after it give the data at any restore point. The manual is `docs/backup-and-recovery.md`.
+
+| job | modules |
+|---|---|
+| formats in the bucket | `segments`, `lineage_markers`, `shutdown_reports` |
+| writing | `committed_log` reads the server's log, `log_shipping` uploads it, `upload_progress` records how far |
+| reading | `replay` has `Stream`, which lists and reads the segments |
+| finding a restore point | `search` is the entry, with `point_in_time` and `cutoff_search`; `log_tails` goes beyond the stream |
+| deleting | `compaction` in the bucket, `local_purge` on the node's disk |
+| both buckets | `buckets` says what goes to the primary bucket, and what to the copy bucket |
 """

@@ -1,12 +1,12 @@
-"""What each generation began from. A restore crosses from one generation into another only by that.
+"""Lineage markers, which say what data each generation began from. A restore crosses generations only along these markers.
 
-Zxids alone cannot tell it: an imported tree has those of another ensemble, and this cluster may have given out the same.
+Zxids alone cannot show the lineage: an imported tree has the zxids of another ensemble, and this cluster may have used the same.
 
 The seed writes an empty object, `<prefix><cluster id>/began/<generation>-<zxid>-<source>`, before it builds its disk. The zxid
-is the last transaction of its data. The source is a generation of this cluster, the name of another cluster's backup under the
-same prefix, or `nothing`. These keys follow those of all segments, so each listing of the stream has them.
+is the last transaction of the seed's data. The source is a generation of this cluster, the name of another cluster's backup
+under the same prefix, or `nothing`. These keys sort after those of all segments, so each listing of the stream includes them.
 
-The generations that go back to the same data are one **history**, which has the number of its first generation.
+The generations that go back to the same data are one **lineage**, which has the number of its first generation.
 """
 
 import re
@@ -14,21 +14,21 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 FOLDER = "began/"
-NOTHING = "nothing"  # an empty tree, or a backup that is in another place
+NOTHING = "nothing"  # the source for an empty tree, or for a backup in another location
 NAME = re.compile(r"(?P<generation>[0-9]{8})-(?P<zxid>[0-9a-f]{16})-(?P<source>\w+)")
 
 
 class Beginning(NamedTuple):
-    """The data that a generation began from, up to transaction `zxid`."""
+    """The statement of which data a generation began from. That data ends with the transaction `zxid`."""
 
     generation: int
     zxid: int
-    parent: int = 0  # the generation whose data it is; 0 if a new history begins
-    backup: str = ""  # the backup of another cluster with which that history begins
+    parent: int = 0  # the generation whose data is continued; 0 if a new lineage begins
+    backup: str = ""  # the backup of another cluster with which a new lineage begins
 
 
 def folder_of(prefix: str, cluster_id: str) -> str:
-    """What the keys begin with. `prefix` is that of the cluster's stream."""
+    """Return the common prefix of a cluster's lineage markers. `prefix` is the prefix of the cluster's stream."""
     return f"{prefix}{cluster_id}/{FOLDER}"
 
 
@@ -38,11 +38,15 @@ def key_of(prefix: str, cluster_id: str, began: Beginning) -> str:
 
 
 def listed(keys: Iterable[str], prefix: str, cluster_id: str) -> dict[int, Beginning]:
-    """The beginnings in a listing, by generation. A generation with two has no known past."""
-    folder, began = folder_of(prefix, cluster_id), dict[int, Beginning]()
+    """Return the lineage markers in a listing, by generation. A generation with two markers has no known parent."""
+    folder = folder_of(prefix, cluster_id)
+    began: dict[int, Beginning] = {}
     for key in keys:
-        if key.startswith(folder) and (name := NAME.fullmatch(key, len(folder))):
-            generation, zxid, source = int(name["generation"]), int(name["zxid"], 16), name["source"]
+        name = NAME.fullmatch(key, len(folder)) if key.startswith(folder) else None
+        if name:
+            generation = int(name["generation"])
+            zxid = int(name["zxid"], 16)
+            source = name["source"]
             if generation in began or source == NOTHING:
                 began[generation] = Beginning(generation, zxid)
             elif source.isdecimal():
@@ -53,7 +57,10 @@ def listed(keys: Iterable[str], prefix: str, cluster_id: str) -> dict[int, Begin
 
 
 def history_of(generation: int, known: Mapping[int, Beginning]) -> int:
-    """The history of a generation. One of zkboot 0.8.0 or older says nothing, and continues the generation before it."""
+    """Return the lineage of a generation.
+
+    A generation of zkboot 0.8.0 or older has no marker, and continues the generation before it.
+    """
     while named := max((earlier for earlier in known if earlier <= generation), default=0):
         if not known[named].parent:
             return named

@@ -1,16 +1,16 @@
-"""A cluster's two buckets, and what each of them gets.
+"""A cluster's primary bucket and its copy bucket, and what each of them gets.
 
-| what | the first bucket | the copy |
+| what | the primary bucket | the copy bucket |
 |---|---|---|
-| a backup, and the result of its drill | at once | once it is verified (`upkeep.copies`) |
-| the mark `current` | at once | never |
-| a segment | at once | at once, in a thread of its own (`ship.run`) |
-| a generation's beginning | before its seed starts | before its first segment there |
-| the rest of a log at a shutdown | at once | only with a last report |
-| the last report of a group that was scaled to zero | at once | at once |
-| the mark of a move or a rehearsal | at once | at once; a failure is only a warning |
+| a backup, and the result of its drill | at once | once the backup is verified (`zkboot.upkeep`) |
+| the marker `current` | at once | never |
+| a segment | at once | at once, in a thread of its own (`log_shipping.ship_until_stopped`) |
+| a generation's lineage marker | before its seed starts | before the generation's first segment there |
+| a log tail at a shutdown | at once | only with a shutdown report |
+| the shutdown report of a group that was scaled to zero | at once | at once |
+| the marker of a move or a rehearsal | at once | at once; a failure is only a warning |
 
-Nothing in the first region waits for the copy. So the copy may lack anything, and what it lacks proves nothing.
+Nothing in the primary region waits for the copy bucket. So any object may be missing there, and its absence proves nothing.
 """
 
 from collections.abc import Callable
@@ -28,7 +28,7 @@ from zkboot.stream.tail import Tail
 
 
 class Buckets(NamedTuple):
-    """Every method may raise UnknownFact."""
+    """The repositories in the primary bucket and in the optional copy bucket. Every method may raise UnknownFact."""
 
     first: Repository
     copy: Repository | None = None
@@ -52,7 +52,7 @@ class Buckets(NamedTuple):
             ship.send_rest(self.first, logs, identity, server_id, last)
 
     def hand_over(self, logs: Callable[[], Tail], report: Report) -> None:
-        """Leave a last report. The first bucket has the rest of the log already."""
+        """Write a shutdown report to both buckets, and the log tail to the copy bucket. The primary has the log tail already."""
         if not self.first.streamed:
             return
         assert report.identity is not None and report.server_id is not None and report.data is not None
@@ -62,6 +62,7 @@ class Buckets(NamedTuple):
             ship.send_rest(self.copy, logs(), report.identity, report.server_id, report.data.zxid)
 
     def mark_moved(self, cluster_id: str, mark: moved.Mark, tell: Callable[[str], None]) -> None:
+        """Write a cluster's moved marker to both buckets. A denied write, or a failure of the copy bucket, is only a warning."""
         for repository in self.both:
             try:
                 moved.write(repository, cluster_id, mark)

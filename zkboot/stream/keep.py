@@ -1,6 +1,6 @@
-"""Keeps the stream short: finds the segments that are too old, and merges many small ones into a few long ones.
+"""Keeps the stream's listing short: finds the expired segments, and merges many small segments into a few large ones.
 
-Three voters write about 29,000 segments a day, and a listing has 1,000 in each answer.
+Three voters write about 29,000 segments a day, and S3 lists 1,000 keys in each answer.
 """
 
 from collections import deque
@@ -20,17 +20,17 @@ from zkboot.stream.replay import Span
 from zkboot.stream.segments import MERGED, Segment
 from zkboot.zookeeper import formats
 
-SETTLED = 3600.0  # seconds after which a segment is merged: by then every server that can send it has done so
-LONG = 8 << 20  # bytes of transactions in a merged segment
+SETTLED = 3600.0  # by then, every server that has the segment's transactions has uploaded them
+LONG = 8 << 20  # before compression
 
 
 def outdated(
     listing: Listing, prefix: str, days: float, backups: Sequence[tuple[Entry, Manifest]], own: str | None
 ) -> tuple[str, ...]:
-    """The keys of the segments that are older than `days`, and that no restore to a later moment needs.
+    """Return the keys of the segments that are older than `retention_days`, and that no restore to a later point needs.
 
-    Such a restore begins with a backup: so all segments after the newest verified backup of that age are kept, or, if there is
-    none so old, all after the oldest one. Without a verified backup, nothing of the cluster `own` is deleted.
+    Such a restore begins with a backup. So all segments after the newest verified backup of that age are kept, or, if no backup
+    is that old, all segments after the oldest backup. Without a verified backup, no segment of the own cluster expires.
     """
     limit = listing.date - days * DAY
     keys: list[str] = []
@@ -47,17 +47,18 @@ def outdated(
 
 
 def _objects(segment: Segment, listing: Listing) -> list[str]:
-    """The keys of a segment: its own, and that of its mark if it was found damaged."""
+    """Return a segment's key, and the key of its marker if the segment was found damaged."""
     return [key for key in (segment.key, segment.key + replay.DAMAGED) if key in listing.objects]
 
 
 def merge_small(repository: Repository, cluster_id: str, confirm: Callable[[], None], tell: Callable[[str], None]) -> None:
-    """Merge the small segments of a cluster. `confirm` raises if this node no longer has the lease.
+    """Merge the small segments of a cluster. `confirm_lease` raises if this node no longer has the lease.
 
-    A merged segment is written before its parts are deleted, and segments may overlap: so this can end at any moment. A reader
-    that still has the former listing then lists the stream again (`replay.Stream`). Raises UnknownFact.
+    A merged segment is written before the small segments are deleted, and segments may overlap, so the merge can be interrupted
+    at any time. A reader whose listing is outdated then lists the stream again (`replay.Stream`). Raises UnknownFact.
     """
-    store, prefix = repository.store, repository.streams
+    store = repository.store
+    prefix = repository.streams
     listing = store.list(f"{prefix}{cluster_id}/")
     listed = list(segments.listed(listing.objects.items(), prefix, cluster_id))
     small = sorted(s for s in listed if s.server_id != MERGED and is_within_epoch(s) and listing.date - s.written > SETTLED)
@@ -81,18 +82,18 @@ def merge_small(repository: Repository, cluster_id: str, confirm: Callable[[], N
 
 
 def _taken(left: deque[Segment], last: int) -> Iterator[Segment]:
-    """Take the segments that end up to a transaction. They are in the order of their ends."""
+    """Remove and yield the segments that end at or before `last_zxid`. `remaining` is sorted by the segments' ends."""
     while left and left[0].last <= last:
         yield left.popleft()
 
 
 def is_within_epoch(segment: Segment) -> bool:
-    """Whether all its transactions are of one epoch. Others show what an epoch follows from, and stay as they are."""
+    """Whether a segment begins and ends in one epoch. Other segments show which zxid an epoch follows, and are never merged."""
     return segment.after >> 32 == segment.last >> 32
 
 
 def runs(found: Iterable[Segment]) -> Iterator[Span]:
-    """The parts of the history that these segments have without a gap. They are in order."""
+    """Yield the spans of transactions that these segments cover without a gap."""
     run: Span | None = None
     for segment in found:
         if run is not None and segment.after <= run.last and segment.after >> 32 == run.last >> 32:
@@ -106,18 +107,23 @@ def runs(found: Iterable[Segment]) -> Iterator[Span]:
 
 
 def _pieces(stream: replay.Stream, run: Span) -> Iterator[tuple[int, int, list[bytes]]]:
-    """The transactions of a run, about LONG bytes at a time: what they follow, the last one, and their payloads.
+    """Yield a span's transactions in batches of about `MERGED_SEGMENT_BYTES`: the zxid before, the last zxid, and the payloads.
 
-    Ends before a transaction that is damaged in every segment: these stay as they are.
+    The batches end before a transaction that is damaged in every segment, so that the damaged segments stay as they are.
     """
-    after, last, size, payloads = run.after, run.after, 0, list[bytes]()
+    after = last = run.after
+    size = 0
+    payloads: list[bytes] = []
     try:
         for record in stream.records([run]):
             payloads.append(record.payload)
-            last, size = record.zxid, size + len(record.payload)
+            last = record.zxid
+            size += len(record.payload)
             if size >= LONG or len(payloads) == segments.MOST:
                 yield after, last, payloads
-                after, size, payloads = last, 0, []
+                after = last
+                size = 0
+                payloads = []
     except Damaged:
         pass
     if payloads:

@@ -1,7 +1,7 @@
-"""The last reports of a group that was scaled to zero, beside its stream: they prove that a planned move loses nothing.
+"""The shutdown reports of a group that was scaled to zero, stored beside its stream. They prove that a planned move is lossless.
 
-A report's key is `<prefix><cluster id>/<generation>/last-<server id>.json`. Only a member that is terminated writes one, because
-a stopped one could take its promise back. `zkboot.policy.losses` has the argument.
+A report's key is `<prefix><cluster id>/<generation>/last-<server id>.json`. Only a member that is being terminated writes such a
+report, because a stopped instance could start again and take its promise back. `zkboot/policy/` has the proof.
 """
 
 import re
@@ -21,19 +21,21 @@ def _folder(prefix: str, identity: Identity) -> str:
 
 
 def write(repository: Repository, report: Report) -> None:
-    """Raises UnknownFact."""
+    """Store a shutdown report beside its generation's segments. Raises UnknownFact."""
     assert report.identity is not None
     folder = _folder(repository.streams, report.identity)
     repository.store.put(f"{folder}last-{report.server_id}.json", documents.report_to_json(report))
 
 
 def ends(repository: Repository, identity: Identity) -> list[int]:
-    """The transactions up to which a generation is proved to have every write that the cluster acknowledged, newest first.
+    """Return the zxids up to which a generation provably has every write that the cluster acknowledged, newest first.
 
-    There are none if the bucket shows a later generation. But a copy may lack it, so they count only on an operator's word.
-    Raises UnknownFact.
+    There is no such zxid if the bucket shows a later generation. A copy bucket may lack a later generation, so the result counts
+    only if an operator confirms that the cluster has not run since. Raises UnknownFact.
     """
-    store, prefix, cluster_id = repository.store, repository.streams, identity.cluster_id
+    store = repository.store
+    prefix = repository.streams
+    cluster_id = identity.cluster_id
     folder = _folder(prefix, identity)
     objects = store.list(f"{prefix}{cluster_id}/", f"{folder}last").objects
     later = [one.generation for one in segments.listed(objects.items(), prefix, cluster_id, rests=True)]

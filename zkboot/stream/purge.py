@@ -1,6 +1,6 @@
-"""Deletes a server's old snapshots and logs when its disk fills. ZooKeeper does so once an hour, too late for a busy ensemble.
+"""Deletes a server's old snapshots and logs when its disk fills. ZooKeeper's hourly purge comes too late for a busy ensemble.
 
-The quick check of each minute calls this, so this module imports nothing slow.
+The quick check of each minute calls this module, so it imports nothing slow at its top.
 """
 
 import os
@@ -11,14 +11,22 @@ from zkboot.settings.keys import Settings
 from zkboot.stream import sent
 from zkboot.zookeeper import configuration
 
-FILLING = 0.60  # of a disk: from here on, what nothing needs is deleted
-SHORT = 0.72  # from here on, unsent logs too. A minute at 5,000 transactions a second adds 5 % to the default disk
+FILLING = 0.60  # from this usage on, files that neither the server nor the stream needs are deleted
+# From this usage on, logs that were not uploaded are deleted too. A minute at 5,000 transactions a second adds 5 % to the
+# default disk.
+SHORT = 0.72
 
 
 def purge(settings: Settings) -> str:
-    """Delete what `policy.purge` names. Returns a log message; "" if nothing was deleted. Raises OSError."""
+    """Delete the snapshots and logs that the purge policy gives up. Return a log message, or "" if nothing was deleted.
+
+    Raises OSError.
+    """
     node = settings.node
-    if not settings.zookeeper.autopurge_interval or (level := max(used(node.data_dir), used(node.log_dir))) < FILLING:
+    if not settings.zookeeper.autopurge_interval:
+        return ""
+    level = max(used(node.data_dir), used(node.log_dir))
+    if level < FILLING:
         return ""
     from zkboot.policy.purge import misleading, outdated
     from zkboot.zookeeper import formats
@@ -33,7 +41,8 @@ def purge(settings: Settings) -> str:
         read={zxid for zxid, path in snapshots.items() if _is_read(path)},
         shipped=sent.last(node.run_dir) if _sends(settings) else float("inf"),
     )
-    before, unsent = len(snapshots), 0
+    before = len(snapshots)
+    unsent = 0
     for zxid in old.snapshots:
         files.remove(snapshots.pop(zxid))
     for count, log in enumerate([*old.sent, *old.unsent], 1):
@@ -44,14 +53,15 @@ def purge(settings: Settings) -> str:
         for zxid in misleading(list(snapshots), list(logs), count):
             files.remove(snapshots.pop(zxid))
         files.remove(logs[log])
-    if not (deleted := before - len(snapshots) + len(old.sent) + unsent):
+    deleted = before - len(snapshots) + len(old.sent) + unsent
+    if not deleted:
         return ""
     warning = f"; this member had not sent {unsent} of them to the stream" if unsent else ""
     return f"the disk was {level:.0%} full: deleted {deleted} old snapshots and logs{warning}"
 
 
 def _sends(settings: Settings) -> bool:
-    """Whether the stream may need this server's logs. An observer sends none. Raises OSError."""
+    """Whether the stream may need this server's logs. An observer uploads no segments. Raises OSError."""
     members = configuration.committed(settings.node.conf_dir)
     own = configuration.own_id(settings.node.data_dir)
     observes = members is not None and any(server.id == own for server in members.observers)
@@ -59,7 +69,7 @@ def _sends(settings: Settings) -> bool:
 
 
 def used(folder: str) -> float:
-    """How full the disk of a folder is, as in df(1); 0 if there is no such folder."""
+    """Return the used fraction of a folder's disk, as df(1) computes it; 0 if the folder does not exist."""
     with suppress(FileNotFoundError, ZeroDivisionError):
         blocks = os.statvfs(folder)
         taken = blocks.f_blocks - blocks.f_bfree
@@ -68,5 +78,5 @@ def used(folder: str) -> float:
 
 
 def _is_read(snapshot: str) -> bool:
-    """Whether a backup has locked the snapshot (`backup.survey`)."""
+    """Whether a running backup has locked the snapshot."""
     return files.is_locked(snapshot, os.O_NOFOLLOW | os.O_NONBLOCK)

@@ -1,10 +1,10 @@
-"""Reads the stream back: the committed transactions in order, over changes of the leader and over generations.
+"""Reads the stream back: the committed transactions in order, across changes of the leader and across generations.
 
-Within an epoch, zxids have no gaps. The first transaction of an epoch follows the last one that the new leader had. Transactions
-of the former epoch after that one are dead: they were never committed, or a restore has left them out. So the history is found
-backwards: from its end to the beginning of that epoch, from there to the transaction before it, and so on.
+Within an epoch, zxids have no gaps. The first transaction of an epoch follows the last transaction that the new leader had. Later
+transactions of the former epoch are dead: they were never committed, or a restore has discarded them. So the path between two
+zxids is found backwards: from the end to the beginning of its epoch, from there to the transaction before that epoch, and so on.
 
-Zxids are unique only within one history (`beginnings`). So a way is looked for only in what `Stream.histories` returns.
+Zxids are unique only within one lineage (`lineage_markers`). So a path is searched only in a result of `Stream.split_by_lineage`.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -26,44 +26,41 @@ from zkboot.zookeeper import formats
 from zkboot.zookeeper.blocks import Block
 from zkboot.zookeeper.transactions import header_of
 
-AT_ONCE = 8  # segments that are fetched together
-DAMAGED = ".damaged"  # ends the key of the mark beside a damaged segment
+AT_ONCE = 8
+DAMAGED = ".damaged"  # appended to a damaged segment's key, it gives the key of the marker
 
 
 class DamagedStream(Damaged):
-    """The stream lacks transactions that a way leads through, or they are damaged in every segment that has them.
-
-    `keys` are those of the damaged segments.
-    """
+    """Needed transactions are missing, or are damaged in every segment that has them. `keys` names the damaged segments."""
 
     def __init__(self, text: str, keys: Iterable[str] = ()) -> None:
         super().__init__(text)
         self.keys = tuple(keys)
 
     def mark(self, repository: Repository) -> None:
-        """Mark the damaged segments, so that nobody tries them again. Raises UnknownFact."""
+        """Write a marker beside each damaged segment, so that no reader tries it again. Raises UnknownFact."""
         for key in self.keys:
             repository.store.put(key + DAMAGED, str(self).encode())
 
 
 class Span(NamedTuple):
-    """Consecutive transactions of one epoch: those after `after`, up to `last`."""
+    """Consecutive transactions of one epoch: those after `after_zxid`, up to `last_zxid`."""
 
     after: int
     last: int
 
     @property
     def is_gap(self) -> bool:
-        """Whether it stands for the unknown transactions before an epoch: no transaction has its zxid."""
+        """Whether the span stands for the unknown transactions before an epoch. It then ends with a zxid whose counter is 0."""
         return self.after < self.last and self.last & 0xFFFFFFFF == 0
 
 
 class Whose(NamedTuple):
-    """What a listing tells besides the segments."""
+    """The facts about a stream besides its segments."""
 
     cluster_id: str = ""
     began: Mapping[int, Beginning] = {}
-    refused: str = ""  # why the stream could not be listed: it is unknown then, not empty
+    refused: str = ""  # why S3 denied the listing; the stream is then unknown, not empty
 
 
 ANYONES = Whose()
@@ -72,7 +69,7 @@ ANYONES = Whose()
 class Stream:
     """The segments of one cluster in a bucket, of all its generations.
 
-    Other nodes merge segments at any time. `again` lists them anew if one of them is gone when it is read.
+    Other nodes merge segments at any time. So `list_again` is called if a listed segment is gone when it is read.
     """
 
     def __init__(
@@ -99,11 +96,11 @@ class Stream:
 
     @property
     def adopted(self) -> set[str]:
-        """The backups of other clusters with which a history of this cluster begins."""
+        """The names of other clusters' backups with which a lineage of this cluster begins."""
         return {began.backup for began in self.whose.began.values() if began.backup}
 
     def histories(self, base: Manifest) -> dict[int, "Stream"]:
-        """The segments that may continue a backup, by history, the newest first. Another cluster's backup may begin several."""
+        """Return a stream for each lineage that may continue a backup, newest first. An adopted backup may begin several."""
         if base.cluster_id == self.whose.cluster_id:
             firsts = [self.history_of(base.generation)]
         else:
@@ -115,26 +112,30 @@ class Stream:
         return self._only(lambda segment: of_generation(segment.generation) == history)
 
     def leading(self, base: Manifest, last: int) -> "Stream | None":
-        """The history that leads from a backup to a transaction without a gap."""
+        """Return the stream of the lineage that leads from a backup to `last_zxid` without a gap; None if no lineage does."""
         return next((one for one in self.histories(base).values() if one.whole_way(base.last, last) is not None), None)
 
     def is_inherited(self, generation: int, zxid: int) -> bool:
-        """Whether another cluster has made a transaction of that generation's segments."""
+        """Whether a transaction in that generation's segments was made by another cluster, whose data it began from."""
         began = self.whose.began.get(generation)
         return began is not None and not began.parent and zxid <= began.zxid
 
     def _is_merged(self, gone: Segment) -> bool:
-        """Whether a segment that no longer exists is not listed either. From now on, the new listing counts."""
+        """Replace the listing, and return whether a segment that could not be downloaded has left it, as after a merge."""
         self.segments = _in_order(self._again())
         return all(segment.key != gone.key for segment in self.segments)
 
     def way(self, begin: int, last: int) -> list[Span] | None:
-        """The parts of the history between two transactions, oldest first. None if `begin` is not in the history of `last`."""
+        """Return the spans between two transactions, oldest first; None if `last_zxid` does not descend from `after_zxid`.
+
+        The stream may lack transactions of these spans: see `truncate_at_first_gap`.
+        """
         parts: list[Span] = []
         while begin >> 32 < last >> 32:
             first = last >> 32 << 32
             parts.append(Span(first, last))
-            if (before := self.before(last >> 32)) is None:
+            before = self.before(last >> 32)
+            if before is None:
                 parts.append(Span(first - 1, first))  # a gap
                 before = max(begin, self._end_before(first))
             last = before
@@ -143,36 +144,41 @@ class Stream:
         return [Span(begin, last), *reversed(parts)] if last > begin else parts[::-1]
 
     def whole_way(self, begin: int, last: int) -> list[Span] | None:
-        """The same, but also None if the way has a gap."""
+        """Return the spans between two transactions, but only if the listing shows all their transactions; else None."""
         parts = self.way(begin, last)
         return parts if parts is not None and self.reachable(parts) == parts else None
 
     def _end_before(self, zxid: int) -> int:
-        """The last known transaction before one. Its own generation counts first: it may leave out the end of the former."""
-        earlier, generation = [segment for segment in self.segments if segment.last < zxid], self.generation_of(zxid)
+        """Return the last known transaction before a zxid.
+
+        The zxid's own generation counts first, because a restore may have discarded the end of the former generation.
+        """
+        earlier = [segment for segment in self.segments if segment.last < zxid]
+        generation = self.generation_of(zxid)
         same = [segment.last for segment in earlier if segment.generation == generation]
         named = [self.whose.began[generation].zxid] if generation in self.whose.began else []
         return max(same + named or (segment.last for segment in earlier), default=0)
 
     def before(self, epoch: int) -> int | None:
-        """The transaction that the first one of an epoch follows. None if the stream does not have it."""
+        """Return the zxid that the first transaction of an epoch follows; None if the stream does not show it."""
         if epoch not in self._before:
             self._before[epoch] = self._read_before((epoch << 32) + 1)
         return self._before[epoch]
 
     def _read_before(self, first: int) -> int | None:
-        """The latest answer counts, because a member that has lost a log names too early a transaction.
+        """Return the zxid that the segments name as the predecessor of an epoch's first transaction.
 
-        No answer counts that passes over a transaction which the same generation has committed.
+        The latest answer counts, because a member that has lost a log names too early a transaction. An answer is ignored if it
+        skips a transaction that the same generation has committed.
         """
-        answers = [before for segment in self._with(first) if (before := self._told_by(segment, first)) is not None]
+        answers = [self._told_by(segment, first) for segment in self._with(first)]
         generation = self.generation_of(first)
         committed = (s for s in self.segments if s.generation == generation and not s.key.endswith(segments.REST))
         least = max((segment.last for segment in committed if segment.after < segment.last < first), default=0)
-        return max((before for before in answers if before >= least), default=None)
+        return max((before for before in answers if before is not None and before >= least), default=None)
 
     def _told_by(self, segment: Segment, first: int) -> int | None:
-        """None if the segment is damaged, or follows a snapshot from the beginning of the epoch."""
+        """Return the zxid before `first_zxid`; None if the segment is damaged, or follows a snapshot from the epoch's start."""
         before = segment.after
         with suppress(Damaged):
             for record in self.read(segment):
@@ -185,7 +191,7 @@ class Stream:
         return [segment for segment in self.segments if segment.after < zxid <= segment.last]
 
     def instant(self, zxid: int) -> float | None:
-        """When a transaction was made, in seconds since 1970. None if no segment has it."""
+        """Return when a transaction was made, in seconds since 1970; None if no readable segment has it."""
         for segment in self._with(zxid):
             try:
                 for record in self.read(segment):
@@ -196,12 +202,18 @@ class Stream:
         return None
 
     def still_at(self, zxid: int) -> float | None:
-        """When the stream ended with this transaction for certain, in seconds since 1970. None if not, or if that is unknown."""
+        """Return when a member last confirmed that this is the newest transaction, in seconds since 1970.
+
+        The result is None if the stream has later transactions, or if the time is unknown.
+        """
         senders = [segment for segment in self.segments if segment.last == zxid and segment.server_id != segments.MERGED]
         return self.last_sent(senders) if self.segments[-1].last == zxid else None
 
     def last_sent(self, some: Iterable[Segment]) -> float | None:
-        """When the last of these segments was sent, in seconds since 1970. Unless the bucket was copied, only one is read."""
+        """Return when the last of these segments was uploaded, in seconds since 1970.
+
+        Only one segment is downloaded, unless the bucket was copied, which gives the objects later times than their headers have.
+        """
         times: list[float] = []
         for segment in sorted(some, key=lambda segment: segment.written, reverse=True):
             if segment.written <= max(times, default=0):
@@ -210,14 +222,14 @@ class Stream:
         return max(times, default=None)
 
     def _content(self, segment: Segment) -> bytes | None:
-        """None if it does not exist. One that is too large is as damaged as an empty object."""
+        """Return a segment's bytes; None if it does not exist. An oversized object is returned empty, so it counts as damaged."""
         try:
             return self._store.get(segment.key)
         except Damaged:
             return b""
 
     def reachable(self, parts: Iterable[Span]) -> list[Span]:
-        """The parts up to the first gap, as the listing shows it."""
+        """Return the spans up to the first transaction that the listing lacks. No segment is read."""
         whole: list[Span] = []
         for part in parts:
             chosen = [] if part.is_gap else segments.chain(self.segments, part.after, part.last)
@@ -229,22 +241,24 @@ class Stream:
         return whole
 
     def generation_of(self, zxid: int) -> int:
-        """The generation that made a transaction."""
+        """Return the generation that made a transaction; 0 if the stream ends before it."""
         return next((segment.generation for segment in self.segments if segment.last >= zxid), 0)
 
     def records(self, parts: Iterable[Span]) -> Iterator[formats.Record]:
-        """All transactions of the parts. Raises DamagedStream, UnknownFact."""
+        """Yield all transactions of the spans. Raises DamagedStream, UnknownFact."""
         return (record for part in parts for block in self._part(part) for record in block.records())
 
     def blocks(self, parts: Sequence[Span], doing: str = "reading") -> Iterator[Block]:
-        """The same in blocks, which is much quicker. A terminal shows the progress."""
+        """Yield the transactions of the spans in blocks, which is much faster than `read_records`. A terminal shows progress."""
         with progress.shown(f"{doing} the stream", sum(part.last - part.after for part in parts), "transactions") as moved:
             for block in (block for part in parts for block in self._part(part)):
                 yield block
                 moved(block.transactions)
 
     def _part(self, part: Span) -> Iterator[Block]:
-        reached, damaged = part.after, list[str]()
+        """Yield the blocks of one span. A damaged segment is replaced by other segments with the same transactions."""
+        reached = part.after
+        damaged: list[str] = []
         while reached < part.last:
             chosen = segments.chain((s for s in self.segments if s.key not in damaged), reached, part.last)
             if not chosen:
@@ -254,7 +268,8 @@ class Stream:
                     break
                 try:
                     for whole in segments.blocks_of(content or b"", segment.key):
-                        if (block := whole.between(reached, part.last)).transactions and block.after == reached:
+                        block = whole.between(reached, part.last)
+                        if block.transactions and block.after == reached:
                             reached = block.last
                             yield block
                     if reached < min(segment.last, part.last):
@@ -264,14 +279,14 @@ class Stream:
                     break
 
     def read(self, segment: Segment) -> Iterator[formats.Record]:
-        """The records of one segment. Raises Damaged, UnknownFact."""
+        """Yield the records of one segment, also if it was merged since the listing. Raises Damaged, UnknownFact."""
         content = self._content(segment)
         if content is None and self._is_merged(segment):
             return self.records([Span(segment.after, segment.last)])
         return records_of(segment, content)
 
     def _fetched(self, chosen: list[Segment]) -> Iterator[tuple[Segment, bytes | None]]:
-        """The contents of the segments, in order; the next few are fetched together."""
+        """Yield each segment with its content, in order. Several segments are downloaded in parallel."""
         for begin in range(0, len(chosen), AT_ONCE):
             some = chosen[begin : begin + AT_ONCE]
             yield from zip(some, parallel.read(self._content, some, AT_ONCE), strict=True)
@@ -288,11 +303,13 @@ def records_of(segment: Segment, content: bytes | None) -> Iterator[formats.Reco
 
 
 def stream_of(repository: Repository, cluster_id: str, since: Manifest | None = None, rests: bool = False) -> Stream:
-    """The stream of a cluster, as the bucket has it now. Raises UnknownFact.
+    """List the stream of a cluster, as the bucket has it now. Raises UnknownFact.
 
-    A week may have 150,000 segments. With `since`, the listing begins shortly before the end of that backup.
+    A week may have 150,000 segments. With `since_backup`, the listing begins shortly before the end of that backup.
     """
-    store, prefix, after = repository.store, repository.streams, ""
+    store = repository.store
+    prefix = repository.streams
+    after = ""
     if since is not None and since.cluster_id == cluster_id:
         zxid = since.last - segments.MOST if since.last & 0xFFFFFFFF > segments.MOST else 0
         after = segments.key_of(prefix, Identity(cluster_id, since.generation), zxid, 0, 0)
@@ -313,9 +330,9 @@ def stream_of(repository: Repository, cluster_id: str, since: Manifest | None = 
 
 
 def leading(repository: Repository, begin: Manifest, last: int, cluster_id: str = "") -> Stream:
-    """As much of the stream as leads from a backup to a known transaction, with the rests of stopped members.
+    """List as much of the stream as leads from a backup to a known transaction, including the log tails of stopped members.
 
-    `cluster_id` is that of the stream, if the backup is another cluster's. Raises DamagedStream if there is no way, UnknownFact.
+    `cluster_id` names the stream if the backup is another cluster's. Raises DamagedStream if there is a gap, UnknownFact.
     """
     for since in (begin, None):
         stream = stream_of(repository, cluster_id or begin.cluster_id, since, rests=True)

@@ -1,4 +1,4 @@
-"""Stores when this node last sent all its transactions, so that the metrics of each minute and `zkboot status` need no AWS."""
+"""Records on disk when this node last uploaded all its transactions, so that the metrics and `zkboot status` need no AWS call."""
 
 import json
 import threading
@@ -10,19 +10,19 @@ SCHEMA = 1
 
 
 def folder(run_dir: str) -> str:
-    """The RuntimeDirectory of zkboot-stream.service, which may write nowhere else. It goes when the unit stops."""
+    """Return the RuntimeDirectory of zkboot-stream.service, which may write nowhere else. It is removed when the unit stops."""
     return f"{run_dir}-stream"
 
 
 def write(run_dir: str, zxid: int = 0, at: float | None = None) -> None:
-    """All that this node's server had committed, up to `zxid`, is in the bucket since `at`, or now. Raises OSError."""
+    """Record that all committed transactions up to `zxid` were in the bucket at `uploaded_at`, or now. Raises OSError."""
     document = {"schema": SCHEMA, "sent": NodeClock().monotonic() if at is None else at, "zxid": zxid}
     files.make_folder(folder(run_dir))
     files.write(f"{folder(run_dir)}/sent.json", json.dumps(document))
 
 
 class Progress:
-    """Keeps the file for several buckets, each with its own thread. The bucket that is furthest behind counts."""
+    """The progress of several buckets, each with its own thread. The progress file shows the bucket that is furthest behind."""
 
     def __init__(self, run_dir: str, buckets: int) -> None:
         self._run_dir = run_dir
@@ -31,7 +31,7 @@ class Progress:
         self._lock = threading.Lock()
 
     def note(self, bucket: int, zxid: int) -> None:
-        """Raises OSError."""
+        """Record that one bucket has all transactions up to `zxid`. Raises OSError."""
         with self._lock:
             self._sent[bucket] = NodeClock().monotonic(), zxid
             if len(self._sent) == self._buckets:
@@ -40,7 +40,7 @@ class Progress:
 
 
 def age(run_dir: str) -> float | None:
-    """Seconds since then; None if this node sends nothing. Raises OSError."""
+    """Return the seconds since all buckets were last up to date; None if this node uploads nothing. Raises OSError."""
     text = files.read_text(f"{folder(run_dir)}/sent.json")
     try:
         document = json.loads(text or "")
@@ -50,7 +50,7 @@ def age(run_dir: str) -> float | None:
 
 
 def last(run_dir: str) -> int:
-    """The last transaction that is in every bucket; 0 if that is unknown. Raises OSError."""
+    """Return the last transaction that is in every bucket; 0 if that is unknown. Raises OSError."""
     try:
         return int(json.loads(files.read_text(f"{folder(run_dir)}/sent.json") or "")["zxid"])
     except (ValueError, LookupError, TypeError):

@@ -1,8 +1,9 @@
-"""Sends the committed transactions of this node's server to the bucket, every few seconds.
+"""Uploads the committed transactions of this node's server to the bucket, every few seconds.
 
-Every voter does this: each alone would miss transactions when it rejoins from a snapshot, or when it dies. The leader sends most
-often. Nothing is written without a leader, so its turns limit what the bucket lacks, whichever other voters are dead. The
-followers spread their turns by their places in the configuration. The server's log is the buffer while the bucket is away.
+Every voter uploads, because a single server misses transactions when it syncs from a snapshot, or when it dies. The leader
+uploads most often. Nothing is written without a leader, so its interval limits what the bucket lacks, whichever other voters are
+dead. The followers stagger their uploads by their order in the configuration. While the bucket cannot be reached, the server's
+transaction log is the buffer.
 """
 
 import time
@@ -25,11 +26,11 @@ from zkboot.stream.tail import Batch, Tail
 from zkboot.zookeeper import configuration, formats, fourletter
 from zkboot.zookeeper.generation import Generation
 
-STEP = 3.0  # seconds between the leader's turns: with the time for sending, the bucket lacks less than 4 s of writes
-INTERVAL = 3 * STEP  # seconds between two turns of a follower
-QUIET = 60.0  # seconds after which an empty segment says that nothing was written
-AWAIT = 1.0  # seconds between two looks at the server: what it serves after an election may be on no other disk
-FORMER = 3  # generations whose streams are not sent again; older transactions are hardly ever in a log
+STEP = 3.0  # with the time for the upload, the bucket lacks less than 4 s of writes
+INTERVAL = 3 * STEP
+QUIET = 60.0  # after this long without an upload, an empty segment says that nothing was written
+AWAIT = 1.0  # short, because what the server serves after an election may be on no other disk
+FORMER = 3  # their segments are not uploaded again; a log hardly ever has transactions of older generations
 
 Tell = Callable[[str], None]
 
@@ -42,11 +43,11 @@ class Bucket(Protocol):
     def put(self, key: str, body: bytes) -> None: ...
 
     def list(self, prefix: str, after: str) -> Iterator[tuple[str, float]]:
-        """The keys that begin with `prefix` and follow `after`, in order, each with the time when it was written."""
+        """Yield the keys that begin with `prefix` and sort after `after`, in order, each with the time when it was written."""
 
 
 class Served(NamedTuple):
-    """What this node's server serves: its data's identity, the last transaction, and the server's place among the voters."""
+    """The status of this node's serving voter: the identity of its data, its last zxid, and its position among the voters."""
 
     identity: Identity
     server_id: int
@@ -57,7 +58,7 @@ class Served(NamedTuple):
 
 
 def look(settings: Settings) -> Served | None:
-    """Ask this node's server; None if it does not serve, or is no voter. Raises UnknownFact."""
+    """Ask this node's server for its status; None if it does not serve, or is no voter. Raises UnknownFact."""
     node = settings.node
     with files.unknown_on_error():
         generation = Generation.read(node.data_dir)
@@ -71,44 +72,48 @@ def look(settings: Settings) -> Served | None:
         endpoint = own.address, own.client_port
         answer = fourletter.send_word(b"srvr", [endpoint], settings.timing.ask_timeout)[endpoint]
         peer = fourletter.parse_srvr(answer or "")
-        # If the data was replaced meanwhile, it is not known which of the two the server answered for.
+        # If the data was replaced meanwhile, the server's answer may be about the old data or the new data.
         if peer.mode not in SERVING or Generation.read(node.data_dir) != generation:
             return None
     return Served(generation.identity, own.id, peer.zxid, ids.index(own.id), len(ids), peer.mode is not Mode.FOLLOWER)
 
 
 def pause(now: float, served: Served | None) -> float:
-    """The seconds until this node's next turn, by the clock."""
+    """Return the seconds until this node's next slot. Slots follow the wall clock, so the voters need no coordination."""
     if served is None:
         return AWAIT
-    interval, offset = (STEP, 0.0) if served.leads else (INTERVAL, INTERVAL * served.place / served.voters)
+    interval = STEP if served.leads else INTERVAL
+    offset = 0.0 if served.leads else INTERVAL * served.place / served.voters
     return (offset - now) % interval or interval
 
 
 def wait_for_turn(settings: Settings, served: Served | None, stop: Event) -> bool:
-    """Returns whether `stop` is set.
+    """Wait for this node's next slot, and return whether `stop` is set.
 
-    An election ends the wait, because a new leader must send what the former one has left. So does a new generation: only its
-    seed's log leads there from the former stream.
+    An election ends the wait, because a new leader must upload what the former leader has left. A new generation ends it too,
+    because only the seed's log connects that generation to the earlier stream.
     """
-    due = time.time() + (left := pause(time.time(), served))
+    began = time.time()
+    left = pause(time.time(), served)
+    due = began + left
     while served and left > AWAIT:
         if stop.wait(AWAIT):
             return True
         with suppress(UnknownFact):
-            if (now := look(settings)) is None or (now.identity, now.leads) != (served.identity, served.leads):
+            current = look(settings)
+            if current is None or (current.identity, current.leads) != (served.identity, served.leads):
                 return False
         left = min(left - AWAIT, due - time.time())  # the clock may be set back
     return stop.wait(max(left, 0.0))
 
 
 class Shipper:
-    """Ships to one bucket. A second bucket also gets the generations' beginnings from the `first` one."""
+    """The uploader for one bucket. For the copy bucket, it also copies the lineage markers from the `primary` bucket."""
 
     def __init__(self, bucket: Bucket, settings: Settings, tell: Tell, first: Bucket | None = None) -> None:
         self._bucket = bucket
         self._first = first
-        self._named: Identity | None = None  # this bucket has the beginning of that generation, if there is one
+        self._named: Identity | None = None  # the generation whose marker, if any, this bucket is known to have
         self._settings = settings
         self._tell = tell
         self._prefix = stream_prefix(settings.backup.prefix)
@@ -118,11 +123,11 @@ class Shipper:
         self._last_put = 0.0
         self._failed_since = 0.0
         self._idle: Batch | None = None
-        self._served_before = 0  # at the last turn
-        self.patience = 0.0  # seconds for which transactions that change no znode wait for the next segment
+        self._served_before = 0  # the server's zxid at the previous upload
+        self.patience = 0.0  # how long transactions that change no znode may wait for the next segment
 
     def ship(self, served: Served) -> bool:
-        """Send everything that is committed and not in the bucket yet. If that fails, the next turn goes on there: False."""
+        """Upload all committed transactions that the bucket lacks. Return False after a failure; the next call resumes there."""
         try:
             with files.unknown_on_error():
                 self._ship(served)
@@ -143,7 +148,9 @@ class Shipper:
                 self._copy_beginnings(self._first, served.identity)
         if self._tail is None or served.identity != self._identity:
             self._tail = self._begin(served.identity)
-            self._identity, self._unsent, self._idle, self._served_before = served.identity, None, None, 0
+            self._identity = served.identity
+            self._unsent = self._idle = None
+            self._served_before = 0
         tail = self._tail
         began = reached = tail.reached
         while batch := self._unsent or tail.read(served.zxid):
@@ -158,15 +165,21 @@ class Shipper:
             self._flush(served, self._idle)
         if tail.damage and tail.reached == began < served.zxid:
             raise UnknownFact(tail.damage)
-        before, self._served_before = self._served_before, served.zxid
-        if tail.reached == began < before < served.zxid and served.zxid & 0xFFFFFFFF:
+        previous_zxid = self._served_before
+        self._served_before = served.zxid
+        is_epoch_start = served.zxid & 0xFFFFFFFF == 0  # a new leader names this zxid, which no transaction has
+        if tail.reached == began < previous_zxid < served.zxid and not is_epoch_start:
             raise UnknownFact(f"the server commits writes, but its log does not lead on from 0x{began:x}")
-        if time.monotonic() - self._last_put >= QUIET and (served.zxid <= tail.reached or served.zxid & 0xFFFFFFFF == 0):
+        if time.monotonic() - self._last_put >= QUIET and (served.zxid <= tail.reached or is_epoch_start):
             self._put(served, tail.reached, tail.reached, ())
 
     def _send(self, served: Served, batch: Batch) -> None:
-        """Sessions and refused writes wait: each member's pulse makes them, and an idle cluster would pay for each."""
-        if (idle := self._idle) and idle.last == batch.after and len(idle.payloads) + len(batch.payloads) <= segments.MOST:
+        """Upload a batch, or hold it back if it has only sessions and refused writes.
+
+        Each member's health probe makes such transactions, and an idle cluster would pay for a request each time.
+        """
+        idle = self._idle
+        if idle and idle.last == batch.after and len(idle.payloads) + len(batch.payloads) <= segments.MOST:
             batch = Batch(idle.after, batch.last, idle.payloads + batch.payloads)
         elif idle:
             self._flush(served, idle)
@@ -185,11 +198,11 @@ class Shipper:
         self._last_put = time.monotonic()
 
     def _logs(self) -> Tail:
-        """The server's transaction logs. The simulation has its own in this place."""
+        """Return a reader of the server's transaction logs. The simulation overrides this method."""
         return logs_of(self._settings)
 
     def _copy_beginnings(self, first: Bucket, identity: Identity) -> None:
-        """The first bucket is asked only if this generation's beginning is missing here."""
+        """Copy the missing lineage markers. The primary bucket is asked only if this generation's marker is missing here."""
         there = _beginnings(self._bucket.list, self._prefix, identity)
         if identity.generation not in beginnings.listed(there, self._prefix, identity.cluster_id):
             for key in _beginnings(first.list, self._prefix, identity) - there:
@@ -201,14 +214,15 @@ class Shipper:
 
 
 def logs_of(settings: Settings) -> Tail:
-    logs, snapshots = f"{settings.node.log_dir}/version-2", f"{settings.node.data_dir}/version-2"
+    logs = f"{settings.node.log_dir}/version-2"
+    snapshots = f"{settings.node.data_dir}/version-2"
     return Tail(logs, snapshots, 0, sizing.longest_record(settings.zookeeper.jute_maxbuffer))
 
 
 def unsent(tail: Tail, listing: Callable[[str, str], Iterable[tuple[str, float]]], prefix: str, identity: Identity) -> Tail:
-    """The logs, from the first transaction that they have and the bucket lacks, whoever sent those before it.
+    """Move the reader to the first logged transaction that the bucket lacks, whichever server uploaded the earlier ones.
 
-    A seed's logs begin in former generations of its history, whose streams may lead on to transactions that it has left out.
+    A seed's logs begin in earlier generations of its lineage, whose streams may have transactions that the seed discarded.
     """
     tail.reached = tail.beginning()
     began = beginnings.listed(_beginnings(listing, prefix, identity), prefix, identity.cluster_id)
@@ -228,14 +242,15 @@ def unsent(tail: Tail, listing: Callable[[str, str], Iterable[tuple[str, float]]
 
 
 def _beginnings(listing: Callable[[str, str], Iterable[tuple[str, float]]], prefix: str, identity: Identity) -> set[str]:
-    """The keys that say what the generations began from. The first generation began from nothing."""
+    """Return the keys of the cluster's lineage markers. The first generation has no parent, and needs no listing."""
     folder = beginnings.folder_of(prefix, identity.cluster_id)
     return {key for key, _ in listing(folder, "")} if identity.generation > 1 else set()
 
 
 def send_rest(repository: Repository, tail: Tail, identity: Identity, server_id: int, last: int) -> None:
-    """Send what the bucket lacks of a stopped server's logs, which end with `last`. Raises UnknownFact."""
-    store, prefix = repository.store, repository.streams
+    """Upload what the bucket lacks of a stopped server's logs, which end with `last_zxid`. Raises UnknownFact."""
+    store = repository.store
+    prefix = repository.streams
     with files.unknown_on_error():
         unsent(tail, lambda folder, after: sorted(store.list(folder, after).objects.items()), prefix, identity)
         while batch := tail.read(last):
@@ -246,7 +261,7 @@ def send_rest(repository: Repository, tail: Tail, identity: Identity, server_id:
 
 
 def end_of(found: Iterable[segments.Segment], begin: int) -> int:
-    """How far the segments lead on from transaction `begin`. They are in the order of their keys."""
+    """Return the last zxid that the segments reach from `after_zxid` without a gap. They are sorted by their keys."""
     reached = begin
     for segment in found:
         if segment.after > reached:
@@ -256,8 +271,9 @@ def end_of(found: Iterable[segments.Segment], begin: int) -> int:
 
 
 def run(settings: Settings, buckets: Sequence[Bucket], tell: Tell, stop: Event) -> None:
-    """Ship until `stop` is set. Then send what was written since. Each bucket has a thread: a slow one delays no other."""
-    progress, telling = sent.Progress(settings.node.run_dir, len(buckets)), Lock()
+    """Upload until `stop` is set, and then once more. Each bucket has a thread, so that a slow bucket delays no other."""
+    progress = sent.Progress(settings.node.run_dir, len(buckets))
+    telling = Lock()
 
     def tell_alone(sentence: str) -> None:
         with telling:
@@ -283,10 +299,12 @@ def _run(settings: Settings, shipper: Shipper, note: Callable[[int], None], tell
     while True:
         stopping = stop.wait(INTERVAL) if unknown else wait_for_turn(settings, served, stop)
         try:
-            served, unknown = look(settings), False
+            served = look(settings)
+            unknown = False
         except UnknownFact as error:
             tell(f"nothing is sent: {error}")
-            served, unknown = None, True
+            served = None
+            unknown = True
         shipper.patience = 0.0 if stopping else min(QUIET, settings.timing.recover_interval)
         if served and shipper.ship(served):
             with suppress(OSError):

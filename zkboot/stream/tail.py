@@ -17,12 +17,12 @@ from zkboot.stream.segments import MOST
 from zkboot.zookeeper import formats, txnlog
 from zkboot.zookeeper.formats import Record
 
-NEVER = 1 << 63  # after every transaction
-BATCH = 2 << 20  # bytes of records that are read at once
+NEVER = 1 << 63
+BATCH = 2 << 20
 
 
 class Batch(NamedTuple):
-    """Records without a break: those that follow transaction `after`, up to `last`."""
+    """Consecutive records without a break: those that follow `after_zxid`, up to `last_zxid`."""
 
     after: int
     last: int
@@ -30,64 +30,69 @@ class Batch(NamedTuple):
 
     @property
     def changes(self) -> bool:
-        """Whether one of them may change a znode."""
+        """Whether any of the records may change a znode."""
         return any(map(formats._changes, self.payloads))
 
 
 class Tail:
-    """The committed records after the transaction `reached`, which grows as they are read.
+    """A reader of the committed records after `reached_zxid`, which advances as records are read.
 
-    `folder` is the version-2 folder of the logs, `snapshots` that of the snapshots. `largest` is the longest payload, in bytes.
+    `log_folder` and `snapshot_folder` are the server's two version-2 folders.
     """
 
     def __init__(self, folder: str, snapshots: str, reached: int, largest: int) -> None:
         self.reached = reached
-        self.damage = ""  # why a log could not be read to its end, if the last call of `read` found that
+        self.damage = ""  # why the last `read_batch` could not read a log to its end; "" if it could
         self._folder = folder
         self._snapshots = snapshots
         self._largest = largest
-        self._served: dict[int, int] = {}  # by epoch: the last transaction that the server named while it served
+        self._served: dict[int, int] = {}  # the last zxid that the server reported while it served
         self._sure = 0  # records of earlier epochs are committed up to here
         self._last: tuple[str, Record] | None = None  # the last record that was read, and its log
 
     def beginning(self) -> int:
-        """The transaction before the oldest log; without logs, the newest snapshot."""
+        """Return the zxid before the oldest log; without logs, the zxid of the newest snapshot."""
         logs = formats.named(self._folder, formats.LOG)
         return self._before(logs[0].zxid) if logs else self._newest_snapshot(NEVER)
 
     def last_of(self, zxids: Collection[int]) -> int | None:
-        """The latest of these transactions that the logs have. Raises OSError."""
-        wanted, highest = set(zxids), max(zxids, default=-1)
+        """Return the latest of these zxids that the logs have; None if they have none of them. Raises OSError."""
+        wanted = set(zxids)
+        highest = max(zxids, default=-1)
         for log in reversed(formats.named(self._folder, formats.LOG)):
-            if log.zxid <= highest and (found := wanted.intersection(record.zxid for record in self._of_log(log.path))):
-                return max(found)
+            if log.zxid <= highest:
+                found = wanted.intersection(record.zxid for record in self._of_log(log.path))
+                if found:
+                    return max(found)
         return None
 
     def read(self, served: int) -> Batch | None:
-        """The next records, about BATCH bytes; None if there are none.
+        """Return the next committed records, about `BATCH_BYTES` of them; None if there are none. Raises OSError.
 
-        `served` is the transaction that the server has just named while it served. If this server has the next transactions only
-        in a snapshot, the batch begins after that snapshot: its `after` is then later than the end of the batch before. Raises
-        OSError.
+        `served_zxid` is the zxid that the server has just reported while it served. If this server has the next transactions only
+        in a snapshot, the batch begins after that snapshot. Its `after_zxid` is then later than the end of the previous batch.
         """
         self.damage = ""
         self._served[served >> 32] = served
         upto = served if self.reached >> 32 == served >> 32 else self._settled(served)
-        after, size, payloads = self.reached, 0, list[bytes]()
+        after = self.reached
+        size = 0
+        payloads: list[bytes] = []
         for path, record in self._records(upto):
             if not self._follows(record.zxid, self.reached):
                 if payloads:
                     break
                 after = self._before(record.zxid)
             payloads.append(record.payload)
-            self.reached, self._last = record.zxid, (path, record)
+            self.reached = record.zxid
+            self._last = (path, record)
             size += len(record.payload)
             if size >= BATCH or len(payloads) == MOST:
                 break
         return Batch(after, self.reached, tuple(payloads)) if payloads else None
 
     def _settled(self, served: int) -> int:
-        """The transaction up to which the records of earlier epochs are committed. Passes over records that may not be."""
+        """Return the zxid up to which records of earlier epochs are committed. Records that may not be are skipped."""
         while self._sure <= self.reached:
             sure = last = self.reached
             for _, record in self._records(served):
@@ -105,9 +110,9 @@ class Tail:
         return self._sure
 
     def _records(self, upto: int) -> Iterator[tuple[str, Record]]:
-        """The records after `reached`, up to `upto`, each with its log.
+        """Yield the records after `reached_zxid`, up to `last_zxid`, each with the path of its log.
 
-        After a malformed request, a leader logs an error under the zxid of the write before it. The first record counts.
+        After a malformed request, a leader logs an error under the zxid of the write before it. Only the first record counts.
         """
         logs = formats.named(self._folder, formats.LOG)
         begin = max((log.zxid for log in logs if log.zxid <= self.reached + 1), default=0)
@@ -122,12 +127,13 @@ class Tail:
                         yield path, record
 
     def _of_log(self, path: str) -> Iterator[Record]:
-        """The records of a log, behind the last one that was read. A log may have been mended since: then from its beginning."""
+        """Yield a log's records after the last record that was read. After an error the log is read anew: it may be repaired."""
         known = self._last[1] if self._last is not None and self._last[0] == path else None
         try:
             yield from txnlog.read_log(path, self._largest, known)
         except Damaged as damage:  # or the server is writing there at this moment
-            self.damage, self._last = str(damage), None
+            self.damage = str(damage)
+            self._last = None
 
     def _follows(self, zxid: int, before: int) -> bool:
         """Whether no transaction is missing between two records."""
@@ -135,19 +141,18 @@ class Tail:
             return True
         if not _is_first(zxid) or self._newest_snapshot(zxid - 1) > before:
             return False
-        # A purge deletes the oldest logs first. If the one with `before` is gone, the end of its epoch may be gone too.
+        # A purge deletes the oldest logs first. If the log with `previous_zxid` is gone, its epoch's end may be gone too.
         return before == self._before(zxid) or any(log.zxid <= before for log in formats.named(self._folder, formats.LOG))
 
     def _before(self, zxid: int) -> int:
-        """The transaction before a record that does not follow the one before it in the log."""
+        """Return the zxid that precedes a record after a break in the log."""
         known = self._newest_snapshot(zxid - 1)  # if that snapshot was purged, only the first epoch follows from nothing
         return known if _is_first(zxid) and (known or zxid >> 32 == 1) else zxid - 1
 
     def _newest_snapshot(self, upto: int) -> int:
-        """The newest snapshot up to a transaction; 0 if there is none."""
+        """Return the zxid of the newest snapshot up to `last_zxid`; 0 if there is no such snapshot."""
         return max((found.zxid for found in formats.named(self._snapshots, formats.SNAPSHOT) if found.zxid <= upto), default=0)
 
 
 def _is_first(zxid: int) -> bool:
-    """Whether this is the first transaction of its epoch."""
     return zxid & 0xFFFFFFFF == 1
