@@ -1,1 +1,1 @@
-"""Backups as the bucket has them: their format, their catalogue, and how they are verified."""
+"""This package defines how backups are stored in a bucket, how they are listed, and how they are verified."""

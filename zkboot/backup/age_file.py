@@ -1,4 +1,4 @@
-"""Stores the age of the newest verified backup in a small file, so that this node can report the age each minute without AWS.
+"""The age file caches the age of the newest verified backup, so that this node can report the age each minute without AWS.
 
 Only backups that were made with a quorum count. Each run of the backup timer (`zkboot backup --scheduled`) writes the file. The
 file is `<state_dir>/backup.json`, schema 1. Times are from the store's clock, in seconds since 1970. The quick check of each
@@ -14,15 +14,15 @@ SCHEMA = 1
 
 
 class NewestBackup(NamedTuple):
-    """The newest verified backup, when zkboot last looked.
+    """The newest verified backup at zkboot's last check. The field names are the keys of the age file.
 
-    `name` is None if there was no verified backup. Then `as_of` is the time since which this is known.
+    `name` is None if there was no verified backup. Then `as_of` is the time since which no backup has been found.
     """
 
     name: str | None
     as_of: float  # the time up to which the backup is known to hold all data
-    seen: float  # when zkboot last looked
-    gap: str | None = None  # why the stream does not go on from the backup; "" if it does, None if that is unknown
+    seen: float  # when zkboot last listed the backups
+    gap: str | None = None  # why the stream does not continue the backup; "" if there is no gap, None if unknown
     drill: str | None = None  # why the last drill failed or could not run; "" if it passed, None if that is unknown
 
 
@@ -31,7 +31,7 @@ def path(state_dir: str) -> str:
 
 
 def read(state_dir: str) -> NewestBackup | None:
-    """Read the file. None if nothing is known: zkboot has not looked yet, or it did not write this file. Raises OSError."""
+    """Return the content of the age file, or None if the file is missing or not in zkboot's format. Raises OSError."""
     text = files.read_text(path(state_dir))
     try:
         document = json.loads(text or "")
@@ -50,7 +50,7 @@ def read(state_dir: str) -> NewestBackup | None:
 
 
 def write(state_dir: str, seen: NewestBackup) -> None:
-    """Write the file. Raises OSError."""
+    """Write the age file. As long as there is no backup, `as_of` keeps its first value. Raises OSError."""
     before = read(state_dir)
     if seen.name is None and before is not None and before.name is None:
         seen = seen._replace(as_of=before.as_of)
@@ -59,5 +59,5 @@ def write(state_dir: str, seen: NewestBackup) -> None:
 
 
 def forget(state_dir: str) -> None:
-    """Delete the file, because backups are switched off and their age must not be reported. Raises OSError."""
+    """Delete the age file, because backups are switched off and their age must not be reported. Raises OSError."""
     files.remove(path(state_dir))

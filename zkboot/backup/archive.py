@@ -1,10 +1,11 @@
-"""Writes and reads archives: an archive is a gzip-compressed tar of a snapshot and its logs under `version-2/`.
+"""This module writes and reads a backup's tarball: a gzip-compressed tar of a snapshot and its logs under `version-2/`.
 
-Archives are written and read as a stream, in constant memory. `tar xzf` can unpack an archive, too: into an empty dataDir, from
+Tarballs are written and read as a stream, in constant memory. `tar xzf` can extract a tarball too: into an empty dataDir, from
 which a server can start.
 
-Format: the headers of GNU tar (sizes above 8 GiB in base 256), each file filled up to blocks of 512 bytes, two blocks of zeros at
-the end. An archive contains only regular files, with the names and in the order of the manifest. Anything else is damage.
+The format has the headers of GNU tar (sizes above 8 GiB in base 256). Each file is padded to blocks of 512 bytes, and two blocks
+of zeros end the tarball. A tarball contains only regular files, with the names and in the order of the manifest. Anything else
+is damage.
 """
 
 import io
@@ -21,7 +22,7 @@ from zkboot.backup.survey import Survey
 from zkboot.errors import Damaged
 from zkboot.zookeeper.formats import Snapshot
 
-# A level of ISA-L. For the files that servers write, it is 3 times as fast as zlib's level 1, and its result is a tenth smaller.
+# This is a level of ISA-L. For ZooKeeper's files, it is 3 times as fast as zlib's level 1, and its result is a tenth smaller.
 # It is 8 times as fast as tar's level 6. Speed matters because a backup shares the machine with a server.
 LEVEL = 2
 BLOCK = tarfile.BLOCKSIZE
@@ -30,7 +31,10 @@ MODE = 0o600
 
 
 class Written(NamedTuple):
-    """The contents of a written archive. `size` (in bytes), `sha256` and `pieces` are of the compressed stream."""
+    """The description of a tarball that was written. The fields become the manifest's fields of the same names.
+
+    `size` (in bytes), `sha256` and `pieces` describe the compressed stream.
+    """
 
     files: tuple[File, ...]
     first: int  # the snapshot's zxid
@@ -42,16 +46,17 @@ class Written(NamedTuple):
 
 
 def nothing(count: int) -> None:
-    """Ignore the progress."""
+    """Do nothing: this is the progress callback for callers that show no progress."""
 
 
 def write(
     survey: Survey, instant: float, largest: int, send: Callable[[bytes], None], moved: Callable[[int], None] = nothing
 ) -> Written:
-    """Stream the files to `send` as an archive, and verify exactly the bytes that are sent.
+    """Stream the files to `send` as a tarball, and verify exactly the bytes that are sent.
 
-    `instant` is the time of the files in the tar. `moved` is called with the number of bytes that were packed since its last
-    call. Raises Damaged if a file has changed since the survey. Then the bytes that were sent are no backup.
+    `mtime` is the modification time of the files in the tar. `on_progress` is called with the number of bytes that were
+    compressed since its last call. Raises Damaged if a file has changed since it was selected. Then the bytes that were sent are
+    no backup.
     """
     checksums = Checksums()
 
@@ -94,14 +99,14 @@ def check(
     known: bool = False,
     library: Inflater = zlib,
 ) -> Snapshot | None:
-    """Verify an archive while it streams in: a server must be able to start from its files.
+    """Verify a tarball while it streams in: a server must be able to start from its files.
 
-    `keep(path, bytes)` gets the content of the files, in order. `known` means that the files themselves were verified before, so
-    only their SHA-256 is compared. Raises Damaged with the archive's name and the offset of the first difference from the
-    manifest. The decompressor gets only verified bytes, and `keep` never gets more bytes than the manifest says.
+    `on_content(path, bytes)` gets the content of the files, in order. `checksums_only` is for files whose content was verified
+    before: only their SHA-256 is compared. Raises Damaged with the tarball's name and the offset of the first difference from the
+    manifest. The decompressor gets only verified bytes, and `on_content` never gets more bytes than the manifest states.
 
-    `library` is the decompressor. FAST wrote the archive and needs half the time of the usual one. The usual one proves that
-    `tar xzf` can unpack the archive too. Returns the snapshot's facts, unless it is `known`.
+    `gzip_library` is the decompressor. `FAST_ZLIB` wrote the tarball and needs half the time of `zlib`. But only `zlib` proves
+    that `tar xzf` can extract the tarball too. Returns the facts about the snapshot, or None with `checksums_only`.
     """
     sequence = Sequence(manifest.largest)
     for file, stream in opened(manifest, archive, keep, library):
@@ -118,9 +123,9 @@ def check(
 def opened(
     manifest: Manifest, archive: Iterator[bytes], keep: Callable[[str, bytes], None], library: Inflater = zlib
 ) -> Iterator[tuple[File, Watched]]:
-    """The files of an archive, in order, each as a stream. The caller reads each to its end before it asks for the next one.
+    """Yield the files of a tarball in order, each as a stream. The caller must read each stream to its end before the next.
 
-    Only the checksums are verified here. `keep`, `library` and the errors are the same as in `check`.
+    Only the checksums are verified here. `on_content`, `gzip_library` and the errors are the same as in `verify_tarball`.
     """
     name = name_of(manifest)
     plain = Inflated(name, verified(manifest, name, archive), library)
@@ -150,7 +155,9 @@ def _expect_all(sequence: Sequence, manifest: Manifest, name: str) -> None:
 
 def _header(path: str, size: int, instant: float) -> bytes:
     about = tarfile.TarInfo(path)
-    about.size, about.mtime, about.mode = size, int(instant), MODE
+    about.size = size
+    about.mtime = int(instant)
+    about.mode = MODE
     return about.tobuf(tarfile.GNU_FORMAT)
 
 

@@ -1,4 +1,4 @@
-"""The list of backups under a prefix, made from one listing of the bucket."""
+"""The catalogue is the list of the backups under a prefix. It is built from one listing of the bucket."""
 
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
@@ -10,10 +10,13 @@ from zkboot.errors import Damaged, UsageError
 
 
 class Entry(NamedTuple):
-    """One backup and its marks. Times are from the store's clock, in seconds since 1970; None if there is no such mark."""
+    """One backup with the times of its markers.
+
+    Times are from the store's clock, in seconds since 1970. A time is None if the backup has no such marker.
+    """
 
     name: str
-    verified: float | None  # when the backup was last read back, if it was whole
+    verified: float | None  # when the backup was last read back, if it was intact
     damaged: float | None  # when the backup was last read back, if it was damaged
     current: float | None  # when zkboot last found that nothing was written since the backup
     drilled: float | None = None  # when the last drill was, if its server had the same data as the ensemble
@@ -26,12 +29,12 @@ class Entry(NamedTuple):
 
     @property
     def good(self) -> bool:
-        """Whether a restore can rely on it: it was verified, and its last drill found no other data than the ensemble had."""
+        """Whether a restore can rely on the backup: it was verified, and its last drill found no divergence from the ensemble."""
         return self.verified is not None and self.differs is None
 
     @property
     def as_of(self) -> float:
-        """The time up to which the backup holds all data, if `has_all`.
+        """The time up to which the backup holds all data, provided that `has_all_acknowledged_writes` is true.
 
         Backup names never go backwards. If the store's clock was once ahead, later names stay ahead. In this case the manifest's
         time is earlier than the name, and counts instead.
@@ -41,7 +44,7 @@ class Entry(NamedTuple):
 
 
 class Catalogue(NamedTuple):
-    """The backups, oldest first, and the store's clock at the listing."""
+    """The backups under one prefix, oldest first, and the time of the store's clock at the listing."""
 
     entries: tuple[Entry, ...]
     date: float
@@ -52,7 +55,6 @@ class Catalogue(NamedTuple):
 
     @property
     def newest(self) -> Entry | None:
-        """The latest backup that was not found damaged."""
         return next((entry for entry in reversed(self.entries) if entry.damaged is None), None)
 
     @property
@@ -60,13 +62,13 @@ class Catalogue(NamedTuple):
         return next((entry for entry in reversed(self.entries) if entry.good), None)
 
     def as_current_as(self, backups: Iterable[Entry]) -> "Catalogue":
-        """These copies, each as current as its backup: only the first bucket has the marks that say so."""
+        """Return this catalogue of copies with the "current" markers of the originals, which only the primary bucket has."""
         current = {entry.name: entry.current for entry in backups}
         entries = (entry._replace(current=current.get(entry.name) or entry.current) for entry in self.entries)
         return self._replace(entries=tuple(entries))
 
     def named(self, name: str) -> Entry:
-        """The backup with this name. Raises UsageError with the name of the latest backup if there is no such backup."""
+        """Return the backup with this name. Raises UsageError, which names the latest backup, if there is no such backup."""
         for entry in self.entries:
             if entry.name == name:
                 return entry
@@ -75,35 +77,36 @@ class Catalogue(NamedTuple):
 
 
 def read(store: ObjectStore, prefix: str) -> Catalogue:
-    """The backups that the store has now under a prefix. Raises UnknownFact."""
+    """List the backups that the store has now under a prefix. Raises UnknownFact."""
     return of_listing(store.list(prefix), prefix)
 
 
 def of_listing(listing: Listing, prefix: str) -> Catalogue:
-    """The backups in a listing, with their marks. Only objects with a manifest are a backup."""
+    """Return the backups in a listing, with their markers. Objects without a manifest are no backup."""
     modified = {key.removeprefix(prefix): instant for key, instant in listing.objects.items()}
     names = sorted(key.removesuffix(MANIFEST) for key in modified if key.endswith(MANIFEST))
     return Catalogue(tuple(_entry(name, modified) for name in names if manifests.is_name(name)), listing.date)
 
 
 def _entry(name: str, modified: Mapping[str, float]) -> Entry:
-    """One backup with its marks. A backup without its archive counts as damaged, whatever its marks say."""
+    """Combine the markers of one backup. A backup without its tarball counts as damaged, whatever its markers say."""
     verified, damaged = _later(modified.get(name + VERIFIED), modified.get(name + DAMAGED))
     drilled, differs = _later(modified.get(name + DRILLED), modified.get(name + DIFFERS))
     if name + ARCHIVE not in modified:
-        verified, damaged = None, damaged or modified[name + MANIFEST]
+        verified = None
+        damaged = damaged or modified[name + MANIFEST]
     return Entry(name, verified, damaged, modified.get(name + CURRENT), drilled, differs, modified[name + MANIFEST])
 
 
 def _later(good: float | None, bad: float | None) -> tuple[float | None, float | None]:
-    """Keep only the later one of two marks that contradict each other. If both are of the same second, the bad mark counts."""
+    """Keep only the later of two markers that contradict each other. If both are of the same second, the failure counts."""
     if good is None or bad is None:
         return good, bad
     return (good, None) if good > bad else (None, bad)
 
 
 def has_all(entry: Entry, manifest: Manifest) -> bool:
-    """Whether the backup is known to hold all data that was written before it.
+    """Whether the backup is known to hold all data that was written before the backup began.
 
     This is known if there was a quorum when the backup was made, or if the backup was later found to be current.
     """
@@ -111,7 +114,7 @@ def has_all(entry: Entry, manifest: Manifest) -> bool:
 
 
 def load(store: ObjectStore, prefix: str, name: str) -> Manifest:
-    """The manifest of a backup from the list. Raises Damaged, UnknownFact, NewerSchema."""
+    """Read the manifest of a backup that was listed. Raises Damaged, UnknownFact, NewerSchema."""
     key = f"{prefix}{name}{MANIFEST}"
     body = store.get(key)
     if body is None:

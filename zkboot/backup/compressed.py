@@ -1,4 +1,4 @@
-"""An archive as the bucket has it: a gzip stream, whose checksums are in the manifest."""
+"""This module hashes, verifies and decompresses a tarball's gzip stream, whose checksums are in the manifest."""
 
 import hashlib
 import zlib
@@ -16,13 +16,13 @@ GZIP = 31  # this value of zlib's window bits means: with gzip's header and trai
 
 
 class Inflater(Protocol):
-    """A library that unpacks gzip streams: `zlib`, or `FAST`."""
+    """A library that decompresses gzip streams: `zlib` or `FAST_ZLIB`."""
 
     def decompressobj(self, wbits: int, /) -> Any: ...
 
 
 class Checksums:
-    """Calculates the SHA-256 of a stream: of the whole stream, and of each piece of PIECE bytes."""
+    """A hasher that calculates the SHA-256 of a whole stream, and of each piece of `PIECE_BYTES`."""
 
     def __init__(self) -> None:
         self._size = 0
@@ -41,7 +41,7 @@ class Checksums:
             data = data[len(now) :]
 
     def end(self) -> tuple[int, str, tuple[str, ...]]:
-        """The stream's size in bytes, its SHA-256, and the SHA-256 of each piece."""
+        """Return the stream's size in bytes, its SHA-256, and the SHA-256 of each piece."""
         if self._size % PIECE:
             self._end_piece()
         return self._size, self._whole.hexdigest(), tuple(self._pieces)
@@ -52,7 +52,7 @@ class Checksums:
 
 
 class Inflated:
-    """The uncompressed content of a gzip stream. The reader limits the size of each piece, which protects against a zip bomb."""
+    """A reader for the uncompressed content of a gzip stream. Each read has a size limit, which protects against a zip bomb."""
 
     def __init__(self, name: str, compressed: Iterator[bytes], library: Inflater) -> None:
         self._name = name
@@ -61,7 +61,7 @@ class Inflated:
         self._unit = library.decompressobj(GZIP)
 
     def read(self, size: int) -> bytes:
-        """The next bytes, at most `size`; no bytes at the end."""
+        """Return at most `size` bytes, or no bytes at the end of the stream."""
         while not self._unit.eof:
             if not self._pending:
                 self._pending = next(self._compressed, b"")
@@ -91,7 +91,7 @@ class Inflated:
 
 
 def verified(manifest: Manifest, name: str, archive: Iterable[bytes]) -> Iterator[bytes]:
-    """The archive, piece by piece. Each piece is returned only after its checksum was verified."""
+    """Yield the tarball piece by piece, each piece only after its checksum was verified."""
     whole = hashlib.sha256()
     offset = 0
     for piece in _pieces(archive):
@@ -112,7 +112,7 @@ def verified(manifest: Manifest, name: str, archive: Iterable[bytes]) -> Iterato
 
 
 def _pieces(archive: Iterable[bytes]) -> Iterator[bytes]:
-    """The same bytes in pieces of PIECE bytes. The last piece may be shorter."""
+    """Yield the same bytes in pieces of `PIECE_BYTES`. The last piece may be shorter."""
     kept = bytearray()
     for data in archive:
         if len(data) == PIECE and not kept:

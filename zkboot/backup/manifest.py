@@ -1,16 +1,16 @@
-"""A backup's objects in the bucket, and the format of its manifest (schema 1).
+"""This module defines a backup's objects in the bucket, and the format of its manifest (schema 1).
 
-`<prefix><name>.tar.gz` is the archive, and `<prefix><name>.manifest.json` its manifest. The manifest is written last: without it
-there is no backup. Both are never written again. Later facts are stored in their own objects, as marks:
+`<prefix><name>.tar.gz` is the tarball, and `<prefix><name>.manifest.json` its manifest. The manifest is written last: without it
+there is no backup. Neither object is ever overwritten. Later facts are stored in their own objects, as markers:
 
-- `<name>.verified.json`: every byte was read back, and the backup was whole.
-- `<name>.damaged.json`: the backup was not whole.
+- `<name>.verified.json`: every byte was read back, and the backup was intact.
+- `<name>.damaged.json`: the backup was not intact.
 - `<name>.drilled.json`: a server was started from the backup, and had the same data.
 - `<name>.differs.json`: a server was started from the backup, and had other data.
 - `<name>.current.json`: nothing was written since the backup.
 
-The time of a mark is the object's time in the store, or its field `at` if the object was copied (`store.made_at`). A backup's
-name is the UTC time at which the backup began, by the store's clock. So sorted names are in the order of time.
+The time of a marker is the object's time in the store, or its field `at` if the object was copied (`store.original_write_time`).
+A backup's name is the UTC time at which the backup began, by the store's clock. So sorted names are in the order of time.
 """
 
 import calendar
@@ -35,7 +35,7 @@ CURRENT = ".current.json"
 DRILLED = ".drilled.json"
 DIFFERS = ".differs.json"
 
-PIECE = 1 << 20  # bytes of the archive that share one checksum
+PIECE = 1 << 20  # so many bytes of the tarball share one checksum
 
 NAME_FORMAT = "%Y%m%dT%H%M%SZ"
 NAME = re.compile(r"[0-9]{8}T[0-9]{6}Z")
@@ -45,7 +45,7 @@ SHA256 = re.compile(r"[0-9a-f]{64}")
 
 
 class File(NamedTuple):
-    """A file in the archive; `size` in bytes."""
+    """A file in the tarball. `size` is in bytes."""
 
     path: str
     size: int
@@ -53,7 +53,10 @@ class File(NamedTuple):
 
 
 class Manifest(NamedTuple):
-    """The facts of a backup. A server that starts from its files reaches exactly the transaction `last`."""
+    """The description of a backup. The field names are the keys of the stored JSON.
+
+    A server that starts from the backup's files reaches exactly the transaction `last`.
+    """
 
     name: str
     cluster: str
@@ -67,35 +70,34 @@ class Manifest(NamedTuple):
     first: int  # the snapshot's zxid
     last: int  # the zxid of the last transaction
     seconds: float  # how long the backup took, from the time in its name; no data from after its end is in it
-    size: int  # the archive's size, in bytes
+    size: int  # the tarball's size, in bytes
     largest: int  # bytes: the longest record, or the longest data of a znode
     extended_types: bool  # whether the servers kept znodes with a time to live
-    sha256: str  # the archive's SHA-256
-    pieces: tuple[str, ...]  # the SHA-256 of each PIECE bytes of the archive
-    files: tuple[File, ...]  # in the archive's order: the snapshot, then the logs
+    sha256: str  # the tarball's SHA-256
+    pieces: tuple[str, ...]  # the SHA-256 of each `PIECE_BYTES` of the tarball
+    files: tuple[File, ...]  # in the tarball's order: the snapshot, then the logs
     zkboot: str  # zkboot's version
     zookeeper: str  # ZooKeeper's version, "" if it is unknown
-    by_volume: bool = False  # it was due only because the stream had grown long; such backups are thinned out
-    region: str = ""  # of the node that made the backup; "" if it is unknown
+    by_volume: bool = False  # the backup was due only because the stream had grown long; such backups are thinned out
+    region: str = ""  # the region of the node that made the backup; "" if it is unknown
 
     @property
     def bytes(self) -> int:
-        """The size of all files together, in bytes."""
         return sum(file.size for file in self.files)
 
 
 def name_of(instant: float) -> str:
-    """The name of a backup that begins at `instant` (seconds since 1970)."""
+    """Return the name of a backup that begins at `timestamp` (seconds since 1970)."""
     return time.strftime(NAME_FORMAT, time.gmtime(instant))
 
 
 def instant_of(name: str) -> float:
-    """When the backup with this name began, in seconds since 1970. Raises ValueError if the text is not a backup's name."""
+    """Return when the backup with this name began, in seconds since 1970. Raises ValueError if the text is no backup's name."""
     return float(calendar.timegm(time.strptime(name, NAME_FORMAT)))
 
 
 def is_name(text: str) -> bool:
-    """Whether this can be a backup's name: it must be a valid time."""
+    """Whether the text can be a backup's name, which must be a valid time."""
     if not NAME.fullmatch(text):
         return False
     try:
@@ -106,7 +108,7 @@ def is_name(text: str) -> bool:
 
 
 def is_path(path: str) -> bool:
-    """Whether this can be the path of a file in an archive: a file of ZooKeeper's that stays inside its folder."""
+    """Whether the path is allowed in a tarball: it names a snapshot or a log, and stays inside `version-2/`."""
     return PATH.fullmatch(path) is not None
 
 
@@ -139,7 +141,7 @@ def of_json(body: bytes, key: str) -> Manifest:
 
 
 def _manifest(document: Field) -> Manifest:
-    """Unknown fields are ignored: a later version may have written them."""
+    """Build a manifest from its JSON document. Unknown fields are ignored, because a later version may have written them."""
     optional = {name: Field("", default) for name, default in Manifest._field_defaults.items()}
     fields = optional | document.fields(*(name for name in Manifest._fields if name not in optional))
     readers: dict[tuple[str, ...], Callable[[Field], Any]] = {

@@ -1,7 +1,7 @@
-"""The mark that a cluster is not the one in which its data goes on: `<prefix><cluster id>.moved.json` (schema 1).
+"""The moved marker says that a cluster's data continues in another cluster: `<prefix><cluster id>.moved.json` (schema 1).
 
-`restore.succession` says who gets one. A node keeps what it has read in a small file, for the metrics of each minute, and for the
-time when a bucket is away. So this module imports nothing slow.
+`restore.succession` decides which cluster gets a marker. A node caches the resulting warning in a small file, for the metrics of
+each minute, and for times when a bucket is unreachable. So this module imports nothing slow.
 """
 
 import json
@@ -20,24 +20,25 @@ MOVED = ".moved.json"
 
 
 class Why(StrEnum):
-    MOVE = "move"  # also in a mark of zkboot 0.9.0, which does not say
+    MOVE = "move"  # also the default for markers of zkboot 0.9.0, which state no reason
     MOVE_BACK = "move back"  # only zkboot 0.10.0 writes it; it means the same as MOVE
     REHEARSAL = "rehearsal"
 
 
 class Mark(NamedTuple):
-    to: str  # the id of the cluster in which the data goes on; "" if the mark cannot be read
-    zxid: int  # the last transaction that both have; 0 if that is unknown
+    to: str  # the cluster in which the data continues; "" if the marker cannot be read
+    zxid: int  # the last transaction that both clusters have; 0 if that is unknown
     why: Why = Why.MOVE
 
     def __str__(self) -> str:
         if self.why is Why.REHEARSAL:
             return f"a rehearsal with the data of cluster {self.to}"
-        return f"its data was restored {f'in cluster {self.to}' if self.to else 'elsewhere'}"
+        destination = f"in cluster {self.to}" if self.to else "elsewhere"
+        return f"its data was restored {destination}"
 
 
 def write(repository: "Repository", cluster_id: str, mark: Mark) -> None:
-    """Mark a cluster. After a move, the cluster that has the data loses its own mark. Raises UnknownFact."""
+    """Write the moved marker of a cluster. After a move, the successor's own marker is deleted. Raises UnknownFact."""
     document = {"schema": SCHEMA, "zxid": hex(mark.zxid), "to": mark.to, "why": mark.why}
     repository.store.put(repository.key(cluster_id, MOVED), json.dumps(document).encode())
     if mark.why is not Why.REHEARSAL and read(repository, mark.to) is not None:
@@ -45,9 +46,10 @@ def write(repository: "Repository", cluster_id: str, mark: Mark) -> None:
 
 
 def read(repository: "Repository", cluster_id: str) -> Mark | None:
-    """Raises UnknownFact."""
+    """Return the moved marker of a cluster, or None. An unreadable marker counts as a move. Raises UnknownFact."""
     try:
-        if (body := repository.store.get(repository.key(cluster_id, MOVED))) is None:
+        body = repository.store.get(repository.key(cluster_id, MOVED))
+        if body is None:
             return None
         fields = json.loads(body)
         return Mark(readable(fields["to"])[:40], int(fields["zxid"], 16), Why(fields.get("why", Why.MOVE)))
@@ -56,12 +58,12 @@ def read(repository: "Repository", cluster_id: str) -> Mark | None:
 
 
 def remember(state_dir: str, warning: str) -> None:
-    """Raises OSError."""
+    """Store the warning about a move on this node. Raises OSError."""
     if warning != remembered(state_dir):
         files.make_folder(state_dir)
         files.write(f"{state_dir}/moved", warning)
 
 
 def remembered(state_dir: str) -> str:
-    """The warning of the last time when this node could read the buckets. Raises OSError."""
+    """Return the warning from the last time that this node could read the buckets. Raises OSError."""
     return files.read_text(f"{state_dir}/moved") or ""

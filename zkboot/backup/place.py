@@ -1,6 +1,6 @@
-"""A place: the backups under a prefix of any bucket, with their stream, as they are now or were at a time.
+"""A backup location names the backups and the stream under a prefix of any bucket, as they are now or were at an earlier time.
 
-As text it is `s3://BUCKET/PREFIX/`. The record names the time too, in Unix seconds: `s3://BUCKET@1795344420/PREFIX/`.
+Its text form is `s3://BUCKET/PREFIX/`. The cluster record adds the time, in Unix seconds: `s3://BUCKET@1795344420/PREFIX/`.
 """
 
 import re
@@ -26,7 +26,7 @@ class Place(NamedTuple):
 
 
 def parse_place(text: str) -> Place:
-    """Raises UsageError."""
+    """Parse the text form of a backup location. Raises UsageError."""
     found = URL.fullmatch(text) if text.isprintable() else None
     if found is None or not forms.BUCKET.fits(found["bucket"]) or not forms.PREFIX.fits(found["prefix"]):
         raise UsageError(f"{text!r} is no place of backups", "write the bucket and the prefix, as in s3://BUCKET/backups/orders/")
@@ -34,14 +34,17 @@ def parse_place(text: str) -> Place:
 
 
 def stream_prefix(backups: str) -> str:
-    """What the keys of a cluster's segments begin with. `backups` is `backup.prefix`: `backups/orders/` gives `streams/orders/`.
+    """Return the prefix of a cluster's segments: the `backup.prefix` `backups/orders/` gives `streams/orders/`.
 
-    Every look for backups lists all that is under their prefix, so the stream has its own.
+    The stream has its own prefix, because every search for backups lists all objects under the backups' prefix.
     """
     return f"streams/{backups.removeprefix('backups/')}"
 
 
 def stream_prefixes(backups: str) -> list[str]:
-    """The same, and where the stream is if the whole bucket was copied into a folder: beside `backups/`."""
+    """Return the usual stream prefix, and the prefix beside `backups/` for a bucket that was copied into a folder."""
     folder, within, cluster = backups.rpartition("/backups/")
-    return [stream_prefix(backups), *([f"{folder}/streams/{cluster}"] if within else [])]
+    prefixes = [stream_prefix(backups)]
+    if within:
+        prefixes.append(f"{folder}/streams/{cluster}")
+    return prefixes

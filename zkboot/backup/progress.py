@@ -1,4 +1,7 @@
-"""Shows the progress of a long step as a bar on the terminal. A log gets only one line for each step, which the caller writes."""
+"""This module shows the progress of a long step as a bar on the terminal.
+
+A log gets only one line for each step, which the caller writes.
+"""
 
 import shutil
 import time
@@ -10,21 +13,21 @@ from typing import TextIO
 from zkboot.text import span
 
 MIB = 1 << 20
-EVERY = 0.1  # seconds between two drawings
+EVERY = 0.1
 CELLS = 24
-FEWEST = 4  # cells: with fewer, no bar is drawn
-AT_ONCE = 1.0  # seconds of work without a rest, so that a small backup is quick
-REST = 2.0  # times as long as the work before it
-LONGEST_REST = 0.2  # seconds
+FEWEST = 4  # with room for fewer cells, no bar is drawn
+AT_ONCE = 1.0  # the throttle does not sleep at first, so that a small backup is quick
+REST = 2.0
+LONGEST_REST = 0.2
 CLEARED = "\r\x1b[K"
 
-screen: TextIO | None = None  # the terminal; the command line sets it if there is one
+screen: TextIO | None = None  # the command line sets this variable if it runs on a terminal
 _awaited: ContextVar[Callable[[], None]] = ContextVar("awaited", default=lambda: None)
 
 
 @contextmanager
 def kept(keep: Callable[[], None]) -> Iterator[None]:
-    """Call `keep` at each progress inside this block, because something else waits for its end."""
+    """Call `hook` at each progress update inside this block, for example to throttle the work or to send a heartbeat."""
     before = _awaited.set(keep)
     try:
         yield
@@ -33,11 +36,13 @@ def kept(keep: Callable[[], None]) -> Iterator[None]:
 
 
 def resting() -> Callable[[], None]:
-    """A function for `kept`: it rests twice as long as was worked since its last call, so that a server beside it hardly notices.
+    """Return a hook for `call_on_progress` that sleeps twice as long as the work since its last call took.
 
-    Priorities alone do not protect the server. They count only within one session or one control group.
+    A server on the same machine then hardly notices the work. Priorities alone do not protect the server, because they count only
+    within one session or one control group.
     """
-    began = before = time.monotonic()
+    began = time.monotonic()
+    before = began
 
     def rest() -> None:
         nonlocal before
@@ -51,9 +56,9 @@ def resting() -> Callable[[], None]:
 
 @contextmanager
 def shown(what: str, total: int, of: str = "") -> Iterator[Callable[[int], None]]:
-    """Show a bar for a step of `total` bytes, or of so many things that are named `of`. At the end the bar is removed.
+    """Show a bar for a step of `total` bytes, or of `total` items called `unit_name`. The bar is removed at the end.
 
-    Returns a function: call it with the number of bytes or things that were done since its last call.
+    The context yields a function, which the caller calls with the number of bytes or items done since the last call.
     """
     keep = _awaited.get()
     if screen is None:
@@ -93,16 +98,25 @@ class _Bar:
 
 
 def line(what: str, done: int, total: int, seconds: float, columns: int, of: str = "") -> str:
-    """The line with the bar, such as `copying [######------------------]  25% 1 of 4 MiB, 2 MiB/s, 2 s left`.
+    """Return the line with the bar, such as `copying [######------------------]  25% 1 of 4 MiB, 2 MiB/s, 2 s left`.
 
     On a narrow terminal the bar is shorter.
     """
     part = min(done / total, 1.0)
     rate = done / max(seconds, 0.001)
     left = f", {span((total - done) / rate)} left" if 0 < done < total else ""
-    unit, name = (1, of) if of else (MIB, "MiB") if total >= MIB else (1024, "KiB")
+    unit, name = _choose_unit(total, of)
     told = f"{part:4.0%} {done / unit:.0f} of {total / unit:.0f} {name}, {rate / unit:.0f} {name}/s{left}"
     room = min(CELLS, columns - len(f"{what} [] {told}"))
     cells = int(part * room)
     bar = f"[{'#' * cells}{'-' * (room - cells)}] " if room >= FEWEST else ""
     return f"{what} {bar}{told}"[:columns]
+
+
+def _choose_unit(total: int, unit_name: str) -> tuple[int, str]:
+    """Return the size and the label of the unit in which progress is shown."""
+    if unit_name:
+        return 1, unit_name
+    if total >= MIB:
+        return MIB, "MiB"
+    return 1024, "KiB"

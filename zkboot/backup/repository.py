@@ -1,4 +1,4 @@
-"""The backups and the stream in one place: the only way into a bucket of backups."""
+"""The repository gives access to the backups and the stream of one backup location. It is the only way into such a bucket."""
 
 import json
 import time
@@ -18,16 +18,17 @@ from zkboot.steps import step
 from zkboot.text import readable
 
 IMPORT = "import"  # the mode of a backup that was made from another ensemble's files
-READERS = 8  # small objects that are read at the same time
+READERS = 8  # so many small objects are read at the same time
 OPPOSITE = {VERIFIED: DAMAGED, DAMAGED: VERIFIED, DRILLED: DIFFERS, DIFFERS: DRILLED}
 
 Usable = tuple[Entry, Manifest]
 
 
 class Repository:
-    """It keeps no listing, so each call sees the bucket as it is. Every method may raise UnknownFact.
+    """The backups and the stream of one backup location.
 
-    `streamed` is False if the settings switch the stream off.
+    The repository caches no listing, so each call sees the bucket as it is. Every method may raise UnknownFact. `stream_enabled`
+    is False if the settings switch the stream off.
     """
 
     def __init__(self, store: ObjectStore, place: Place, streamed: bool = True) -> None:
@@ -38,22 +39,22 @@ class Repository:
 
     @classmethod
     def of(cls, store: ObjectStore, settings: Settings) -> "Repository":
-        """The cluster's first bucket."""
+        """Return the repository in the cluster's primary bucket."""
         return cls(store, Place(settings.backup.bucket, settings.backup.prefix), settings.backup.stream != "off")
 
     @property
     def read_only(self) -> bool:
-        """Whether `--from` or `--as-of` names it."""
+        """Whether the repository may only be read, because `--from` or `--as-of` names its location."""
         return isinstance(self.store, ReadOnly)
 
     @property
     def stream_places(self) -> list[str]:
-        """The prefixes under which the stream is looked for. The cluster writes to only one."""
+        """The prefixes under which the stream is searched. A cluster writes to only one prefix."""
         return stream_prefixes(self.prefix) if self.read_only else [stream_prefix(self.prefix)]
 
     @cached_property
     def streams(self) -> str:
-        """What the keys of the stream begin with."""
+        """The prefix under which the stream's segments are stored."""
         usual, *others = self.stream_places
         for other in others:
             with suppress(Denied):
@@ -65,7 +66,10 @@ class Repository:
         return f"{self.prefix}{name}{ending}"
 
     def listing(self) -> Listing:
-        """The objects under the prefix. A mark whose time decides something has the time at which it was made."""
+        """List the objects under the prefix.
+
+        A marker whose time decides something is listed with its original write time, which survives a sync of the bucket.
+        """
         objects, date = self.store.list(self.prefix)
         stem = len(self.prefix) + NAME_LENGTH
         contradicted = {key for key in objects if key[stem:] in OPPOSITE and key[:stem] + OPPOSITE[key[stem:]] in objects}
@@ -83,27 +87,32 @@ class Repository:
         return catalogue.of_listing(self.listing(), self.prefix)
 
     def no_backup(self) -> ZkbootError:
-        """The error if there is no backup at all. A typed prefix may be too short or too long, so it names those nearby."""
+        """Return the error for a location without any backup.
+
+        A typed prefix may be too short or too long, so the error names nearby prefixes that have backups.
+        """
         problem = f"there is no backup under {self.place.url}"
         if not self.read_only:
             return ZkbootError(problem, "zkboot backup makes one, and zkboot backups --as-of TIME lists deleted ones")
         folder = self.prefix.rstrip("/").rpartition("/")[0]
         with suppress(UnknownFact):
             keys = [key for key in self.store.list(f"{folder}/" if folder else self.prefix).objects if key.endswith(MANIFEST)]
-            if nearby := sorted({readable(key.removesuffix(MANIFEST)[:-NAME_LENGTH]) for key in keys} - {self.prefix})[:5]:
+            prefixes = {readable(key.removesuffix(MANIFEST)[:-NAME_LENGTH]) for key in keys}
+            nearby = sorted(prefixes - {self.prefix})[:5]
+            if nearby:
                 return ZkbootError(problem, "there are some under " + ", ".join(f"s3://{self.place.bucket}/{p}" for p in nearby))
         return ZkbootError(problem, "check the prefix; with --as-of TIME, deleted backups are read too")
 
     def archive(self, name: str) -> Iterator[bytes]:
-        """Raises Damaged if it does not exist."""
+        """Yield a backup's tarball in chunks. Raises Damaged if the tarball does not exist."""
         return self.store.read(self.key(name, ARCHIVE))
 
     def manifest(self, name: str) -> Manifest:
-        """Raises Damaged, NewerSchema."""
+        """Read and parse a backup's manifest. Raises Damaged, NewerSchema."""
         return catalogue.load(self.store, self.prefix, name)
 
     def manifest_or_mark(self, name: str, by: str) -> Manifest:
-        """The same, but a backup whose manifest is not valid is marked as damaged."""
+        """Read a backup's manifest. If the manifest is not valid, mark the backup as damaged, and raise Damaged."""
         try:
             return self.manifest(name)
         except Damaged as damage:
@@ -111,7 +120,10 @@ class Repository:
             raise
 
     def named_or_latest(self, name: str | None, by: str) -> Manifest:
-        """Raises UsageError if there is no backup `name`, ZkbootError if there is no backup at all, Damaged."""
+        """Read the manifest of the backup `name`, or of the latest backup if no name is given.
+
+        Raises UsageError if there is no backup `name`, ZkbootError if there is no backup at all, Damaged.
+        """
         listed = self.catalogue()
         if listed.latest is None:
             raise self.no_backup()
@@ -125,9 +137,10 @@ class Repository:
         adopted: Container[str] = (),
         on_damage: Callable[[Entry, Damaged], None] = lambda entry, damage: None,
     ) -> Iterator[Usable]:
-        """The wanted, undamaged backups, newest first: those of one cluster and those that it has `adopted`, or all.
+        """Yield the undamaged backups that `is_wanted` accepts, newest first.
 
-        A manifest is read only when its turn comes. If it is damaged, `on_damage` is told.
+        With a `cluster_id`, only the backups of that cluster and those in `adopted_names` are yielded. A manifest is read only
+        when the iteration reaches its backup. `on_damage` is called for each damaged manifest.
         """
         for entry in reversed(listed.entries):
             if entry.damaged is not None or not wanted(entry):
@@ -141,7 +154,7 @@ class Repository:
                 yield entry, manifest
 
     def writers(self) -> dict[str, list[Manifest]]:
-        """The backups of each ensemble that has written here, by cluster id, newest first. An import is no ensemble's."""
+        """Return the manifests of each cluster that has written here, newest first. Imports belong to no cluster."""
         backups: dict[str, list[Manifest]] = {}
         for _, manifest in self.usable(self.catalogue()):
             if manifest.mode != IMPORT:
@@ -149,7 +162,7 @@ class Repository:
         return backups
 
     def mark(self, name: str, kind: str, **facts: object) -> None:
-        """Write a mark: an object beside the manifest. A place that is only read gets none."""
+        """Write a marker beside a backup's manifest. In a read-only location, nothing is written."""
         if not self.read_only:
             document = {"schema": SCHEMA, "name": name, "at": int(time.time()), **facts}
             self.store.put(self.key(name, kind), (json.dumps(document, indent=1, sort_keys=True) + "\n").encode())

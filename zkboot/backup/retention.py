@@ -1,8 +1,8 @@
-"""Decides which backups of one cluster are kept.
+"""The retention rules decide which backups of one cluster are kept.
 
 As in other backup tools, a backup is kept if any rule keeps it. Only verified backups count for the rules, so that unverified
-backups never replace a backup that is known to be whole. These backups are always kept: the newest verified backup, all later
-backups, the newest backup that passed a drill, and the newest that failed none.
+backups never replace a backup that is known to be intact. These backups are always kept: the newest verified backup, all later
+backups, the newest backup that passed a drill, and the newest backup that failed no drill.
 """
 
 import time
@@ -11,15 +11,15 @@ from typing import NamedTuple
 
 from zkboot.backup.catalogue import Entry
 
-DAY = 86_400.0  # seconds
-HOUR = 3600.0  # seconds
+DAY = 86_400.0
+HOUR = 3600.0
 PERIODS = (("day", "%Y-%m-%d"), ("week", "%G-%V"), ("month", "%Y-%m"))  # in UTC; weeks as in ISO 8601
 
 
 class Plan(NamedTuple):
-    """Names of backups: those to delete, those to keep with the reason, and incomplete ones (without a manifest) to delete.
+    """What a prune deletes and keeps.
 
-    `segments` are the keys of the stream's segments to delete.
+    Backups are given by name, and the stream's segments by key. An incomplete backup has objects, but no manifest.
     """
 
     delete: tuple[str, ...]
@@ -31,8 +31,8 @@ class Plan(NamedTuple):
 class Rules(NamedTuple):
     """The retention rules. If all are 0, nothing is deleted.
 
-    `days` is the highest age, in days of 24 hours. The age is counted from the time up to which a backup is known to hold all
-    data.
+    `keep_days` is the highest age, in days of 24 hours. The age is counted from the time up to which a backup is known to hold
+    all data.
     """
 
     newest: int = 0
@@ -43,26 +43,28 @@ class Rules(NamedTuple):
 
 
 def thinned(entries: Sequence[Entry], by_volume: Collection[str], date: float, streamed: float, interval: float) -> list[Entry]:
-    """The backups without those that were made `by_volume` and are too dense now. `kept` decides about the others.
+    """Return the backups without those of `volume_triggered` that are too dense for their age.
 
-    All of the last day stay, then one an hour for the `streamed` seconds in which any moment can be restored, and then one for
-    each `interval`, as in a quiet cluster.
+    All backups of the last day stay. Then one backup an hour stays for `stream_retention_seconds`, the period in which any
+    restore point can be reached. After that one backup stays for each `interval`, as in a quiet cluster. `select_backups_to_keep`
+    decides about the backups that are returned.
     """
-    periods = min(HOUR, interval), interval
+    short_period = min(HOUR, interval)
+    periods = short_period, interval
     last = {(period, entry.began // period): entry.name for period in periods for entry in entries if entry.good}
 
     def stays(entry: Entry) -> bool:
         age = date - entry.as_of
-        period = periods[age > streamed]
+        period = interval if age > streamed else short_period
         return age <= DAY or entry.name >= last.get((period, entry.began // period), "")
 
     return [entry for entry in entries if entry.name not in by_volume or entry.drilled or stays(entry)]
 
 
 def kept(entries: Sequence[Entry], rules: Rules, date: float) -> dict[str, str]:
-    """The backups to keep: the name of each, and the reason. All others may be deleted.
+    """Return the name of each backup to keep, with the reason. All other backups may be deleted.
 
-    `entries` are the backups of one cluster, oldest first. `date` is the time of the store's clock.
+    `entries` are the backups of one cluster, oldest first. `now` is the time of the store's clock.
     """
     verified = [entry for entry in entries if entry.verified is not None]
     if not any(rules):

@@ -1,6 +1,6 @@
-"""Verifies a snapshot and the transaction logs after it while they are read as a stream.
+"""This module verifies a snapshot and the transaction logs after it while they are read as a stream.
 
-The same code verifies the files when they are packed into an archive and when they are unpacked.
+The same code verifies the files when they are written into a tarball and when they are extracted.
 """
 
 import hashlib
@@ -18,13 +18,13 @@ from zkboot.zookeeper.contents import ends_too_early, follows
 
 
 class Gap(Damaged):
-    """Transactions are missing between two whole records, or between a snapshot and the first record after it."""
+    """Transactions are missing between two intact log entries, or between a snapshot and the first log entry after it."""
 
 
 class Watched(io.RawIOBase):
-    """A stream of `size` bytes. While it is read, its SHA-256 is calculated, and each piece is passed to `hand_on`.
+    """A stream of `size` bytes that calculates its SHA-256 while it is read, and passes each piece to `on_read`.
 
-    If the stream ends before `size` bytes, it is damaged. Bytes after them are not read.
+    A source that ends before `size` bytes is damaged. Bytes after `size` are not read.
     """
 
     def __init__(self, read: Callable[[int], bytes], path: str, size: int, hand_on: Callable[[bytes], None]) -> None:
@@ -42,7 +42,7 @@ class Watched(io.RawIOBase):
         return len(piece)
 
     def take(self, size: int) -> bytes:
-        """The next bytes, at most `size`; no bytes at the end. Raises Damaged with the offset if the stream ends too early."""
+        """Return at most `size` bytes, or no bytes at the end. Raises Damaged with the offset if the source ends too early."""
         wanted = min(size, self._left)
         if not wanted:
             return b""
@@ -68,13 +68,14 @@ class Watched(io.RawIOBase):
 
 
 class Sequence:
-    """Verifies a sequence of files: call `file` with the snapshot, then with each log in order, then call `end`.
+    """A verifier for a snapshot and its logs.
 
-    `largest` is the longest payload of a record, in bytes. If the snapshot was verified before, `known` has its facts: then only
-    its checksum is compared.
+    Call `verify_file` with the snapshot, then with each log in order, and then call `require_complete`. `max_record_bytes` limits
+    the payload of a log entry. If the snapshot was verified before, `verified_snapshot` has its facts, and only its checksum is
+    compared.
 
-    Afterwards `first` is the snapshot's zxid, `fuzzy_end` is that of `formats.Snapshot`, and `last` is the last transaction that
-    a start from these files reaches. The methods raise Damaged with file and offset.
+    Afterwards `fuzzy_end_zxid` is the end of the snapshot's fuzzy range (see `formats.Snapshot`), and `last_zxid` is the last
+    transaction that a start from these files reaches. The methods raise Damaged with file and offset.
     """
 
     def __init__(self, largest: int, known: formats.Snapshot | None = None) -> None:
@@ -83,15 +84,15 @@ class Sequence:
         self.first = -1
         self.fuzzy_end = -1
         self.last = -1
-        self.longest = 0  # bytes: the longest record, or the longest data of a znode
-        self._seen_after = -1  # zxid: all transactions after this one were read
-        self._read = -1  # zxid of the record that was read last
-        self._run_after = -1  # zxid before the first of the records that reach `_read` without a gap
-        self._changed = -1  # zxid of the last record that changes the tree
+        self.longest = 0  # the longest log entry, or the longest data of a znode
+        self._seen_after = -1  # all transactions after this zxid were read
+        self._read = -1
+        self._run_after = -1  # the log entries after this zxid reach `_last_read_zxid` without a gap
+        self._changed = -1  # the last log entry that changes the tree
         self._lost: list[int] = []
 
     def file(self, stream: Watched, path: str, size: int) -> None:
-        """Verify the next file to its end. Its name tells whether it is a snapshot or a log."""
+        """Verify the next file to its end. The file's name tells whether it is a snapshot or a log."""
         with io.BufferedReader(stream, formats.PIECE) as buffered:
             file = cast(BinaryIO, buffered)
             if formats.zxid_of_name(os.path.basename(path), formats.SNAPSHOT) >= 0:
@@ -110,12 +111,14 @@ class Sequence:
             raise Damaged(f"{path}: changed since it was surveyed")
 
     def begin(self, snapshot: formats.Snapshot, lost: list[int]) -> None:
-        """Begin with this snapshot. `lost` are the zxids of damaged later snapshots: the logs must have their transactions.
+        """Start the sequence with a verified snapshot.
 
-        See also `follows`.
+        The logs must have the transactions of the later snapshots in `damaged_snapshot_zxids`.
         """
         self.snapshot = snapshot
-        self.first, self.fuzzy_end, self.last = snapshot.zxid, snapshot.fuzzy_end, snapshot.zxid
+        self.first = snapshot.zxid
+        self.fuzzy_end = snapshot.fuzzy_end
+        self.last = snapshot.zxid
         self.longest = snapshot.longest
         self._seen_after = snapshot.zxid
         self._lost = lost
@@ -132,7 +135,7 @@ class Sequence:
             raise Damaged(f"{path}, offset {end}: no whole record, and {size - end} more bytes of the file")
 
     def take(self, record: formats.Record, path: str) -> None:
-        """Take the next record of a log into account. A record that is already in the snapshot does not change `last`."""
+        """Add the next log entry to the sequence. An entry that is already in the snapshot does not change `last_zxid`."""
         self._look_back(record.zxid)
         self.longest = max(self.longest, len(record.payload))
         if record.changes:
@@ -145,10 +148,10 @@ class Sequence:
         self.last = record.zxid
 
     def _look_back(self, zxid: int) -> None:
-        """Find out from which transaction on all records were read.
+        """Track the zxid after which all log entries were read.
 
-        Records before the snapshot count only if they reach it without a gap. If the member was away, it may have got the
-        snapshot from its leader, together with all that was written meanwhile.
+        Entries before the snapshot count only if they reach the snapshot without a gap. A member that was away may have received
+        the snapshot from its leader, together with all that was written meanwhile.
         """
         if zxid != self._read + 1:
             self._run_after = zxid - 1
@@ -161,7 +164,7 @@ class Sequence:
         return self._seen_after <= zxid and self._changed <= zxid <= self.last
 
     def end(self, path: str) -> None:
-        """Finish: there is no further file. The logs must reach the end of the snapshot's fuzzy range."""
+        """Check the sequence after its last file: the logs must reach the end of the snapshot's fuzzy range."""
         if self.first < 0:
             raise Damaged(f"{path}: no snapshot, without which no server starts")
         if self.last < self.fuzzy_end:
@@ -171,19 +174,19 @@ class Sequence:
 
 
 def largest(settings: Settings) -> int:
-    """The longest payload of a record that this node's server loads, in bytes."""
+    """Return the longest payload of a log entry that this node's server loads."""
     return sizing.longest_record(settings.zookeeper.jute_maxbuffer)
 
 
 def extended_types(settings: Settings) -> bool:
-    """Whether this node's server supports znodes with a time to live. A line of zoo.cfg or else a JVM flag decides this."""
+    """Whether this node's server supports znodes with a time to live. A line of zoo.cfg takes precedence over a JVM flag."""
     name = "extendedTypesEnabled"
     flags = dict(flag.removeprefix("-Dzookeeper.").partition("=")[::2] for flag in settings.zookeeper.jvm_flags)
     return str(settings.zookeeper.extra.get(name, flags.get(name))).lower() == "true"
 
 
 def expect_fit(manifest: Manifest, settings: Settings) -> None:
-    """Raises Unfit if this node's server might refuse or delete data that the backup's own servers accepted."""
+    """Raise Unfit if this node's server might refuse or delete data that the backup's own servers accepted."""
     if manifest.largest > largest(settings):
         raise Unfit(
             f"the backup {manifest.name} may hold records of {manifest.largest} bytes, and this node's server loads no more than"

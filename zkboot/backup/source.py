@@ -1,9 +1,9 @@
-"""What a restore takes, as the cluster's record names it: a backup, and the transactions that the stream has after it.
+"""A restore source is the cluster record's name for the input of a restore: a backup, and the stream's transactions after it.
 
-As text it is the backup's prefix and name, such as `backups/orders/20261122T104700Z`. If the stream continues it, its last
-transaction follows: `backups/orders/20261122T104700Z@0x100000a31`. If that is the stream of another cluster than the backup's,
-as after an import, `+` and that cluster's id follow. A backup in a place that is only read has that place for its prefix
-(`zkboot.backup.place`).
+The text form is the backup's prefix and name, such as `backups/orders/20261122T104700Z`. If the stream continues the backup, the
+last transaction follows: `backups/orders/20261122T104700Z@0x100000a31`. If the stream belongs to another cluster than the backup,
+as after an import, `+` and that cluster's id follow. A backup in a read-only location has that location as its prefix
+(`zkboot.backup.backup_location`).
 """
 
 import re
@@ -18,8 +18,8 @@ LAST = re.compile(r"@0x([0-9a-f]+)(?:\+([^/]+))?\Z")
 class Source(NamedTuple):
     prefix: str
     name: str
-    last: int | None = None  # None: the backup alone
-    cluster_id: str = ""  # of the stream, if it is not the backup's
+    last: int | None = None  # None if the backup is restored without the stream
+    cluster_id: str = ""  # "" if the stream belongs to the same cluster as the backup
 
     def __str__(self) -> str:
         if self.last is None:
@@ -28,12 +28,12 @@ class Source(NamedTuple):
 
     @property
     def backup(self) -> str:
-        """Without the stream."""
+        """The backup's prefix and name, without the part about the stream."""
         return self.prefix + self.name
 
     @property
     def place(self) -> Place | None:
-        """None if the backup is in the cluster's own bucket."""
+        """The backup's location, or None if the backup is in the cluster's own bucket."""
         return parse_place(self.prefix) if self.prefix.startswith("s3://") else None
 
 

@@ -1,17 +1,17 @@
-"""The protocol of a store for backups. S3 is one such store."""
+"""These protocols describe an object store for backups. S3 is one such store."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple, NoReturn, Protocol
 
 from zkboot.errors import ZkbootError
 
-LATE = 10.0  # seconds that an object may need to reach the store
+LATE = 10.0  # so long may an object need to reach the store
 
 
 class Listing(NamedTuple):
-    """All objects under a prefix: the key of each, and the time when it was written.
+    """All objects under a prefix: the key of each object, and the time when the object was written.
 
-    `date` is the time of the store's clock when it answered. All times are in seconds since 1970.
+    `listed_at` is the time of the store's clock when the store answered. All times are in seconds since 1970.
     """
 
     objects: Mapping[str, float]
@@ -19,18 +19,19 @@ class Listing(NamedTuple):
 
 
 def made_at(written: float, stated: float) -> float:
-    """When an object was made. `written` is its time in the store, and `stated` the time in its content, or 0.
+    """Return when an object was first written.
 
-    Whoever syncs a bucket or brings it back gives each object a new time. Only then does the clock of the node count.
+    `modified_at` is the object's time in the store, and `stated_at` the time in its content, or 0. Syncing or restoring a bucket
+    gives each object a new time. Only then does the stated time, from a node's clock, count.
     """
     return stated if 0 < stated < written - LATE else written
 
 
 class Upload(Protocol):
-    """The upload of one object. The object appears in the store only when the upload is completed, and then whole."""
+    """The upload of one object. The object appears in the store atomically, when the upload is completed."""
 
     def send(self, data: bytes) -> None:
-        """Send the next bytes, in order. Waits if they cannot be sent at once."""
+        """Send the next bytes, in order. The call blocks if the bytes cannot be sent at once."""
 
     def complete(self) -> None: ...
 
@@ -39,13 +40,13 @@ class Upload(Protocol):
 
 
 class Reader(Protocol):
-    """What is needed to read backups. Every method may raise `UnknownFact`."""
+    """The operations that are needed to read backups. Every method may raise `UnknownFact`."""
 
     def list(self, prefix: str, after: str = "") -> Listing:
-        """All objects under a prefix whose keys come after a key, even if the store's answer has several pages."""
+        """List all objects under a prefix whose keys sort after `after`, even if the store's answer has several pages."""
 
     def get(self, key: str) -> bytes | None:
-        """Read a small object; None if it does not exist. Raises Damaged if it is far too large."""
+        """Read a small object, or return None if it does not exist. Raises Damaged if the object is far too large."""
 
     def read(self, key: str) -> Iterator[bytes]:
         """Read a large object, in pieces. Raises Damaged if it does not exist."""
@@ -67,7 +68,7 @@ class ObjectStore(Reader, Protocol):
         """Begin an upload of at most about `size` bytes."""
 
     def abort_unfinished(self, key: str) -> int:
-        """Abort all unfinished uploads of an object. Returns their number."""
+        """Abort all unfinished uploads of an object, and return their number."""
 
 
 class ReadOnly:

@@ -1,7 +1,7 @@
-"""Chooses the files of a data folder for a backup: the newest whole snapshot, and all logs that continue from it.
+"""This module selects the files of a data folder for a backup: the newest intact snapshot, and all logs that continue it.
 
-Each log is cut after its last whole record. A server may write, delete old files and take snapshots meanwhile. An open file stays
-readable even after the server deletes it, and `archive` verifies each file again while it packs the file.
+Each log is cut after its last complete entry. A server may write, delete old files and take snapshots meanwhile. An open file
+stays readable even after the server deletes it, and `tarball` verifies each file again while it compresses the file.
 """
 
 import fcntl
@@ -19,16 +19,16 @@ from zkboot.errors import Damaged, UnknownFact
 from zkboot.zookeeper import acls, doubts, formats
 from zkboot.zookeeper.walks import Walks
 
-ATTEMPTS = 5  # to find a consistent set of files
-TAIL_ATTEMPTS = 40  # to read the end of a log while a server writes it
-PAUSE = 0.05  # seconds
+ATTEMPTS = 5
+TAIL_ATTEMPTS = 40  # a server may be writing the end of the log
+PAUSE = 0.05
 AHEAD_SECONDS = 30.0  # how long a server may take to write all acknowledged transactions into its log
 
-Known = dict[tuple[str, int, int], Damaged]  # damaged snapshots, by path, size and time: none is read twice
+Known = dict[tuple[str, int, int], Damaged]  # by path, size and mtime, so that no damaged snapshot is read twice
 
 
 class DataFolders(NamedTuple):
-    """The folders of the snapshots and of the logs. `largest` is the longest payload of a record, in bytes."""
+    """The folders of the snapshots and of the logs, and the limit for the payload of a log entry."""
 
     snapshots: str
     logs: str
@@ -36,7 +36,7 @@ class DataFolders(NamedTuple):
 
 
 class Part(NamedTuple):
-    """One file of a backup: its name in the archive, an open descriptor, and how many of its bytes belong to it."""
+    """One file of a backup: its path in the tarball, an open descriptor, and how many of its bytes belong to the backup."""
 
     path: str
     descriptor: int
@@ -51,20 +51,20 @@ class Survey(NamedTuple):
 
     @property
     def last(self) -> int:
-        """The zxid of the last transaction in the files."""
         return self.sequence.last
 
 
 @contextmanager
 def survey(source: DataFolders, wanted: int, doubting: bool = False) -> Iterator[Survey]:
-    """A set of files that reaches at least the zxid `wanted`. The files are open until the context ends.
+    """Open a consistent set of files that reaches at least `min_zxid`. The files stay open until the context ends.
 
-    If `wanted` is below 0, it is unknown which zxid must be reached, and any whole set is enough. Raises Damaged with file and
-    offset if there is no whole set. Raises UnknownFact if the files change faster than they can be read, if they cannot be read,
-    or if they do not reach `wanted` in time.
+    A `min_zxid` below 0 means that the required zxid is unknown, and that any intact set is enough. Raises Damaged with file and
+    offset if there is no intact set. Raises UnknownFact if the files change faster than they can be read, if they cannot be read,
+    or if they do not reach `min_zxid` in time.
 
-    The set begins with an older snapshot if the newest lacks ACL lists, or, with `doubting`, if `doubts` names it. That needs
-    logs that reach as far from the older snapshot. Otherwise the newest is used, because any backup is better than none.
+    The set begins with an older snapshot if the newest lacks ACL lists or, with `skip_suspect_snapshots`, if the newest is
+    suspect. That needs logs that reach as far from the older snapshot. Otherwise the newest snapshot is used, because any backup
+    is better than none.
     """
     with ExitStack() as opened, files.unknown_on_error():
         yield _preferred(source, _consistent(source, wanted, opened), doubting, opened)
@@ -91,7 +91,7 @@ def _preferred(source: DataFolders, chosen: Survey, doubting: bool, opened: Exit
     walks = Walks(source.largest)
     if doubting:
         pass_over(doubts.of_snapshots(*source))
-    if lacks_acls():  # a restore would add the lists, but a server that starts from the unpacked archive alone would not
+    if lacks_acls():  # a restore would add the lists, but a server that starts from the extracted tarball alone would not
         pass_over(acls.incomplete_snapshots(source.snapshots, walks, passed_over))
     if lacks_acls():
         pass_over(acls.ruined_snapshots(*source, walks, passed_over))
@@ -99,7 +99,7 @@ def _preferred(source: DataFolders, chosen: Survey, doubting: bool, opened: Exit
 
 
 def following(snapshot: int, logs: list[formats.Named]) -> list[formats.Named]:
-    """The logs that a start from this snapshot reads: the last one that begins at or before it, and all later ones."""
+    """Return the logs that a start from this snapshot reads: the last log that begins at or before it, and all later logs."""
     older = [log.zxid for log in logs if log.zxid <= snapshot]
     return [log for log in logs if log.zxid >= max(older, default=0)]
 
@@ -131,9 +131,9 @@ def _consistent(source: DataFolders, wanted: int, opened: ExitStack) -> Survey:
 
 
 def _attempt(source: DataFolders, wanted: int, passed_over: Mapping[int, Damaged], damaged: Known, opened: ExitStack) -> Survey:
-    """Try once to find a consistent set.
+    """Try once to find a consistent set of files.
 
-    Looks for snapshots first: a server deletes a snapshot before the logs that follow it.
+    The snapshot is opened first, because a server deletes a snapshot before the logs that follow it.
     """
     sequence = Sequence(source.largest)
     snapshot = _newest_snapshot(source, sequence, passed_over, damaged, opened)
@@ -150,19 +150,23 @@ def _attempt(source: DataFolders, wanted: int, passed_over: Mapping[int, Damaged
 def _newest_snapshot(
     source: DataFolders, sequence: Sequence, passed_over: Mapping[int, Damaged], damaged: Known, opened: ExitStack
 ) -> Part:
-    damage, lost = None, list[int]()
+    damage = None
+    lost: list[int] = []
     for zxid, path in reversed(_named(source.snapshots, formats.SNAPSHOT)):
         descriptor = _open(path, opened)
-        fcntl.flock(descriptor, fcntl.LOCK_SH)  # `stream.purge` then leaves it, and the logs after it
+        fcntl.flock(descriptor, fcntl.LOCK_SH)  # the purge keeps a locked snapshot, and the logs after it
         stat = os.fstat(descriptor)
-        size, same = stat.st_size, (path, stat.st_size, stat.st_mtime_ns)
+        size = stat.st_size
+        same = (path, size, stat.st_mtime_ns)
         try:
-            if known := passed_over.get(zxid) or damaged.get(same):
+            known = passed_over.get(zxid) or damaged.get(same)
+            if known:
                 raise known
             with _reading(descriptor, 0) as file:
                 found = formats.verify_snapshot(file, path, size, source.largest)
         except Damaged as error:  # an older snapshot with more logs is as good
-            damage, damaged[same] = damage or error, error
+            damage = damage or error
+            damaged[same] = error
             if formats.is_sealed(path):  # a snapshot without a seal is being written, or the power failed while it was written
                 lost.append(zxid)
             continue
@@ -178,7 +182,7 @@ def _newest_snapshot(
 
 
 def _log(log: formats.Named, sequence: Sequence, wanted: int, newest: bool, opened: ExitStack) -> Part | None:
-    """The part of a log up to its last whole record; None if the log has no record yet."""
+    """Return the part of a log up to its last complete entry, or None if the log has no entry yet."""
     descriptor = _open(log.path, opened)
     if os.fstat(descriptor).st_size == 0:
         return None
@@ -195,14 +199,14 @@ def _log(log: formats.Named, sequence: Sequence, wanted: int, newest: bool, open
                     end = record.end
                 formats.expect_zeros(file, log.path)
             break
-        except Gap:  # no later write fills it
+        except Gap:  # no later write fills a gap, so a retry is useless
             raise
         except Damaged:
-            # The newest log grows while it is read: a record that was incomplete a moment ago may be whole now.
+            # The newest log grows while it is read: an entry that was incomplete a moment ago may be complete now.
             if not newest:
                 raise
             if end > before and 0 < wanted <= sequence.last:
-                break  # the log grows faster than it can be read, but it already reaches `wanted`
+                break  # the log grows faster than it can be read, but it already reaches `min_zxid`
             attempts = 0 if end > before else attempts + 1
             if attempts == TAIL_ATTEMPTS:
                 raise
@@ -211,7 +215,7 @@ def _log(log: formats.Named, sequence: Sequence, wanted: int, newest: bool, open
 
 
 def _named(folder: str, kind: str) -> list[formats.Named]:
-    """The logs or snapshots of a folder, without files such as `snapshot.5.tmp`, which ZooKeeper wrongly treats as its own."""
+    """List a folder's logs or snapshots, without files such as `snapshot.5.tmp`, which ZooKeeper mistakes for its own."""
     return [file for file in formats.named(folder, kind) if is_path(_name(file.path))]
 
 
@@ -228,7 +232,7 @@ def _open(path: str, opened: ExitStack) -> int:
 
 @contextmanager
 def _reading(descriptor: int, offset: int) -> Iterator[BinaryIO]:
-    """The file from `offset` on, with an empty buffer."""
+    """Open a reader with an empty buffer at `offset` of the file."""
     os.lseek(descriptor, offset, os.SEEK_SET)
     with io.BufferedReader(io.FileIO(descriptor, closefd=False), formats.PIECE) as file:
         yield cast(BinaryIO, file)

@@ -1,4 +1,4 @@
-"""Reads a backup back to verify it, and stores the result as a mark."""
+"""This module verifies a backup by reading it back, and stores the result as a marker."""
 
 import time
 import zlib
@@ -16,16 +16,19 @@ Tell = Callable[[str], None]
 
 
 def read_back(repository: Repository, manifest: Manifest, by: str, tell: Tell, known: bool = False) -> None:
-    """Read a backup back to its last record, and mark it as verified or as damaged. For `known` see `archive.check`.
+    """Read a backup back to its last log entry, and mark the backup as verified or as damaged.
 
-    A `known` backup was made just now beside a server, so it is read with as little work as possible.
+    `checksums_only` (see `tarball.verify_tarball`) is for a backup that was made just now beside a server, and must be read with
+    as little work as possible.
 
-    Raises Damaged with the archive's name and the offset, UnknownFact.
+    Raises Damaged with the tarball's name and the offset, UnknownFact.
     """
-    started, name = time.monotonic(), manifest.name
+    started = time.monotonic()
+    name = manifest.name
+    gzip_library = FAST if known else zlib
     try:
         with step("read back"), progress.shown(f"verifying {name}", manifest.bytes) as moved:
-            archive.check(manifest, repository.archive(name), lambda path, data: moved(len(data)), known, FAST if known else zlib)
+            archive.check(manifest, repository.archive(name), lambda path, data: moved(len(data)), known, gzip_library)
     except Damaged as damage:
         repository.mark_damaged(name, by, damage)
         raise

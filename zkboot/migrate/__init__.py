@@ -1,1 +1,1 @@
-"""Brings an ensemble that runs without zkboot: `zkboot import` takes its data, and `zkboot adopt` its servers."""
+"""This package migrates an ensemble that runs without zkboot: `zkboot import` takes its data, and `zkboot adopt` its servers."""

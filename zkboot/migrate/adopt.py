@@ -1,6 +1,6 @@
-"""`zkboot adopt`: zkboot takes over a member of an ensemble that was built without it, or moves the cluster to another group.
+"""`zkboot adopt` takes over a member of an ensemble that was built without zkboot, or moves the cluster to another group.
 
-The command stops no other member and writes no intent into the record.
+The command stops no other member and writes no intent into the cluster record.
 """
 
 import uuid
@@ -27,15 +27,17 @@ from zkboot.zookeeper.zoo_cfg import super_digest
 def adopt_live(world: World, settings: Settings, say: Say, through: str) -> int:
     """Take over this member of an ensemble that was built without zkboot, with its data and id, and start its server.
 
-    The operator goes from member to member and stops one server while the others serve. The first member writes the record. The
-    first one whose server serves writes the identity znode into the ensemble.
+    The operator goes from member to member and stops one server while the others serve. The first member writes the cluster
+    record. The first member whose server serves writes the identity znode into the ensemble.
     """
-    me, disk = world.metadata.me(), world.disk.read()
+    me = world.metadata.me()
+    disk = world.disk.read()
     found = records.read(world.store, settings.cluster)
-    if found is None or disk.identity != Identity(found[0].cluster_id, found[0].generation):
-        record = adopt_server(world, settings, me, disk, found[0] if found else None, through)
-    elif is_of_record(found[0], me, disk.server_id) and world.server.view(through).identity is None:
-        record = found[0]  # interrupted before the identity znode was written
+    existing_record = found[0] if found else None
+    if existing_record is None or disk.identity != Identity(existing_record.cluster_id, existing_record.generation):
+        record = adopt_server(world, settings, me, disk, existing_record, through)
+    elif is_of_record(existing_record, me, disk.server_id) and world.server.view(through).identity is None:
+        record = existing_record  # an earlier run was interrupted before it wrote the identity znode
     else:
         return bootstrap(world, settings, say)
     end_promise(world, settings)
@@ -53,14 +55,14 @@ def adopt_live(world: World, settings: Settings, say: Say, through: str) -> int:
 
 
 def end_promise(world: World, settings: Settings) -> None:
-    """End a report that this disk is empty, made before the server was set up: the server serves from now on."""
+    """Withdraw the promise that this disk is empty. The node made it before its server was set up, and the server now starts."""
     found = observe(world, settings, Notes(world))
     if ClusterView(found.observation).promised:
         withdraw(context_for_command(world, settings, found))
 
 
 def adopt_server(world: World, settings: Settings, me: Me, disk: Disk, known: Record | None, through: str) -> Record:
-    """Take over this node's data and id. The first member also writes the record. Raises Refused before any change."""
+    """Take over this node's data and id. The first member also writes the cluster record. Raises Refused before any change."""
     if world.server.process().running:
         raise Refused("this node's server runs: stop it first (the others keep running), then run this command again")
     view, server_id = _expect_member(world, settings, me, disk, known, through)
@@ -74,14 +76,17 @@ def adopt_server(world: World, settings: Settings, me: Me, disk: Disk, known: Re
 
 
 def rehearse(world: World, settings: Settings, through: str) -> None:
-    """Raises what `adopt_live` would raise before its first change. It only reads."""
+    """Raise what `adopt_live_member` would raise before its first change. Nothing is written."""
     found = records.read(world.store, settings.cluster)
     world.store.secret(settings.aws.secret)
     _expect_member(world, settings, world.metadata.me(), world.disk.read(), found[0] if found else None, through)
 
 
 def _expect_member(world: World, settings: Settings, me: Me, disk: Disk, record: Record | None, through: str) -> tuple[View, int]:
-    """The ensemble, and this node's server id in it. Raises Refused if the disk, the group or the record do not fit it."""
+    """Return the ensemble's view, and this node's server id in it.
+
+    Raises Refused if the disk, the Auto Scaling group or the cluster record does not fit the ensemble.
+    """
     if disk.state is not DiskState.DATA or disk.data is None:
         raise Refused(
             f"{settings.node.data_dir} has no data to adopt ({disk.why or disk.state}); set node.data_dir to its dataDir"
@@ -90,7 +95,8 @@ def _expect_member(world: World, settings: Settings, me: Me, disk: Disk, record:
     own = next((s for s in view.configuration.servers if s.address == me.address), None)
     if own is None:
         raise Refused(f"the ensemble at {through} has no server at {me.address}: this node is not one of its members")
-    group, voters = world.group.describe(frozenset({me.instance_id})), len(view.configuration.voters)
+    group = world.group.describe(frozenset({me.instance_id}))
+    voters = len(view.configuration.voters)
     if group.desired < voters:
         # The leader would turn the voters beyond the desired capacity into observers, and the next stop could end the quorum.
         raise Refused(
@@ -125,15 +131,15 @@ def _expect_member(world: World, settings: Settings, me: Me, disk: Disk, record:
 
 
 def is_of_record(record: Record, me: Me, server_id: int | None) -> bool:
-    """Whether the record was written for this member's ensemble, although that has no identity znode yet.
+    """Whether the cluster record was written for this member's ensemble, although the ensemble has no identity znode yet.
 
-    That is so if this node wrote the record, or if the adopted record has this node with the same server id.
+    That is so if this node wrote the record, or if an adoption wrote the record and it has this node with the same server id.
     """
     return record.seed == me.instance_id or (record.source == ADOPTED and id_of(me.instance_id, record) == server_id)
 
 
 def adopted_record(world: World, settings: Settings, me: Me, view: View, disk: Disk) -> Record:
-    """Write the first record of an ensemble that was built without zkboot."""
+    """Write the first cluster record of an ensemble that was built without zkboot."""
     group = world.group.describe(frozenset({me.instance_id}))
     living = {i.address: i for i in group.instances.values() if i.address and i.state in ("pending", "running")}
     new = Record(
@@ -159,9 +165,9 @@ def adopted_record(world: World, settings: Settings, me: Me, view: View, disk: D
 
 
 def claim_adopted(world: World, settings: Settings, me: Me, server_id: int) -> None:
-    """Write this node's former server id into the record.
+    """Write this node's existing server id into the cluster record.
 
-    Raises Stale if another node wrote the record meanwhile; then run the command again.
+    Raises Stale if another node wrote the record meanwhile. The operator must then run the command again.
     """
     found = records.read(world.store, settings.cluster)
     if found is None:
@@ -184,7 +190,9 @@ def await_service(world: World, settings: Settings) -> None:
 
 def adopt_last_copy(world: World, settings: Settings, found: Seen) -> str:
     """Adopt this disk's data if all other members of a partly adopted ensemble are gone."""
-    seen, record, view = found.observation, known_record(found), ClusterView(found.observation)
+    seen = found.observation
+    record = known_record(found)
+    view = ClusterView(seen)
     if serving := may_serve(seen, record):
         raise Refused(f"{serving}: nothing was done. Name a member of it with --through")
     if seen.server.running:
@@ -198,9 +206,10 @@ def adopt_last_copy(world: World, settings: Settings, found: Seen) -> str:
 
 
 def follow_group(world: World, settings: Settings) -> str:
-    """Move the cluster's record to this node's group, after its former group was replaced."""
+    """Move the cluster record to this node's Auto Scaling group, after the cluster's former group was replaced."""
     found = observe(world, settings, Notes(world))
-    record, me = known_record(found), found.observation.me
+    record = known_record(found)
+    me = found.observation.me
     if record.scope == me.scope and ClusterView(found.observation).partly_adopted:
         return adopt_last_copy(world, settings, found)
     if record.scope == me.scope:
@@ -238,7 +247,7 @@ def describe_move(before: Scope, after: Scope) -> str:
 
 
 def living_elsewhere(world: World, record: Record, me: Me) -> dict[str, str]:
-    """The living members that are not in this node's group, as far as EC2 knows them here, with their states."""
+    """Return the EC2 state of each member that is not terminated and not in this node's group, as far as EC2 knows it here."""
     claimed = frozenset(claim.instance_id for claim in record.members.values())
     found = world.group.describe(claimed | {me.instance_id}).instances
     return {i: found[i].state for i in claimed & found.keys() if found[i].state != "terminated" and not found[i].lifecycle}

@@ -1,7 +1,7 @@
-"""Checks whether `zkboot adopt --through` can take over this node's server. It only reads.
+"""These checks find out whether `zkboot adopt --through` can take over this node's server. They only read.
 
 Members are adopted one after the other. Meanwhile, servers with their own zoo.cfg run beside servers that zkboot has started.
-Each of them must be able to receive a configuration from the others, and to lead them.
+Each server must be able to receive a configuration from the others, and to lead them.
 """
 
 import os
@@ -24,7 +24,7 @@ from zkboot.zookeeper import configuration, fourletter, membership, service
 
 # Debian writes the machine's own name with 127.0.1.1 into /etc/hosts. 0.0.0.0 is in server lines of containers.
 OWN_MACHINE = ("127.0.0.1", "127.0.1.1", "0.0.0.0", "::1", "::")
-OLDEST_BESIDE = (3, 8)  # of ZooKeeper, for the members that are not adopted yet
+OLDEST_BESIDE = (3, 8)  # the oldest ZooKeeper that members may run before their adoption
 
 
 def check(
@@ -34,11 +34,12 @@ def check(
     file: str = DEFAULT_PATH,
     tls: Mapping[str, Any] = membership.PLAIN_TEXT,
 ) -> list[str]:
-    """What will change for this server, in sentences. `given` tells whether the operator has written a setting into `file`.
+    """Check that this server can be adopted, and return sentences about what will change for the server.
 
-    `tls` is the result of Tls.to_connect: members that were under zkboot's control before may ask for a certificate.
+    `is_explicit` tells whether the operator has written a setting into the file at `settings_path`. `tls` has the TLS options for
+    connecting, because members that were under zkboot's control before may ask for a certificate.
 
-    Raises Refused with every obstacle and what to do about it, and UnknownFact if a member cannot be asked.
+    Raises Refused with every obstacle and its remedy, and UnknownFact if a member cannot be asked.
     """
     members = membership.view(through, settings.zookeeper.client_port, settings.timing.client_timeout, tls).configuration
     with files.unknown_on_error():
@@ -53,13 +54,18 @@ def check(
 
 
 def while_it_runs(settings: Settings, former: Former, through: str, given: Callable[[str], bool]) -> tuple[Compared, str]:
-    """All that `check` will find when the server is stopped, and what only its process tells. Raises OSError.
+    """Return all that `require_adoptable` will find once the server is stopped, and what only the running process shows.
 
-    Also returns the member that was asked: `through`, or another one that serves; "" if there is none.
+    The second result is the member that was asked: `member_address`, or another member that serves, or "" if there is none.
+    Raises OSError.
     """
-    port, timing, obstacles, live = settings.zookeeper.client_port, settings.timing, list[str](), {}
+    port = settings.zookeeper.client_port
+    timing = settings.timing
+    obstacles: list[str] = []
+    live: dict[str, str] = {}
     try:
-        listed, own = former_server.members(former.properties), configuration.own_id(settings.node.data_dir)
+        listed = former_server.members(former.properties)
+        own = configuration.own_id(settings.node.data_dir)
         if listed is None or len(listed.voters) < 3:
             raise Refused(f"{former.file} does not name three voters with one address each", "move the data with `zkboot import`")
         if not any(server.client_port for server in listed.servers):
@@ -71,9 +77,12 @@ def while_it_runs(settings: Settings, former: Former, through: str, given: Calla
         ]
         if len(serving) < majority(len(members.voters)):
             obstacles.append(f"the quorum would end with this server: {len(serving)} of the other {len(others)} voters serve")
-        if through := through or next(iter(serving), ""):
-            live, members = limits_of(settings, through), membership.view(through, port, timing.client_timeout).configuration
-            obstacles += [*of_the_configuration(settings, members), *of_the_others(settings, members)]
+        through = through or next(iter(serving), "")
+        if through:
+            member_conf = limits_of(settings, through)
+            live_members = membership.view(through, port, timing.client_timeout).configuration
+            live = member_conf  # the limits count only if the member has answered both requests
+            obstacles += [*of_the_configuration(settings, live_members), *of_the_others(settings, live_members)]
     except ZkbootError as error:
         obstacles.append(str(error))
     found = _of_this_server(settings, live, given, former)
@@ -102,15 +111,17 @@ def _of_this_server(settings: Settings, live: Mapping[str, str], given: Callable
 
 
 def expect_stopped(settings: Settings) -> None:
-    """Raises Refused if the former server runs again, or will."""
+    """Raise Refused if the former server runs again, or if systemd would start it again."""
     if found := "; ".join(_of_a_second_server(settings, Configuration(0, ()))):
         raise Refused(f"nothing was done: {found}")
 
 
 def _of_a_second_server(settings: Settings, members: Configuration) -> Iterator[str]:
-    """Two servers on the same data would destroy it."""
-    node, stop = settings.node, "this node's server runs: stop it first"
-    if former := next((former for former in former_server.running() if former.uses(node)), None):
+    """Yield the ways in which the former server runs or may start again. Two servers on the same data would destroy the data."""
+    node = settings.node
+    stop = "this node's server runs: stop it first"
+    former = next((server for server in former_server.running() if server.uses(node)), None)
+    if former:
         yield f"{stop} ({former.how_to_stop}), and make sure that nothing starts it again"
     elif node.service == "process":
         own = members.server(configuration.own_id(node.data_dir) or 0)
@@ -122,7 +133,7 @@ def _of_a_second_server(settings: Settings, members: Configuration) -> Iterator[
 
 
 def _of_host_names(listed: Configuration | None, own: Mapping[str, str]) -> Iterator[str]:
-    """zkboot writes IP addresses into the server lines, so members cannot know each other by name any more."""
+    """Yield the settings that depend on host names, which break because zkboot writes IP addresses into the server lines."""
     if listed is None or all(configuration.IP_ADDRESS.fullmatch(server.address) for server in listed.servers):
         return
     if own.get("sslQuorum", "").lower() == "true" and own.get("ssl.quorum.hostnameVerification", "").lower() != "false":
@@ -138,14 +149,14 @@ def _of_host_names(listed: Configuration | None, own: Mapping[str, str]) -> Iter
 
 
 def limits_of(settings: Settings, through: str) -> dict[str, str]:
-    """The member's answer to `conf`; empty if it does not answer that command."""
+    """Return the member's answer to `conf`, or an empty dict if the member does not answer that command."""
     endpoint = through, settings.zookeeper.client_port
     said = fourletter.send_word(b"conf", [endpoint], settings.timing.ask_timeout)[endpoint]
     return configuration.properties(said) if said is not None and fourletter.REFUSED not in said else {}
 
 
 def to_write(missing: Mapping[str, str], file: str) -> str:
-    """Tell the operator which lines to add, so that limits stay as clients know them."""
+    """Return the text that tells the operator which lines to add, so that limits stay as clients know them."""
     text = (
         f"Add these lines to {file}. They keep the old server's values; you may write others:\n{former_settings.as_toml(missing)}"
     )
@@ -171,16 +182,18 @@ def of_the_configuration(settings: Settings, members: Configuration) -> Iterator
 
 
 def of_the_others(settings: Settings, members: Configuration, tls: Mapping[str, Any] = membership.PLAIN_TEXT) -> Iterator[str]:
-    """Servers that could not run beside one that zkboot has started.
+    """Yield the reasons why other servers could not run beside a server that zkboot has started.
 
-    A server without reconfigEnabled always shows configuration version 0. It cannot follow a leader that was elected by a later
-    configuration.
+    A server without reconfigEnabled always shows configuration version 0. Such a server cannot follow a leader that was elected
+    by a later configuration.
     """
-    port, timing = settings.zookeeper.client_port, settings.timing
+    port = settings.zookeeper.client_port
+    timing = settings.timing
     endpoints = [(s.address, port) for s in members.servers]
     briefly = fourletter.send_word(b"srvr", endpoints, timing.ask_timeout)
     for (address, _), said in briefly.items():
-        if () < (version := startable.version_in(said or "")) < OLDEST_BESIDE:
+        version = startable.version_in(said or "")
+        if version and version < OLDEST_BESIDE:
             yield f"{address} runs ZooKeeper {'.'.join(map(str, version))}: upgrade it to 3.8 or newer"
     answers = fourletter.send_word(b"mntr", endpoints, timing.ask_timeout)
     unfit = []
@@ -202,9 +215,11 @@ def of_the_others(settings: Settings, members: Configuration, tls: Mapping[str, 
 
 
 def of_the_own_file(settings: Settings) -> Iterator[str]:
-    """Obstacles in this server's own zoo.cfg: zkboot rewrites the file, and uses the data folders of its settings."""
-    node, path = settings.node, former_server.file_in(settings.node.conf_dir)
-    if not (theirs := former_server.properties_in(node.conf_dir)):
+    """Yield the obstacles in this server's zoo.cfg. zkboot rewrites that file, and uses the data folders of its settings."""
+    node = settings.node
+    path = former_server.file_in(node.conf_dir)
+    theirs = former_server.properties_in(node.conf_dir)
+    if not theirs:
         yield f"{path} does not exist: set node.conf_dir, or copy this server's own zoo.cfg there"
         return
     if os.path.islink(path):

@@ -1,4 +1,7 @@
-"""Finds out how a server that others have set up runs on this machine: its process, its files, its service. It only reads."""
+"""This module inspects the former server, which was set up on this machine without zkboot: its process, files and service.
+
+Nothing is written.
+"""
 
 import os
 import re
@@ -25,11 +28,11 @@ class Former(NamedTuple):
 
     pid: int
     user: int
-    flags: tuple[str, ...]  # of its JVM
-    file: str  # its zoo.cfg
-    properties: Mapping[str, str]  # in that file
-    home: str  # Apache's distribution with its jars; "" if they are from a package
-    unit: str  # of systemd; "" if there is none
+    flags: tuple[str, ...]
+    file: str
+    properties: Mapping[str, str]  # the content of the configuration file
+    home: str  # the folder of Apache's distribution; "" if the jars are from a package
+    unit: str  # "" if the server has no unit of its own
 
     def uses(self, node: Node) -> bool:
         return os.path.realpath(self.properties.get("dataDir", "")) == os.path.realpath(node.data_dir)
@@ -40,7 +43,7 @@ class Former(NamedTuple):
 
 
 def find(node: Node) -> Former:
-    """The only server on this machine, or the one that uses the node's data folder. Raises ZkbootError."""
+    """Return the server that uses the node's data folder, or else the only server on this machine. Raises ZkbootError."""
     servers = list(running())
     chosen = [server for server in servers if server.uses(node)] or servers
     if not chosen:
@@ -59,7 +62,8 @@ def find(node: Node) -> Former:
 def running() -> Iterator[Former]:
     for pid in filter(str.isdecimal, os.listdir("/proc")):
         with suppress(OSError, ValueError):  # the process has ended, or its files are in a container
-            if (found := _of_process(Path("/proc", pid))) and found.properties:
+            found = _of_process(Path("/proc", pid))
+            if found and found.properties:
                 yield found
 
 
@@ -94,7 +98,7 @@ def _text(path: Path) -> str:
 
 
 def file_in(conf_dir: str) -> str:
-    """The server's configuration file, as it is found when the server is stopped."""
+    """Return the path of the server's configuration file, for use when no running process names the file."""
     paths = [f"{conf_dir}/{name}" for name in FILES]
     return next(filter(os.path.lexists, paths), paths[0])
 
@@ -104,7 +108,7 @@ def properties_in(conf_dir: str) -> dict[str, str]:
 
 
 def members(properties: Mapping[str, str]) -> Configuration | None:
-    """The members as the server's files name them; None if they name none that zkboot understands. Raises Unsupported."""
+    """Return the members that the server's files name, or None if zkboot understands none of them. Raises Unsupported."""
     lines = "".join(f"{name}={value}\n" for name, value in properties.items())
     try:
         lines += _text(Path(properties.get(configuration.POINTER, "")))
@@ -114,8 +118,9 @@ def members(properties: Mapping[str, str]) -> Configuration | None:
 
 
 def place(former: Former) -> dict[str, str]:
-    """The settings that say where the server's files and ports are."""
-    data, logs = former.properties.get("dataDir", ""), former.properties.get("dataLogDir", "")
+    """Return the zkboot settings that say where the former server's files and ports are."""
+    data = former.properties.get("dataDir", "")
+    logs = former.properties.get("dataLogDir", "")
     found = {
         "node.service": "" if has_own_unit() else "process",
         "node.zookeeper_home": former.home,
@@ -123,18 +128,20 @@ def place(former: Former) -> dict[str, str]:
         "node.data_dir": os.path.realpath(data) if os.path.isabs(data) else "",
         "node.data_log_dir": os.path.realpath(logs) if os.path.isabs(logs) and logs != data else "",
     }
-    if (listed := members(former.properties)) and (own := listed.server(configuration.own_id(data) or 0)):
+    listed = members(former.properties)
+    own = listed.server(configuration.own_id(data) or 0) if listed else None
+    if own:
         found |= {f"zookeeper.{name}": str(getattr(own, name) or "") for name in ("client_port", "quorum_port", "election_port")}
     return {name: value for name, value in found.items() if value}
 
 
 def has_own_unit() -> bool:
-    """Whether zookeeper.service is the image's. Packages have a unit of the same name, which ignores zkboot's settings."""
+    """Whether zookeeper.service comes from zkboot's image. Packages have a unit of the same name, which ignores the settings."""
     return "/java.arguments" in _systemctl("cat", service.UNIT)
 
 
 def units_that_start_it() -> list[str]:
-    """The units that would start the server again, at a reboot or in a moment."""
+    """Return the systemd units that would start the former server again, at a reboot or in a moment."""
     return [
         unit for unit in UNITS if _systemctl("is-enabled", unit) == "enabled" or _systemctl("is-active", unit) == "activating"
     ]

@@ -1,4 +1,4 @@
-"""Compares the settings that a server had before zkboot with those that zkboot will write into its zoo.cfg. Pure.
+"""This module compares the former server's settings with those that zkboot will write into zoo.cfg. It does no I/O.
 
 Clients may rely on old limits that nobody remembers. So each difference is named, with the line that keeps the old value. Changes
 that zkboot must make, or that the operator has set, are only listed.
@@ -15,7 +15,8 @@ from zkboot.settings.keys import EXTRA, FLAGS, Settings
 from zkboot.settings.problems import in_force
 from zkboot.zookeeper import configuration, zoo_cfg
 
-RETAINED, FEWEST_RETAINED = "autopurge.snapRetainCount", 3  # ZooKeeper keeps three also if its zoo.cfg says less
+RETAINED = "autopurge.snapRetainCount"
+FEWEST_RETAINED = 3  # ZooKeeper keeps three snapshots even if its zoo.cfg says fewer
 
 # ZooKeeper's own defaults, used if neither zoo.cfg nor a running server names another value.
 DEFAULTS: Mapping[str, str] = {
@@ -24,7 +25,7 @@ DEFAULTS: Mapping[str, str] = {
     "snapCount": "100000",
     RETAINED: "3",
 }
-ELSEWHERE = ("dataDir", "dataLogDir", "jute.maxbuffer")  # compared by the caller; in zoo.cfg the last one does nothing
+ELSEWHERE = ("dataDir", "dataLogDir", "jute.maxbuffer")  # jute.maxbuffer has no effect in zoo.cfg
 # The members and their ports are taken over from the ensemble's configuration.
 OF_THE_MEMBERS = (
     "standaloneEnabled",
@@ -39,7 +40,7 @@ TICK = "zookeeper.tick_time"
 ADMIN = "admin.enableServer"
 COMPRESSION = "snapshot.compression.method"  # the only checked property that the operator may choose
 NOT_READ = frozenset(name.lower() for name in (*properties.MISNAMED, *properties.IN_JVM_FLAGS))
-HIDDEN = "..."  # stands for a password
+HIDDEN = "..."
 # The JVM's properties for logins and TLS, and those of ZooKeeper that zoo.cfg cannot set.
 KEPT_FLAGS = ("java.security.", "javax.security.", "javax.net.ssl.", "sun.security.", "jdk.tls.", *properties.IN_JVM_FLAGS)
 OF_LOGGING = ("log.", "root.logger", "console.threshold", "jmx.log4j.")  # ZooKeeper's start scripts set these
@@ -49,8 +50,8 @@ OF_MONITORING = ("-javaagent", "-Dcom.sun.management.jmxremote.port")
 class Compared(NamedTuple):
     """The result of a comparison.
 
-    `missing`: values by name that the operator should add to the settings. `impossible`: sentences about values that zkboot
-    cannot take over. `changed`: sentences about values that will change.
+    `settings_to_add` has the values, by name, that the operator should add to the settings. `obstacles` are sentences about
+    values that zkboot cannot take over. `change_notices` are sentences about values that will change.
     """
 
     missing: dict[str, str]
@@ -65,11 +66,12 @@ def compare(
     given: Callable[[str], bool],
     flags: Sequence[str] = (),
 ) -> Compared:
-    """Compare `theirs` (the server's own zoo.cfg) and `live` (the answer of a running member to `conf`) with the settings.
+    """Compare the former server's zoo.cfg and `live_conf` (a running member's answer to `conf`) with zkboot's settings.
 
-    `given` tells whether the operator has written a setting. `flags` are the options of the server's JVM, if it still runs.
+    `is_explicit` tells whether the operator has written a setting. `flags` are the options of the server's JVM, if it still runs.
     """
-    found, theirs = Compared({}, [], []), {**_as_properties(flags), **theirs}
+    found = Compared({}, [], [])
+    theirs = {**_as_properties(flags), **theirs}
     _flags(found, flags, settings, given)
     _limits(found, theirs, live, settings, given)
     _properties(found, theirs, settings, given)
@@ -84,24 +86,29 @@ def compare(
 
 
 def _as_properties(flags: Sequence[str]) -> dict[str, str]:
-    """The lines of zoo.cfg that have the same effect as the options -Dzookeeper.NAME."""
+    """Return the lines of zoo.cfg that have the same effect as the options -Dzookeeper.NAME."""
     unread = {*properties.IN_ZOO_CFG, *properties.FROM_SETTINGS} - {"snapCount"}
     found = {name.partition(".")[2]: value for name, value in defined(flags).items() if name.startswith("zookeeper.")}
     return {name: value for name, value in found.items() if name not in unread and not name.startswith(OF_LOGGING)}
 
 
 def _flags(found: Compared, flags: Sequence[str], settings: Settings, given: Callable[[str], bool]) -> None:
-    """Compare the JVM's other options. Those that only tune it are left out: they depend on the version of Java."""
-    zookeeper, theirs = settings.zookeeper, defined(flags)
-    if (heaps := [flag[4:] for flag in flags if flag.startswith("-Xmx")]) and not given("zookeeper.heap"):
+    """Compare the JVM's other options. Tuning options are left out, because they depend on the version of Java."""
+    zookeeper = settings.zookeeper
+    theirs = defined(flags)
+    heaps = [flag.removeprefix("-Xmx") for flag in flags if flag.startswith("-Xmx")]
+    if heaps and not given("zookeeper.heap"):
         found.missing["zookeeper.heap"] = f"{sizing.bytes_of(heaps[-1]) // sizing.MIB}m"
     with suppress(KeyError, ValueError):  # Java ignores a value that is no number
-        if (limit := int(theirs["jute.maxbuffer"], 0)) != zookeeper.jute_maxbuffer:
+        limit = int(theirs["jute.maxbuffer"], 0)
+        if limit != zookeeper.jute_maxbuffer:
             _differs(found, "zookeeper.jute_maxbuffer", str(limit), str(zookeeper.jute_maxbuffer), given)
     ours = defined(zookeeper.jvm_flags)
-    if lacking := [f"-D{name}={value}" for name, value in theirs.items() if name.startswith(KEPT_FLAGS) and name not in ours]:
+    lacking = [f"-D{name}={value}" for name, value in theirs.items() if name.startswith(KEPT_FLAGS) and name not in ours]
+    if lacking:
         found.missing[FLAGS] = json.dumps([*zookeeper.jvm_flags, *lacking])
-    if lost := [secrets.without(flag) for flag in flags if flag.startswith(OF_MONITORING) and flag not in zookeeper.jvm_flags]:
+    lost = [secrets.without(flag) for flag in flags if flag.startswith(OF_MONITORING) and flag not in zookeeper.jvm_flags]
+    if lost:
         found.changed.append(f"the JVM runs without {' '.join(lost)}: add what your monitoring needs to {FLAGS}")
 
 
@@ -111,7 +118,8 @@ def _limits(
     """Compare the numbers that have their own zkboot setting. -1 means ZooKeeper's default."""
     ran_with = {name: value for name, value in {**DEFAULTS, **live, **theirs}.items() if value != "-1"}
     names = [name for name in properties.FROM_SETTINGS if name not in ELSEWHERE]
-    if wrong := [f"{name}={ran_with[name]}" for name in names if not ran_with.get(name, "0").isdecimal()]:
+    wrong = [f"{name}={ran_with[name]}" for name in names if not ran_with.get(name, "0").isdecimal()]
+    if wrong:
         found.impossible.append(f"{', '.join(wrong)} is not a number: correct it in zoo.cfg")
         return
     ran_with |= {name: str(int(ran_with[name])) for name in names if name in ran_with}  # without leading zeros
@@ -123,7 +131,8 @@ def _limits(
         _differs(found, TICK, str(tick), now[TICK], given)
         now = in_force(settings._replace(zookeeper=settings.zookeeper._replace(tick_time=tick)))
     for name in names:
-        setting, was = properties.FROM_SETTINGS[name], ran_with.get(name)
+        setting = properties.FROM_SETTINGS[name]
+        was = ran_with.get(name)
         if was is None or was == now[setting]:
             continue
         if name != "initLimit" or now[setting] != "0":
@@ -134,10 +143,13 @@ def _limits(
 
 def _properties(found: Compared, theirs: Mapping[str, str], settings: Settings, given: Callable[[str], bool]) -> None:
     """Compare all other properties, which `[zookeeper.extra]` can set."""
-    ours, refused, now = configuration.properties(zoo_cfg.render(settings, 0, "", None)), properties.refused(), in_force(settings)
-    ours = {**java_properties(settings.zookeeper), **ours}
+    rendered = configuration.properties(zoo_cfg.render(settings, 0, "", None))
+    refused = properties.refused()
+    now = in_force(settings)
+    ours = {**java_properties(settings.zookeeper), **rendered}
     for name, value in theirs.items():
-        refusal, mine = properties.named(refused, name), ours.get(name, "")
+        refusal = properties.named(refused, name)
+        mine = ours.get(name, "")
         if name in properties.FROM_SETTINGS or _is_of(name, OF_THE_MEMBERS) or name.lower() in NOT_READ or mine == value:
             continue
         if name == properties.FOUR_LETTER_WORDS:
@@ -155,6 +167,7 @@ def _properties(found: Compared, theirs: Mapping[str, str], settings: Settings, 
 
 
 def _differs(found: Compared, setting: str, was: str, now: str, given: Callable[[str], bool]) -> None:
+    """Record a changed value: as a notice if the operator has chosen the new value, and else as a setting to add."""
     if given(setting):
         secret = _is_secret(setting, was, now)
         found.changed.append(f"{setting} has another value than before" if secret else f"{setting} is {now}, and was {was}")
@@ -163,7 +176,7 @@ def _differs(found: Compared, setting: str, was: str, now: str, given: Callable[
 
 
 def with_values(settings: Settings, missing: Mapping[str, str]) -> Settings:
-    """The settings with the missing properties and flags."""
+    """Return the settings with the missing properties and JVM flags added."""
     zookeeper = settings.zookeeper
     extra = {name.removeprefix(f"{EXTRA}."): value for name, value in missing.items() if name.startswith(f"{EXTRA}.")}
     flags = tuple(json.loads(missing[FLAGS])) if FLAGS in missing else zookeeper.jvm_flags
@@ -171,16 +184,20 @@ def with_values(settings: Settings, missing: Mapping[str, str]) -> Settings:
 
 
 def as_toml(missing: Mapping[str, str]) -> str:
-    """The values as lines of zkboot.toml."""
+    """Return the values as lines of zkboot.toml."""
     tables: dict[str, list[str]] = {}
     for setting, value in missing.items():
-        table, name = (EXTRA, setting.removeprefix(f"{EXTRA}.")) if setting.startswith(f"{EXTRA}.") else setting.split(".", 1)
+        if setting.startswith(f"{EXTRA}."):
+            table = EXTRA
+            name = setting.removeprefix(f"{EXTRA}.")
+        else:
+            table, name = setting.split(".", 1)
         tables.setdefault(table, []).append(f"{json.dumps(name) if table == EXTRA else name} = {_written(setting, value)}")
     return "\n".join(line for table in sorted(tables) for line in (f"[{table}]", *tables[table]))
 
 
 def as_terraform(missing: Mapping[str, str]) -> str:
-    """The values as the Terraform module's argument `settings`. The image has its own folders."""
+    """Return the values as the Terraform module's argument `settings`. Folders are left out, because the image has its own."""
     missing = {name: value for name, value in missing.items() if name.startswith("zookeeper.")}
     plain = [f"{name.partition('.')[2]} = {_written(name, v)}" for name, v in missing.items() if not name.startswith(f"{EXTRA}.")]
     extra = [
@@ -209,7 +226,7 @@ def _is_of(name: str, names: tuple[str, ...]) -> bool:
 
 
 def _plain(value: str) -> str:
-    """ZooKeeper reads yes as true, and no as false."""
+    """Return the value with yes and no replaced by true and false, as ZooKeeper reads them."""
     return {"yes": "true", "no": "false"}.get(value.lower(), value)
 
 

@@ -1,8 +1,8 @@
-"""Looks for signs that files of another ZooKeeper are missing: at the beginning, in the middle or at the end.
+"""These checks look for signs that files of another ZooKeeper are missing: at the beginning, in the middle or at the end.
 
-Within an epoch, zxids count up, and `survey` finds each gap. But a zxid does not tell where the epoch before it ended, and
-nothing says which log was the last. A sign that proves a loss raises Damaged. A sign that whole data can have too is returned as
-a warning.
+Within an epoch, zxids count up, and `open_consistent_files` finds each gap. But a zxid does not tell where the epoch before it
+ended, and nothing says which log was the last. A sign that proves a loss raises Damaged. A sign that complete data can show too
+is returned as a warning.
 """
 
 import os
@@ -22,7 +22,7 @@ OTHER_FOLDER = "If the server has a dataLogDir, name it with --data-log-dir"
 
 
 def last_transaction(found: Given) -> str:
-    """The last transaction that can be read in the logs, with its time, in words."""
+    """Return a sentence that names the last readable transaction in the logs, with its time."""
     for log in reversed(_named(found.logs, formats.LOG)):
         if record := _last_record(log.path):
             return f"the last transaction in the logs is {_dated(record)}"
@@ -30,8 +30,12 @@ def last_transaction(found: Given) -> str:
 
 
 def at_the_beginning(found: Given) -> None:
-    """For logs without a snapshot. ZooKeeper 3.4 often writes none before its 100,000th transaction."""
-    if (first := _named(found.logs, formats.LOG)[0].zxid) not in FIRST:
+    """Raise Damaged unless logs without a snapshot begin with the very first transaction.
+
+    ZooKeeper 3.4 often writes no snapshot before its 100,000th transaction.
+    """
+    first = _named(found.logs, formats.LOG)[0].zxid
+    if first not in FIRST:
         raise Damaged(
             f"there is no snapshot, and the logs begin with transaction 0x{first:x}: all earlier data is missing",
             "put the newest snapshot.* file of a server's dataDir beside the logs",
@@ -39,9 +43,14 @@ def at_the_beginning(found: Given) -> None:
 
 
 def in_the_middle(snapshot: str, logs: Sequence[str]) -> Iterator[str]:
-    """Check each change of the epoch after the snapshot. Since ZooKeeper 3.6, the tree's digest does that better."""
-    first = last = formats.zxid_of_name(os.path.basename(snapshot), formats.SNAPSHOT)
-    jumps, touched = list[formats.Record](), set[bytes]()
+    """Check each change of the epoch after the snapshot, and yield warnings.
+
+    Since ZooKeeper 3.6, the tree's digest finds such gaps more reliably.
+    """
+    first = formats.zxid_of_name(os.path.basename(snapshot), formats.SNAPSHOT)
+    last = first
+    jumps: list[formats.Record] = []
+    touched: set[bytes] = set()
     for record, changes in _transactions(logs, first):
         if record.zxid != last + 1:
             jumps.append(record)
@@ -50,7 +59,8 @@ def in_the_middle(snapshot: str, logs: Sequence[str]) -> Iterator[str]:
         last = record.zxid
     if jumps:
         _expect_no_contradiction(snapshot, _transactions(logs, first), touched, jumps[0].zxid)
-    if unproved := [_dated(record) for record in jumps if record.zxid not in FIRST or first]:
+    unproved = [_dated(record) for record in jumps if record.zxid not in FIRST or first]
+    if unproved:
         yield (
             f"a new epoch begins with transaction {', '.join(unproved)}, and these files have no digest to prove that no log is"
             " missing before it"
@@ -60,7 +70,7 @@ def in_the_middle(snapshot: str, logs: Sequence[str]) -> Iterator[str]:
 def _expect_no_contradiction(
     snapshot: str, transactions: Iterator[tuple[formats.Record, Sequence[Change]]], touched: set[bytes], since: int
 ) -> None:
-    """From the zxid `since` on, each change must find its znode, and count on from its version or its number of children."""
+    """Raise Damaged if a change from `since_zxid` on does not find its znode, or skips a version or a count of children."""
     counts: dict[str, list[int]] = {}  # by path, with "" for the root: the version, and the children that were ever created
     with open(snapshot, "rb") as plain, formats.unpacked(plain, snapshot) as file:
         for path, znode in znodes.in_snapshot(file, snapshot, touched.__contains__):
@@ -69,19 +79,22 @@ def _expect_no_contradiction(
     for record, changes in transactions:
         for change in changes:
             path = _parent(change) if change.creates else change.path.rstrip("/")
-            known, counted = counts.get(path), change.creates or change.kind == SET_DATA
-            follows = known is not None and (not counted or change.version <= known[change.creates] + 1)
+            known = counts.get(path)
+            counted = change.creates or change.kind == SET_DATA
+            counter = 1 if change.creates else 0  # a create raises the parent's count of children, a setData the version
+            follows = known is not None and (not counted or change.version <= known[counter] + 1)
             if not follows and record.zxid >= since and not path.startswith("/zookeeper/"):
                 raise Damaged(f"a log is missing: transaction {_dated(record)} needs earlier changes of {path or '/'!r}")
             if known is not None and counted:
-                known[change.creates] = max(known[change.creates], change.version)
+                known[counter] = max(known[counter], change.version)
             if change.creates:
                 counts[change.path] = [0, 0]
 
 
 def at_the_end(found: Given, last: int) -> Iterator[str]:
-    """Check that the server did not get further than the zxid `last`."""
-    snapshot, logs = _named(found.snapshots, formats.SNAPSHOT)[-1], _named(found.logs, formats.LOG)
+    """Check that the server did not get further than `last_zxid`, and yield warnings."""
+    snapshot = _named(found.snapshots, formats.SNAPSHOT)[-1]
+    logs = _named(found.logs, formats.LOG)
     if snapshot.zxid > last:
         raise Damaged(f"{snapshot.path} is incomplete, and the logs end before it: the newest data is missing")
     if found.exported:
@@ -92,7 +105,8 @@ def at_the_end(found: Given, last: int) -> Iterator[str]:
     log = logs[-1]
     if log.zxid > last + 1 and log.zxid & 0xFFFFFFFF != 1:
         raise Damaged(f"{log.path} is empty, and the log before it is missing")
-    if (record := _last_record(log.path)) is None:
+    record = _last_record(log.path)
+    if record is None:
         yield f"{os.path.basename(log.path)} has no transaction: its copy may have been cut short"
     elif record.end == os.path.getsize(log.path):
         yield f"{os.path.basename(log.path)} lacks the zeros that end a server's log: its copy may have been cut short"
@@ -115,7 +129,7 @@ def at_the_end(found: Given, last: int) -> Iterator[str]:
 
 
 def _ends_in_a_record(log: str, offset: int) -> bool:
-    """Whether the file ends before the record at `offset` does. After a crash, the preallocated zeros still follow."""
+    """Whether the file ends before the log entry at `offset` does. After a mere crash, the preallocated zeros still follow."""
     with open(log, "rb") as file:
         head = os.pread(file.fileno(), formats.RECORD_HEADER.size, offset)
     return len(head) < formats.RECORD_HEADER.size or (

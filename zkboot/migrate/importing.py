@@ -1,10 +1,10 @@
-"""Makes a backup from the files of another ZooKeeper, of any version from 3.4 on.
+"""An import makes a backup from the files of another ZooKeeper, of any version from 3.4 on.
 
-A scratch server of this node's version loads the files, and writes the tree as a new snapshot. The backup holds this snapshot
-alone, so nothing of an old format is left. Then a drill starts a server from the backup.
+A scratch server of this node's version loads the files, and writes the tree as a new snapshot. The backup holds only that
+snapshot, so nothing of an old format is left. Then a drill starts a server from the backup.
 
-To zkboot, it is the backup of another cluster. So zkboot never restores it by itself, and
-it never counts as this cluster's newest one.
+zkboot treats an import as the backup of another cluster. So zkboot never restores an import by itself, and an import never
+counts as this cluster's newest backup.
 """
 
 import time
@@ -28,16 +28,18 @@ from zkboot.world import World
 
 
 def bring(world: World, repository: Repository, settings: Settings, asked: Asked, tell: Tell) -> Manifest:
-    """Make a backup from the files, and start a server from it. After an error or a signal, nothing is left of it.
+    """Make a backup from the files, and drill the backup. After an error or a signal, nothing is left of the backup.
 
     Raises Damaged, NoRoom, UnknownFact, ZkbootError.
     """
-    me, began = world.metadata.me(), time.monotonic()
+    me = world.metadata.me()
+    began = time.monotonic()
     with lease.held(world.store, settings.cluster, me.instance_id) as (held, _):
         if held.upload:
             repository.store.abort_unfinished(held.upload)
         with loading.loaded(settings, asked, tell) as found:
-            listed, whose = repository.catalogue(), _foreign(world, settings, found.identity)
+            listed = repository.catalogue()
+            whose = _foreign(world, settings, found.identity)
             name, written = making.upload(repository, settings, found.survey, listed, held, tell)
         made = Manifest(
             name=name,
@@ -58,7 +60,7 @@ def bring(world: World, repository: Repository, settings: Settings, asked: Asked
         try:
             making.finish(repository, made, held, lambda: None)
             drill.drill(repository, settings, made, me.instance_id, tell)
-        except (drill.LostAcls, drill.DigestMismatch) as fault:  # the other ensemble had it, and a refusal repairs nothing
+        except (drill.LostAcls, drill.DigestMismatch) as fault:  # the source had this fault; a refusal repairs nothing
             tell(f"WARNING: {fault}")
         except BaseException:
             with suppress(UnknownFact):
@@ -68,9 +70,9 @@ def bring(world: World, repository: Repository, settings: Settings, asked: Asked
 
 
 def _foreign(world: World, settings: Settings, identity: Identity | None) -> Identity:
-    """The identity for the manifest: that of the data if another zkboot has made them, else a new one.
+    """Return the identity for the manifest: the data's own identity if another zkboot cluster made the data, else a new identity.
 
-    Data of this cluster itself get a new one too: they may be old, and must not count as this cluster's newest backup.
+    Data of this cluster itself gets a new identity too: the data may be old, and must not count as this cluster's newest backup.
     """
     found = records.read(world.store, settings.cluster)
     own = found[0].cluster_id if found else world.store.secret(settings.aws.witness)

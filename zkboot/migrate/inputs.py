@@ -1,7 +1,7 @@
-"""Finds the snapshots and transaction logs in what an operator names: a data folder, an archive, or one file.
+"""This module finds the snapshots and transaction logs in what an operator names: a data folder, a tar archive, or one file.
 
-The named files are only read. An archive may come from anywhere, so nothing in it decides where a file is written: only files
-with names of ZooKeeper's are taken, without their folders. Exhibitor stores each log as an object of its own, mostly compressed:
+The named files are only read. A tar archive may come from anywhere, so nothing in it decides where a file is written: only files
+with ZooKeeper's names are taken, without their folders. Exhibitor stores each log as a separate object, mostly compressed:
 `exhibitor-<host>-<number>-<number>`. Such a log gets its name back from its first transaction.
 """
 
@@ -32,13 +32,16 @@ from zkboot.zookeeper.contents import CURRENT_EPOCH
 EXHIBITOR = "exhibitor-"
 GZIP = b"\x1f\x8b"
 OTHERS = {b"PK\x03\x04": "zip", b"BZh": "bzip2", b"\xfd7zXZ\x00": "xz", b"\x28\xb5\x2f\xfd": "zstd"}  # by a file's first bytes
-MOST_FILES = 100_000  # in an archive
-LONGEST_HEADER = 4 << 20  # bytes: what tarfile may read at once, because an archive's header says how much that is
+MOST_FILES = 100_000
+LONGEST_HEADER = 4 << 20  # the most that tarfile may read at once; an archive's header can claim any size
 FIRST_ZXID = struct.Struct(f">{formats.LOG_HEADER.size + formats.RECORD_HEADER.size + formats.ZXID_AT}xq")
 
 
 class Given(NamedTuple):
-    """The folders with the snapshots and with the logs. `alone`: the operator named a single snapshot, without logs."""
+    """The folders with the snapshots and with the logs to import.
+
+    `is_single_snapshot` is True if the operator named one snapshot file, without logs.
+    """
 
     snapshots: str
     logs: str
@@ -46,16 +49,17 @@ class Given(NamedTuple):
 
     @property
     def exported(self) -> bool:
-        """Whether these are all the files of a `zkboot restore --to`, and no others."""
+        """Whether the folder has all the files of a `zkboot restore --to`, and no others."""
         return self.snapshots == self.logs and export.is_untouched(self.snapshots)
 
 
 def find(path: str, log_dir: str | None, folder: str) -> Given:
-    """The files at `path`, and the logs in `log_dir` if the server had a dataLogDir. Archives are unpacked into `folder`.
+    """Find the files at `path`, and the logs in `log_dir` if the server had a dataLogDir. Archives are extracted into `work_dir`.
 
     Raises UsageError if there is no such path, ZkbootError if there is no data of ZooKeeper, Damaged, NoRoom, OSError.
     """
-    if missing := [name for name in (path, log_dir) if name is not None and not os.path.exists(name)]:
+    missing = [name for name in (path, log_dir) if name is not None and not os.path.exists(name)]
+    if missing:
         raise UsageError(f"there is no {missing[0]!r}: nothing was done")
     if log_dir is not None and not os.path.isdir(log_dir):
         raise UsageError(f"--data-log-dir {log_dir} is not a folder: nothing was done")
@@ -83,14 +87,16 @@ def find(path: str, log_dir: str | None, folder: str) -> Given:
 
 
 def download(settings: Settings, address: str, folder: str) -> str:
-    """Copy the object at an s3:// address into `folder`, and return its path. Raises UsageError, UnknownFact, NoRoom, OSError."""
+    """Copy the object at an s3:// URL into `folder`, and return its path. Raises UsageError, UnknownFact, NoRoom, OSError."""
     bucket, _, key = address.removeprefix("s3://").partition("/")
-    if not BUCKET.fits(bucket) or (name := os.path.basename(key)) in ("", ".", "..") or not name.isprintable():
+    name = os.path.basename(key)
+    if not BUCKET.fits(bucket) or name in ("", ".", "..") or not name.isprintable():
         raise UsageError(f"{address!r} names no object", "write s3://BUCKET/KEY of an archive or a snapshot")
     files.make_folder(folder)
     try:
         with asking("s3:GetObject", address):
-            if (answer := get_object(clients(settings.aws).client("s3"), bucket, key)) is None:
+            answer = get_object(clients(settings.aws).client("s3"), bucket, key)
+            if answer is None:
                 raise UsageError(f"there is no {address!r}: nothing was done")
             with progress.shown(f"downloading {name}", answer["ContentLength"]) as moved:
                 target = _Target(address, folder, answer["Body"], moved)
@@ -103,29 +109,29 @@ def download(settings: Settings, address: str, folder: str) -> str:
 
 
 def _version_2(path: str) -> str:
-    """The folder with ZooKeeper's files, if `path` is a dataDir or that folder itself."""
+    """Return the folder with ZooKeeper's files. `path` is either a dataDir or that folder itself."""
     below = f"{path.rstrip('/') or '/'}/version-2"
     return below if os.path.isdir(below) else path
 
 
 def _unswapped(given: Given) -> Given:
-    """ZooKeeper 3.4.11 wrote its snapshots into the dataLogDir, and its logs into the dataDir."""
+    """Swap the folders if necessary: ZooKeeper 3.4.11 wrote snapshots into the dataLogDir, and logs into the dataDir."""
     is_swapped = names(given.snapshots, formats.LOG) and not names(given.snapshots, formats.SNAPSHOT)
     return Given(given.logs, given.snapshots) if is_swapped and not names(given.logs, formats.LOG) else given
 
 
 def _data_below(path: str) -> list[str]:
-    """The folders named version-2 that are a little further down."""
+    """Return the folders named version-2 inside the subfolders of `path`, up to two levels down."""
     return sorted(name for depth in ("*", "*/*") for name in glob.glob(f"{glob.escape(path.rstrip('/'))}/{depth}/version-2"))
 
 
 def names(folder: str, kind: str) -> list[str]:
-    """The snapshots or logs in a folder, without files such as `snapshot.5.tmp`."""
+    """Return the names of the snapshots or logs in a folder, without files such as `snapshot.5.tmp`."""
     return [name for name in files.listing(folder) if is_path(f"version-2/{name}") and formats.zxid_of_name(name, kind) >= 0]
 
 
 def _logs(source: str, folder: str) -> str:
-    """The folder with the logs: `source`, or `folder` with the logs of Exhibitor's backup in `source`."""
+    """Extract Exhibitor's logs from `source` into `folder`, if there are any. Return the folder that then has the logs."""
     stored = [name for name in files.listing(source) if name.startswith(EXHIBITOR)]
     for name in stored:
         _unpack(f"{source}/{name}", folder)
@@ -136,14 +142,15 @@ def _logs(source: str, folder: str) -> str:
 
 
 def _unpack(path: str, folder: str) -> bool:
-    """Write the snapshots and logs of a file into `folder`. The file is a snapshot, a log, or a tar of them; or compressed.
+    """Write the snapshots and logs of a file into `folder`, and return whether the file is a single snapshot.
 
-    Returns whether it is a single snapshot.
+    The file is a snapshot, a log, or a tar of them, and may be compressed with gzip.
     """
     with open(path, "rb") as file, progress.shown(f"reading {os.path.basename(path)}", os.fstat(file.fileno()).st_size) as moved:
         first = file.read(8)
         packed = first.startswith(GZIP)
-        if kind := next((kind for begin, kind in OTHERS.items() if first.startswith(begin)), None):
+        kind = next((format_name for signature, format_name in OTHERS.items() if first.startswith(signature)), None)
+        if kind:
             raise ZkbootError(f"{path} is packed with {kind}: unpack it yourself, and name the data folder. Nothing was done")
         file.seek(0)
         with _damage(path):
@@ -152,7 +159,8 @@ def _unpack(path: str, folder: str) -> bool:
             stream.seek(0)
             target = _Target(path, folder, file, moved)
             if begin.startswith(formats.LOG_BEGIN):
-                if len(begin) == FIRST_ZXID.size and (zxid := FIRST_ZXID.unpack(begin)[0]) > 0:  # else it has no transaction
+                zxid = FIRST_ZXID.unpack(begin)[0] if len(begin) == FIRST_ZXID.size else 0
+                if zxid > 0:  # else the log has no transaction
                     target.expect_all(stream)
                     target.write(f"{formats.LOG}.{zxid:x}", stream)
             elif begin.startswith((snapshot.BEGIN, snappy.BEGIN)):
@@ -165,9 +173,9 @@ def _unpack(path: str, folder: str) -> bool:
 
 
 def _name_of_snapshot(path: str, stream: BinaryIO, is_snappy: bool) -> str:
-    """The name under which a server loads a single snapshot. Raises Damaged.
+    """Return the name under which a server loads a single snapshot. Raises Damaged.
 
-    The file may have any name, as one from the AdminServer has, or an invented zxid. So the zxid is taken from its content.
+    The file may have any name, like a snapshot from the AdminServer, or an invented zxid. So the zxid is taken from its content.
     """
     content = cast(BinaryIO, io.BufferedReader(snappy.Reader(stream, path))) if is_snappy else stream
     zxid = znodes.last_zxid(content, path)
@@ -176,7 +184,7 @@ def _name_of_snapshot(path: str, stream: BinaryIO, is_snappy: bool) -> str:
 
 
 def _unpack_tar(path: str, stream: BinaryIO, target: "_Target") -> None:
-    folders: dict[str, str] = {}  # of the snapshots, and of the logs
+    folders: dict[str, str] = {}  # the folder in the tar for each kind of file
     with tarfile.open(fileobj=cast(BinaryIO, _Limited(path, stream)), mode="r:") as tar:
         count = 0
         while (member := tar.next()) is not None:
@@ -203,7 +211,7 @@ def _unpack_tar(path: str, stream: BinaryIO, target: "_Target") -> None:
 
 
 class _Limited:
-    """A stream for tarfile: it reads a header of any length that the archive claims into memory, unless this refuses."""
+    """A stream that refuses large reads, because tarfile reads a header into memory at any length that the archive claims."""
 
     def __init__(self, path: str, stream: BinaryIO) -> None:
         self._path = path
@@ -217,25 +225,26 @@ class _Limited:
 
 
 class _Target:
-    """The folder into which files are unpacked, as long as its disk has room for them and for a server."""
+    """The folder into which files are extracted, as long as its disk has room for them and for a server."""
 
     def __init__(self, path: str, folder: str, file: BinaryIO, moved: Callable[[int], None]) -> None:
         self._path = path
         self._folder = folder
-        self._file = file  # the given file: its position is the progress
+        self._file = file  # the position in this file is the progress
         self._moved = moved
         self._reached = 0
 
     def expect(self, size: int) -> None:
-        """Raises NoRoom if a file of `size` bytes does not fit."""
-        if (free := files.room(self._folder)) < size + SPARE:
+        """Raise NoRoom if a file of `size` bytes does not fit."""
+        free = files.room(self._folder)
+        if free < size + SPARE:
             raise NoRoom(
                 f"{self._path} needs more room than {self._folder} has ({mib(free)} free): nothing was done. Add"
                 " --set node.state_dir=... with a folder on a larger disk"
             )
 
     def expect_all(self, content: BinaryIO, times: int = 1) -> None:
-        """Raises NoRoom before anything is written. Only reading tells how long compressed content is."""
+        """Raise NoRoom, before anything is written, if the content does not fit. Only reading tells its uncompressed size."""
         while content.read(PIECE):
             self.expect(times * content.tell())
         content.seek(0)
@@ -248,13 +257,14 @@ class _Target:
             while piece := content.read(PIECE):
                 self.expect(len(piece))
                 file.write(piece)
-                before, self._reached = self._reached, self._file.tell()
+                before = self._reached
+                self._reached = self._file.tell()
                 self._moved(self._reached - before)
 
 
 @contextmanager
 def _damage(path: str) -> Iterator[None]:
-    """Turn the errors of the libraries that unpack into Damaged."""
+    """Turn the errors of tarfile, gzip and zlib into Damaged."""
     try:
         yield
     except (tarfile.TarError, EOFError, gzip.BadGzipFile, zlib.error) as error:

@@ -1,6 +1,6 @@
-"""Lets a scratch server load the files of another ZooKeeper, and write them as a new snapshot.
+"""This module has a scratch server load the files of another ZooKeeper, and write them as a new snapshot.
 
-zkboot chooses the files and checks that none is missing, because a server loads logs that have a gap without a word. Then it
+zkboot selects the files and checks that none is missing, because a server silently loads logs that have a gap. Then zkboot
 compares the server's tree with the tree in the files.
 """
 
@@ -32,14 +32,14 @@ from zkboot.zookeeper.transactions import effect_of, header_of
 
 
 class Asked(NamedTuple):
-    """What the operator typed: a data folder or an archive, and the dataLogDir if there is one."""
+    """The operator's arguments: a data folder or a tar archive, and the dataLogDir if there is one."""
 
     path: str
     log_dir: str | None = None
 
 
 class Loaded(NamedTuple):
-    """The new snapshot, and the identity that its tree has if another zkboot made the data."""
+    """The new snapshot, and the identity in its tree if another zkboot cluster made the data."""
 
     survey: Survey
     identity: Identity | None
@@ -47,7 +47,7 @@ class Loaded(NamedTuple):
 
 @contextmanager
 def loaded(settings: Settings, asked: Asked, tell: Tell) -> Iterator[Loaded]:
-    """The files as a new snapshot, which is removed when the context ends.
+    """Convert the files to a new snapshot, which is removed when the context ends.
 
     Raises Damaged, NoRoom, UnknownFact, ZkbootError with the reason why a server cannot load the files.
     """
@@ -57,7 +57,7 @@ def loaded(settings: Settings, asked: Asked, tell: Tell) -> Iterator[Loaded]:
         last = gaps.last_transaction(found)
         try:
             new, warnings = _rewritten(settings, asked.path, found, place, tell)
-        except Damaged as error:  # the operator knows the archive, and not the folder into which it was unpacked
+        except Damaged as error:  # the operator knows the archive, and not the folder into which it was extracted
             problem = error.problem.replace(f"{place.folder}/given/", f"{asked.path}: ")
             advice = error.next_step or "try the files of another server of that ensemble"
             if asked.log_dir is None and os.path.isdir(path) and not error.next_step:
@@ -77,7 +77,7 @@ def loaded(settings: Settings, asked: Asked, tell: Tell) -> Iterator[Loaded]:
 
 
 def _rewritten(settings: Settings, path: str, found: Given, place: scratch.Scratch, tell: Tell) -> tuple[str, list[str]]:
-    """The new snapshot with all that the files hold, and the signs that a file may be missing. Raises Damaged."""
+    """Return the path of a new snapshot with all data of the files, and warnings that a file may be missing. Raises Damaged."""
     if not inputs.names(found.snapshots, formats.SNAPSHOT):
         gaps.at_the_beginning(found)
         found = found._replace(snapshots=_empty_tree(found, place))
@@ -85,7 +85,8 @@ def _rewritten(settings: Settings, path: str, found: Given, place: scratch.Scrat
     try:
         server, copies, warnings = _place(settings, path, found)
     except Damaged:
-        if (mended := _mended(found, f"{place.folder}/mended", largest(settings))) is None:
+        mended = _mended(found, f"{place.folder}/mended", largest(settings))
+        if mended is None:
             raise
         tell(f"a full disk had torn a log in {path}: in the copy, it is mended without a loss")
         server, copies, warnings = _place(settings, path, mended)
@@ -102,7 +103,7 @@ def _rewritten(settings: Settings, path: str, found: Given, place: scratch.Scrat
 
 
 def _place(settings: Settings, path: str, found: Given) -> tuple[scratch.Scratch, list[str], list[str]]:
-    """Copy the snapshot and the logs after it to a scratch server. Returns the server, the copies, and warnings."""
+    """Copy the snapshot and the logs after it to a scratch server. Return the server, the paths of the copies, and warnings."""
     with survey(DataFolders(found.snapshots, found.logs, largest(settings)), -1) as whole:
         size = sum(part.size for part in whole.parts)
         warnings = list(gaps.at_the_end(found, whole.last))
@@ -125,17 +126,20 @@ def _place(settings: Settings, path: str, found: Given) -> tuple[scratch.Scratch
 def _needs_extended_types(path: str, copies: Sequence[str], longest: int) -> bool:
     """Whether a snapshot and its logs have znodes with a time to live, which a server deletes without extendedTypesEnabled.
 
-    With that setting, it cannot load the ephemeral znodes of sessions that begin with 0xff. Raises ZkbootError if there are both.
+    With that setting, a server cannot load the ephemeral znodes of sessions that begin with 0xff. Raises ZkbootError if the data
+    has both kinds of znodes.
     """
     snapshot, *logs = copies
     with open(snapshot, "rb") as plain, formats.unpacked(plain, snapshot) as file:
         walk = znodes.Walk(file, snapshot)
         stats = (znodes.Stat(*znodes.STAT.unpack_from(data, end + LONG.size)) for _, _, data, end in walk)
-        owners, sessions = {stat.owner for stat in stats if znodes.is_extended(stat.owner)}, walk.sessions
+        owners = {stat.owner for stat in stats if znodes.is_extended(stat.owner)}
+        sessions = walk.sessions
     begin = formats.zxid_of_name(os.path.basename(snapshot), formats.SNAPSHOT)
     for log in logs:
         for record in (record for record in txnlog.read_log(log, longest) if record.zxid > begin):
-            if znodes.is_extended(session := header_of(record).session):
+            session = header_of(record).session
+            if znodes.is_extended(session):
                 sessions.add(session)
             owners.update(change.owner for change in effect_of(record, log).changes if znodes.is_extended(change.owner))
     has_ttl = any(znodes.kind_of(owner) == "ttl" for owner in owners - sessions)
@@ -149,7 +153,10 @@ def _needs_extended_types(path: str, copies: Sequence[str], longest: int) -> boo
 
 
 def _mended(found: Given, folder: str, longest: int) -> Given | None:
-    """The files with copies of the logs, if a full disk had torn one of these; None if the damage is another one."""
+    """Copy the logs into `folder`, and repair the copies that a full disk had torn.
+
+    Returns the folders with the repaired logs, or None if no log was torn.
+    """
     files.make_folder(folder)
     logs = formats.named(found.logs, formats.LOG)
     _expect_room(folder, sum(os.path.getsize(log.path) for log in logs), 0)
@@ -159,23 +166,25 @@ def _mended(found: Given, folder: str, longest: int) -> Given | None:
 
 
 def _expect_room(folder: str, size: int, heap: int) -> None:
-    """Raises NoRoom or UnknownFact if the disk or the memory is too small to load files of `size` bytes."""
-    free, needed = files.room(folder), 2 * size + scratch.BESIDE_THE_FILES
-    if free < needed:
+    """Raise NoRoom if the disk, or UnknownFact if the memory, is too small to load files of `size` bytes."""
+    free = files.room(folder)
+    needed_disk = 2 * size + scratch.BESIDE_THE_FILES
+    if free < needed_disk:
         raise NoRoom(
-            f"loading the files needs {mib(needed)} of disk, {folder} has {mib(free)} free: nothing was done. Add"
+            f"loading the files needs {mib(needed_disk)} of disk, {folder} has {mib(free)} free: nothing was done. Add"
             " --set node.state_dir=... with a folder on a larger disk"
         )
-    available, needed = sizing.available_memory(), heap + scratch.BESIDE_THE_HEAP
-    if available < needed:
+    available = sizing.available_memory()
+    needed_memory = heap + scratch.BESIDE_THE_HEAP
+    if available < needed_memory:
         raise UnknownFact(
-            f"loading the files needs {mib(needed)} of memory, {mib(available)} are available: nothing was done",
+            f"loading the files needs {mib(needed_memory)} of memory, {mib(available)} are available: nothing was done",
             "try another node",
         )
 
 
 def _load(server: scratch.Scratch, folder: str) -> str:
-    """Start the server, and link the snapshot that it wrote before it served into `folder`."""
+    """Start and stop the server, and return a link in `folder` to the snapshot that the server wrote before it served."""
     with step("start scratch server"):
         server.start()
     server.stop()
@@ -194,7 +203,7 @@ def _znodes(snapshot: str, only: bytes | None = None) -> Iterator[tuple[str, zno
 
 
 def _empty_tree(found: Given, server: scratch.Scratch) -> str:
-    """A folder that replaces that of the snapshots, with the snapshot of an empty tree."""
+    """Return a folder with the snapshot of an empty tree, which replaces the operator's folder of snapshots."""
     files.make_folder(f"{server.data}/version-2")
     server.start()
     server.stop()

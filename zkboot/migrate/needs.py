@@ -1,4 +1,4 @@
-"""The settings that the data of another ZooKeeper needs, so that its clients can go on using it. Pure."""
+"""This module finds the settings that imported data needs, so that its clients can go on using the data. It does no I/O."""
 
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
@@ -10,29 +10,36 @@ from zkboot.settings.sizing import MIB
 from zkboot.zookeeper import zoo_cfg
 from zkboot.zookeeper.znodes import Znode, is_extended, kind_of
 
-BUILT_IN = ("world", "digest", "ip")  # schemes of ACLs that every server knows
-REQUEST = 20  # bytes of a setData request beside its path and data
+BUILT_IN = ("world", "digest", "ip")  # every server knows these schemes
+REQUEST = 20  # the size of a setData request without its path and data
 
 
 class Needs(NamedTuple):
-    """`settings` must be changed first. `warnings` are about what zkboot cannot check. Both are sentences."""
+    """What imported data requires, in sentences.
+
+    `setting_changes` must be made before the import. `warnings` are about what zkboot cannot check.
+    """
 
     settings: list[str]
     warnings: list[str]
 
 
 def of(tree: Iterable[tuple[str, Znode]], settings: Settings) -> Needs:
-    ttl, largest, schemes = "", (0, ""), dict[str, str]()
-    unloadable = ""  # an ephemeral znode that ends a server with extendedTypesEnabled
+    ttl = ""
+    largest = (0, "")  # the size of the largest setData request, and its path
+    schemes: dict[str, str] = {}  # an example path for each ACL scheme that is not built in
+    unloadable = ""  # an ephemeral znode that a server with extendedTypesEnabled cannot load
     for path, znode in tree:
-        ttl = ttl or (path if znode.kind == "ttl" else "")
+        if not ttl and znode.kind == "ttl":
+            ttl = path
         if is_extended(znode.stat.owner) and kind_of(znode.stat.owner) == "ephemeral":
             unloadable = path
         largest = max(largest, (REQUEST + len(path.encode()) + len(znode.data or b""), path))
         for acl in znode.acl:
             if acl.scheme not in BUILT_IN:
                 schemes.setdefault(acl.scheme, path)
-    found, own = Needs([], []), java_properties(settings.zookeeper)
+    found = Needs([], [])
+    own = java_properties(settings.zookeeper)
     if ttl and not extended_types(settings):
         found.settings.append(
             f"servers would delete znodes with a time to live, such as {ttl!r}: set zookeeper.extra.extendedTypesEnabled = true"
@@ -47,10 +54,12 @@ def of(tree: Iterable[tuple[str, Znode]], settings: Settings) -> Needs:
             f"{largest[1]!r} is too large to be written again: set zookeeper.jute_maxbuffer to the old servers' jute.maxbuffer,"
             f" or to {(largest[0] // MIB + 1) * MIB}"
         )
-    if (path := schemes.pop("sasl", "")) and settings.zookeeper.sasl != "on" and not (JAAS in own and SASL in own.values()):
+    sasl_path = schemes.pop("sasl", "")
+    has_sasl = settings.zookeeper.sasl == "on" or (JAAS in own and SASL in own.values())
+    if sasl_path and not has_sasl:
         found.settings.append(
-            f'ACLs, such as that of {path!r}, need SASL: set zookeeper.sasl = "on", and put the passwords into the SSM parameter'
-            f' /zkboot/{settings.cluster}/sasl. For Kerberos, add "-D{JAAS}=FILE" to zookeeper.jvm_flags in their place'
+            f'ACLs, such as that of {sasl_path!r}, need SASL: set zookeeper.sasl = "on", and put the passwords into the SSM'
+            f' parameter /zkboot/{settings.cluster}/sasl. For Kerberos, add "-D{JAAS}=FILE" to zookeeper.jvm_flags in their place'
         )
     for scheme, path in schemes.items():
         needed = "certificates with the old subjects" if scheme == "x509" else "the old servers' authProvider in zookeeper.extra"
@@ -59,12 +68,11 @@ def of(tree: Iterable[tuple[str, Znode]], settings: Settings) -> Needs:
 
 
 def defined(flags: Iterable[str]) -> dict[str, str]:
-    """The properties that a JVM's -D options set."""
+    """Return the properties that a JVM's -D options set."""
     return dict(flag[2:].partition("=")[::2] for flag in flags if flag.startswith("-D"))
 
 
 def java_properties(zookeeper: Zookeeper) -> Mapping[str, str]:
-    """What the settings pass on to a server, as a flag or in zoo.cfg, by the names in zoo.cfg."""
-    return {name.removeprefix("zookeeper."): value for name, value in defined(zookeeper.jvm_flags).items()} | zoo_cfg.passed_on(
-        zookeeper
-    )
+    """Return the properties that the settings pass to a server, as a JVM flag or in zoo.cfg, by their names in zoo.cfg."""
+    from_flags = {name.removeprefix("zookeeper."): value for name, value in defined(zookeeper.jvm_flags).items()}
+    return from_flags | zoo_cfg.passed_on(zookeeper)

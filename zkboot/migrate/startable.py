@@ -1,4 +1,4 @@
-"""Checks that the server which zkboot starts in place of the former one has what it needs on this machine. It only reads."""
+"""These checks find out whether zkboot can start its own server in place of the former server on this machine. They only read."""
 
 import os
 import pwd
@@ -17,7 +17,7 @@ from zkboot.settings.keys import Node, Settings
 from zkboot.settings.sasl_properties import JAAS, SASL
 from zkboot.zookeeper import jvm, service
 
-OLDEST = (3, 9, 5)  # of ZooKeeper, for a server that zkboot starts
+OLDEST = (3, 9, 5)  # for a server that zkboot starts
 DISTRIBUTION = "unpack Apache's binary distribution, 3.9.5 or newer, and set node.zookeeper_home to its folder"
 NAMES_A_FILE = re.compile(rf".*\.(location|passwordPath)|{JAAS}|java\.security\.krb5\.conf")
 NAMES_A_CLASS = re.compile(r"authProvider\..*|metricsProvider\.className|serverCnxnFactory|audit\.impl\.class")
@@ -25,8 +25,12 @@ LOGIN_MODULE = re.compile(r"([\w.]+\.\w+)\s+(?:required|requisite|sufficient|opt
 
 
 def obstacles(settings: Settings, user: int | None) -> Iterator[str]:
-    """`user` is the id with which the former server runs; None if it is stopped. Raises OSError."""
-    node, own = settings.node, java_properties(settings.zookeeper)
+    """Yield the reasons why zkboot's server could not start. Raises OSError.
+
+    `uid` is the user id with which the former server runs, or None if that server is stopped.
+    """
+    node = settings.node
+    own = java_properties(settings.zookeeper)
     if user is None:
         user = service.owners(node).get(f"{node.data_dir}/version-2", os.geteuid())
     if node.service == "process":
@@ -47,18 +51,21 @@ def obstacles(settings: Settings, user: int | None) -> Iterator[str]:
 
 
 def named_files(own: Mapping[str, str]) -> list[str]:
-    """The files that these properties name: JAAS, key stores and the like."""
+    """Return the files that these properties name, such as the JAAS file and key stores."""
     return sorted({_path(value) for name, value in own.items() if NAMES_A_FILE.fullmatch(name)})
 
 
 def login_modules(own: Mapping[str, str]) -> list[str]:
-    """The classes in the JAAS file. Raises OSError."""
+    """Return the classes that the JAAS file names. Raises OSError."""
     file = Path(_path(own.get(JAAS, "")))
     return LOGIN_MODULE.findall(file.read_text(errors="replace")) if file.is_file() else []
 
 
 def _of_the_owner(node: Node, user: int) -> Iterator[str]:
-    if service.user_of(node) != user and (others := [path for path, owner in service.owners(node).items() if owner != user]):
+    if service.user_of(node) == user:
+        return
+    others = [path for path, owner in service.owners(node).items() if owner != user]
+    if others:
         data = [] if others == [node.conf_dir] else dict.fromkeys((node.data_dir, node.log_dir))
         yield (
             f"the server's user {_name(user)} must own {others[0]}, because the server writes there: sudo chown"
@@ -72,7 +79,8 @@ def _of_the_jars(settings: Settings, user: int, own: Mapping[str, str]) -> Itera
         yield f"there is no ZooKeeper in {home}/lib, and zkboot cannot use the jars of a package: {DISTRIBUTION}"
         return
     try:
-        java, jars = jvm.java(settings), jvm.jars(settings)
+        java = jvm.java(settings)
+        jars = jvm.jars(settings)
     except SettingsError as error:
         yield str(error)
         return
@@ -89,7 +97,7 @@ def _of_the_jars(settings: Settings, user: int, own: Mapping[str, str]) -> Itera
         with zipfile.ZipFile(jar) as opened:
             wanted -= {name.removesuffix(".class").replace("/", ".") for name in opened.namelist()}
     for name in sorted(wanted):
-        if not name.startswith("com.sun."):  # Java's own
+        if not name.startswith("com.sun."):  # these classes come with Java
             yield f"the class {name} is not in {home}/lib: put its jar there, and into the image"
 
 
@@ -103,7 +111,7 @@ def _run(user: int, *command: str) -> subprocess.CompletedProcess[str]:
 
 
 def _path(value: str) -> str:
-    """The JAAS file may be written as a URL, and after a second `=`."""
+    """Return the path in a property's value. The JAAS file may be written as a URL, and after a second `=`."""
     return value.removeprefix("=").removeprefix("file:")
 
 

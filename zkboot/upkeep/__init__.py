@@ -1,1 +1,1 @@
-"""A member's work on the backups, mostly by its timers: makes, copies and prunes them. `backup` has their format."""
+"""This package creates, copies and prunes backups on a member, mostly from timers. `zkboot.backup` defines their format."""

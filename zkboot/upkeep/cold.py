@@ -1,4 +1,4 @@
-"""Cold backups: this node's server is stopped while its files are copied, and is started again even if the backup fails."""
+"""For a cold backup, this node's server is stopped while its files are copied. It is started again even if the backup fails."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -17,7 +17,7 @@ from zkboot.zookeeper.pending import next_file
 
 
 def refusal(quorum: Quorum | None, server_id: int | None) -> str:
-    """Why this server must not be stopped now, or "". Without this server, the ensemble must keep its quorum and its leader."""
+    """Return why this server must not be stopped now, or "". The ensemble must keep its quorum and its leader."""
     own = quorum.configuration.server(server_id) if quorum is not None and server_id is not None else None
     if quorum is None or own is None or own.id not in quorum.serving:
         return "this node does not serve in an ensemble with a quorum"
@@ -32,14 +32,17 @@ def refusal(quorum: Quorum | None, server_id: int | None) -> str:
 
 @contextmanager
 def stopped(world: World, settings: Settings, look: Callable[[], Node], tell: Tell) -> Iterator[Node]:
-    """Stop the server until the context ends. Returns the node as it was seen right before.
+    """Stop the server until the context ends, and yield the node's facts from right before the stop.
 
-    The node's lock is held meanwhile, so that recovery does not start the server during the copy. If zkboot is killed here, the
-    lock becomes free, and recovery's next turn starts the server. Raises UnknownFact if the server must not be stopped now.
+    The node's lock is held meanwhile, so that the reconciliation loop does not start the server during the copy. If zkboot is
+    killed here, the lock becomes free, and the next cycle starts the server. Raises UnknownFact if the server must not be stopped
+    now.
     """
     with node_lock(settings.node.state_dir, settings.timing.start_limit, tell, world.clock):
         node = look()
-        why = refusal(node.quorum, node.server_id) or ("a reconfiguration is under way" if pending(settings) else "")
+        why = refusal(node.quorum, node.server_id)
+        if not why and pending(settings):
+            why = "a reconfiguration is under way"
         if why:
             raise UnknownFact(f"no cold backup: {why}")
         try:
@@ -52,10 +55,10 @@ def stopped(world: World, settings: Settings, look: Callable[[], Node], tell: Te
 
 
 def start_again(world: World, settings: Settings, tell: Tell) -> None:
-    """Start the server as it ran before: its configuration is still in place.
+    """Start the server with the configuration that it had before, which is still in place.
 
-    If there is a pending configuration, recovery starts the server instead. A start deletes a pending configuration, and only
-    recovery keeps a copy of it.
+    If a reconfiguration is pending, the reconciliation loop starts the server instead. A start deletes the pending configuration,
+    and only the loop keeps a copy of that file.
     """
     if pending(settings):
         tell("a reconfiguration has begun during the backup: the next run of zkboot recover starts the server")

@@ -1,7 +1,7 @@
-"""Copies backups to a second bucket, in another region or account: first the archive, last the manifest.
+"""This module copies backups to the copy bucket, in another region or account: first the tarball, last the manifest.
 
-Each copy is read back there, too. A backup that could not be copied at once is copied later. A new bucket begins with the newest
-backup.
+Each copy is verified in the copy bucket too. A backup that could not be copied at once is copied later. A new copy bucket begins
+with the newest backup.
 """
 
 import contextlib
@@ -27,11 +27,11 @@ from zkboot.world import World
 
 
 def missing(listed: Catalogue, copied: Catalogue) -> tuple[Entry, ...]:
-    """The verified backups that still need a copy, oldest first.
+    """Return the verified backups that still need a copy, oldest first.
 
-    These are all verified backups after the newest backup that has a verified copy. Without any copy, it is only the newest
-    backup. Copies that another region made there belong to no backup here, and do not count. A damaged copy is not made again,
-    because objects are never written twice.
+    These are all verified backups after the newest backup that has a verified copy. Without any copy, only the newest backup
+    needs one. Copies that another region wrote into the bucket belong to no backup here, and do not count. A damaged copy is not
+    made again, because objects are never overwritten.
     """
     verified = tuple(entry for entry in listed.entries if entry.good)
     names = {entry.name for entry in listed.entries}
@@ -42,19 +42,23 @@ def missing(listed: Catalogue, copied: Catalogue) -> tuple[Entry, ...]:
 
 
 def unmarked(listed: Catalogue, copied: Catalogue) -> dict[str, str]:
-    """The marks that copies lack, by name: their backup has differed in a drill since, or has passed one after that."""
+    """Return the suffix of the drill marker that each copy lacks, by the backup's name.
+
+    A copy lacks a marker if its original has since differed in a drill, or has passed a drill after it had differed.
+    """
     there = {entry.name: entry for entry in copied.entries}
-    return {
-        entry.name: DIFFERS if entry.differs else DRILLED
-        for entry in listed.entries
-        if (copy := there.get(entry.name))
-        and bool(entry.differs) != bool(copy.differs)
-        and (entry.differs or entry.drilled or 0.0) > (copy.differs or copy.drilled or 0.0)
-    }
+    suffixes = {}
+    for entry in listed.entries:
+        copy_entry = there.get(entry.name)
+        if copy_entry is None or bool(entry.differs) == bool(copy_entry.differs):
+            continue
+        if (entry.differs or entry.drilled or 0.0) > (copy_entry.differs or copy_entry.drilled or 0.0):
+            suffixes[entry.name] = DIFFERS if entry.differs else DRILLED
+    return suffixes
 
 
 def copy_is_late(listed: Catalogue, copied: Catalogue | None) -> bool:
-    """Whether a copy is overdue: the node that made the backup did not copy it, or the result of its drill."""
+    """Whether the node that made a backup has failed to copy the backup in time, or to copy the result of its drill."""
     lacking = missing(listed, copied) if copied is not None else ()
     if copied is not None and unmarked(listed, copied):
         return True
@@ -64,32 +68,38 @@ def copy_is_late(listed: Catalogue, copied: Catalogue | None) -> bool:
 def any_copy(entry: Entry, manifest: Manifest) -> bool:
     """Count every copy.
 
-    Only the first bucket has the marks that say whether a backup is current, so `has_all` cannot judge copies.
+    Only the primary bucket has the markers that say whether a backup is current, so `has_all_acknowledged_writes` cannot judge
+    copies.
     """
     return True
 
 
 def copies_of(buckets: Buckets, settings: Settings, listed: Catalogue, tell: Tell) -> Catalogue | None:
-    """The copies of this cluster's backups. Without a second bucket, these are the backups themselves.
+    """Return the copies of this cluster's backups, or the backups themselves if there is no copy bucket.
 
-    None if the copies cannot be read. Then `tell` gets the reason.
+    If the copies cannot be read, the reason is logged and None is returned.
     """
-    if (second := buckets.copy) is None:
+    second = buckets.copy
+    if second is None:
         return listed
     copied = attempt("the copies cannot be checked", lambda: own_backups(second, settings, any_copy), tell)
     return copied.as_current_as(listed.entries) if copied else None
 
 
 def gap_in_any(buckets: Buckets, listed: Catalogue, copied: Catalogue | None, tell: Tell) -> str | None:
-    """The same as `gap_after`, for the streams in both buckets."""
+    """Return the result of `find_stream_gap` for the primary bucket or, if that shows no gap, for the copy bucket."""
     gap = gap_after(buckets.first, listed, tell)
-    if not gap and buckets.copy is not None and copied is not None and (there := gap_after(buckets.copy, copied, tell)):
-        return f"in {buckets.copy.place.bucket}, {there}"
-    return gap
+    if gap or buckets.copy is None or copied is None:
+        return gap
+    there = gap_after(buckets.copy, copied, tell)
+    return f"in {buckets.copy.place.bucket}, {there}" if there else gap
 
 
 def copy_under_lease(world: World, buckets: Buckets, settings: Settings, node: Node, tell: Tell, prunes: bool = False) -> None:
-    """Make the missing copies, and if it `prunes`, delete old ones. This has a lease of its own, so no backup waits for it."""
+    """Make the missing copies and, with `prune_copies`, delete old copies.
+
+    This work has a separate lease, so that no backup waits for it.
+    """
     first, second = buckets
     if second is None:
         return
@@ -109,8 +119,9 @@ def copy_over(first: Repository, second: Repository, node: Node, held: lease.Lea
 
 
 def copy_missing(first: Repository, second: Repository, by: str, confirm: Callable[[], None], tell: Tell) -> None:
-    """Make the copies that are missing. `confirm` raises if this node no longer has the lease. Raises Damaged, UnknownFact."""
-    listed, copied = first.catalogue(), second.catalogue()
+    """Make the missing copies. `renew_lease` raises if this node has lost the lease. Raises Damaged, UnknownFact."""
+    listed = first.catalogue()
+    copied = second.catalogue()
     for name, kind in unmarked(listed, copied).items():
         second.mark(name, kind, by=by)
 
@@ -124,7 +135,7 @@ def copy_missing(first: Repository, second: Repository, by: str, confirm: Callab
             began = time.monotonic()
             try:
                 copy(first, second, manifest, confirm)
-            except Damaged as damage:  # without this mark, each run would read it again, and never copy the backups after it
+            except Damaged as damage:  # without the marker, each run would fail at this backup, and never copy later ones
                 first.mark_damaged(entry.name, by, damage)
                 raise
             took = figures(manifest, time.monotonic() - began)
@@ -136,12 +147,12 @@ def copy_missing(first: Repository, second: Repository, by: str, confirm: Callab
 
 
 def is_another_backup(second: Repository, manifest: Manifest) -> bool:
-    """Whether the manifest of that name in the second bucket is not a copy of this backup's manifest."""
+    """Whether the copy bucket's manifest of the same name describes a different backup."""
     return manifest.sha256.encode() not in (second.store.get(second.key(manifest.name, MANIFEST)) or b"")
 
 
 def copy(first: Repository, second: Repository, manifest: Manifest, confirm: Callable[[], None]) -> None:
-    """Copy one backup to the second bucket. Raises Damaged if the archive is no longer whole: then nothing is stored there."""
+    """Copy one backup to the copy bucket. Raises Damaged if the tarball is no longer intact: then nothing is stored."""
     key = second.key(manifest.name, ARCHIVE)
     second.store.abort_unfinished(key)
     upload = second.store.upload(key, manifest.size)

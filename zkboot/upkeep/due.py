@@ -1,4 +1,4 @@
-"""Finds out whether a backup is due, and whose turn it is. `upkeep.schedule` has the pure rules."""
+"""These checks find out whether a backup is due, and which node makes it. `upkeep.schedule` has the rules without I/O."""
 
 import os
 
@@ -17,7 +17,7 @@ from zkboot.zookeeper import formats
 
 
 def by_time(repository: Repository, settings: Settings, listed: Catalogue, interval: float) -> float:
-    """For how many seconds a backup has been due; below 0 if no backup is due yet.
+    """Return for how many seconds a backup has been due, or a negative number if no backup is due yet.
 
     The value also grows if there is no backup at all, or none of the present generation. So if a node cannot make the backup,
     other nodes take over.
@@ -43,23 +43,24 @@ def superseded(repository: Repository, settings: Settings, listed: Catalogue) ->
 
 
 def by_volume(repository: Repository, settings: Settings, listed: Catalogue) -> float | None:
-    """For how many seconds a backup has been due because a restore would replay too much; None if it is not."""
+    """Return for how many seconds a backup has been due because a restore would replay too much, or None if it is not due."""
     newest = listed.newest_verified
     if newest is None or not repository.streamed:
         return None
     manifest = repository.manifest(newest.name)
-    sizes = manifest.files[0].size, sum(file.size for file in manifest.files[1:])
-    longest = schedule.longest_stream(*sizes)
+    snapshot_bytes = manifest.files[0].size
+    log_bytes = sum(file.size for file in manifest.files[1:])
+    longest = schedule.longest_stream(snapshot_bytes, log_bytes)
     with files.unknown_on_error():
         logs = following(manifest.last, formats.named(f"{settings.node.log_dir}/version-2", formats.LOG))
         if logs and logs[0].zxid <= manifest.last + 1 and sum(os.stat(log.path).st_size for log in logs) < longest:
-            return None  # this disk has all that was written since, and it is little: a quiet cluster asks nothing more
-    late = schedule.due_by_volume(listed.date - newest.as_of, reach.volume(repository, manifest), *sizes)
+            return None  # the local logs prove that little was written since the backup, so the stream need not be listed
+    late = schedule.due_by_volume(listed.date - newest.as_of, reach.volume(repository, manifest), snapshot_bytes, log_bytes)
     return late if late >= 0 else None
 
 
 def why_not_now(node: Node, listed: Catalogue, overdue: float) -> str:
-    """Why it is another node's turn to make the backup; "" if it is this node's. Raises UnknownFact without a quorum."""
+    """Return why this node leaves the backup to another node, or "". Raises UnknownFact without a quorum."""
     if node.quorum is None:
         raise UnknownFact(
             "this node makes no backup: no quorum was found", "to back up this node's data anyway, run zkboot backup"
@@ -70,7 +71,7 @@ def why_not_now(node: Node, listed: Catalogue, overdue: float) -> str:
 
 
 def if_first(world: World, settings: Settings) -> Node | None:
-    """This node, if it stays and is the first in the order of turns. Raises UnknownFact."""
+    """Return this node's facts if the node ranks first for backups and is not terminating, else None. Raises UnknownFact."""
     if world.metadata.terminating():
         return None
     node = read_node(world, settings)
@@ -78,7 +79,11 @@ def if_first(world: World, settings: Settings) -> Node | None:
 
 
 def is_first_follower(node: Node) -> bool:
-    """This one does not leave a cluster's first backup to an observer: in a new cluster, observers are about to vote."""
+    """Whether this node is the serving follower with the lowest server id.
+
+    That follower does not leave a cluster's first backup to an observer, because a new cluster's observers are about to become
+    voters.
+    """
     if node.quorum is None:
         return False
     voters = {voter.id for voter in node.quorum.configuration.voters}
@@ -88,8 +93,8 @@ def is_first_follower(node: Node) -> bool:
 def is_kept(world: World, settings: Settings, date: float) -> bool:
     """Whether this instance cannot leave the ensemble, although Auto Scaling is terminating it. Also True if this is unknown.
 
-    This is so if its termination has waited for longer than a node needs to leave. In the end AWS will terminate the instance
-    with its data, which may be the last data that exists.
+    A termination is stalled if its lifecycle hook has waited for longer than a node needs to leave. In the end AWS will terminate
+    the instance with its data, which may be the last data that exists.
     """
     try:
         wait = world.group.wait(settings.aws.termination_hook)

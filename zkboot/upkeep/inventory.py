@@ -1,4 +1,7 @@
-"""What this cluster has in one bucket: its backups, and the stream after them. A small file keeps that for the metrics."""
+"""The inventory is what this cluster has in one bucket: its backups, and the stream after them.
+
+The age file caches the result for the metrics.
+"""
 
 import os
 from collections.abc import Callable
@@ -31,13 +34,14 @@ def own_backups(
     counts: Callable[[Entry, Manifest], bool] = catalogue.has_all,
     enough: Callable[[Entry], bool] = was_verified,
 ) -> Catalogue:
-    """The backups that decide when the next one is due, and how old the backed-up data are.
+    """Return the backups that decide when the next backup is due, and how old the backed-up data are.
 
-    Left out are backups of another cluster under the same prefix (the cluster's name was used before, or two clusters share the
-    prefix), and backups that do not count by `counts`, such as a backup that was made without a quorum. Only the newest backups
-    are checked, back to the newest one that counts and is `enough`. Older backups stay in the list unchecked.
+    Backups of another cluster under the same prefix are left out (the cluster's name was used before, or two clusters share the
+    prefix). So are backups that `should_count` rejects, such as a backup that was made without a quorum. The check goes from the
+    newest backup back to the first that counts and satisfies `should_stop_at`. Older backups stay in the list unchecked.
     """
-    listed, own = repository.catalogue(), identity_on_disk(settings)
+    listed = repository.catalogue()
+    own = identity_on_disk(settings)
 
     def mark_and_fail(entry: Entry, damage: Damaged) -> None:
         repository.mark_damaged(entry.name, os.uname().nodename, damage)
@@ -54,7 +58,10 @@ def own_backups(
 
 
 def gap_after(repository: Repository, listed: Catalogue, tell: Tell) -> str | None:
-    """Why the stream does not go on from the newest verified backup; "" if it does, None if that is unknown or it is off."""
+    """Return why the stream does not continue the newest verified backup.
+
+    The result is "" if there is no gap, and None if the stream is switched off or cannot be checked.
+    """
     stream = attempt("the stream cannot be checked", lambda: reach.of_backups(repository, listed), tell)
     return stream.gap if stream else None
 
@@ -62,8 +69,8 @@ def gap_after(repository: Repository, listed: Catalogue, tell: Tell) -> str | No
 def remember(settings: Settings, listed: Catalogue | None, gap: str | None, drilled: Catalogue | None = None) -> None:
     """Store the age of the newest verified backup on this node, because the store is not asked each minute.
 
-    If the backups are unknown, the earlier value stays, and its age grows. `gap` is that of the stream after the backup.
-    `drilled` are the backups in the first bucket, which has the results of the drills.
+    If the backups are unknown, the earlier value stays, and its age grows. `gap` describes a gap in the stream after the backup.
+    `primary_backups` are the backups in the primary bucket, which has the results of the drills.
     """
     if listed is None:
         return
@@ -75,6 +82,6 @@ def remember(settings: Settings, listed: Catalogue | None, gap: str | None, dril
 
 
 def drill_trouble(settings: Settings, listed: Catalogue) -> str:
-    """Why the last drill failed or could not run; "" if it passed. Raises OSError."""
+    """Return why the last drill failed or could not run, or "" if it passed. Raises OSError."""
     own = drill.failure(settings, max((entry.drilled or 0.0 for entry in listed.entries), default=0.0))
     return schedule.drill_trouble(listed, settings.backup.drill_interval) or own

@@ -1,8 +1,8 @@
-"""The lease for backups: only the node that holds it works on the backups.
+"""Only the node that holds the backup lease works on the backups.
 
-The lease is an object beside the cluster's record. It is changed only by compare-and-set, so that two nodes never hold it at the
-same time. Its holder renews it as long as the holder runs. So the lease of a dead node ends. All times are from the store's
-clock. The work in the second bucket has a lease of its own, so that no backup waits for a slow copy.
+The lease is an object beside the cluster record. It is changed only by compare-and-set, so that two nodes never hold it at the
+same time. The holder renews the lease for as long as it runs, so the lease of a dead node expires. All times are from the store's
+clock. The work in the copy bucket has a separate lease, so that no backup waits for a slow copy.
 """
 
 import json
@@ -20,9 +20,10 @@ from zkboot.world import Store, Stored
 SCHEMA = 1
 T = TypeVar("T")
 
-LASTS = 300.0  # seconds without a renewal
-RENEWED = 60.0  # seconds from one renewal to the next
-BACKUPS, COPIES = "backup", "copy"  # the names of the leases
+LASTS = 300.0
+RENEWED = 60.0
+BACKUPS = "backup"
+COPIES = "copy"
 
 
 class LeaseTaken(ZkbootError):
@@ -36,19 +37,19 @@ def lease_key(cluster: str, name: str = BACKUPS) -> str:
 
 
 def free(stored: Stored | None, holder: str) -> bool:
-    """Whether this node may take the lease.
+    """Whether the candidate may acquire the lease.
 
-    It may if no node holds the lease, if this node already holds it (its zkboot was killed), or if it was not renewed in time.
+    It may if no node holds the lease, if the candidate already holds it (its zkboot was killed), or if the lease has expired.
     """
     owner = "" if stored is None else _read(stored)[0]
     return owner in ("", holder) or (stored is not None and stored.date - stored.modified > LASTS)
 
 
 class Lease:
-    """The lease, which this node holds until the context of `held` ends.
+    """A lease, which this node holds until the context of `hold_lease` ends.
 
-    `upload` is the key of the last archive that any holder of the lease began to upload. An unfinished upload of this archive
-    belongs to this cluster, and can be aborted. Other unfinished uploads under the same prefix may still be in progress
+    `last_upload_key` is the key of the last tarball that any holder of the lease began to upload. An unfinished upload of that
+    tarball belongs to this cluster, and can be aborted. Other unfinished uploads under the same prefix may still be in progress
     elsewhere.
     """
 
@@ -61,7 +62,7 @@ class Lease:
         self._lock = threading.Lock()
 
     def take(self) -> float:
-        """Take the lease. Returns the time of the store's clock. Raises LeaseTaken with the holder's name, UnknownFact."""
+        """Acquire the lease, and return the time of the store's clock. Raises LeaseTaken with the holder's name, UnknownFact."""
         stored = self._store.get(self._key)
         if not free(stored, self._holder):
             assert stored is not None
@@ -80,7 +81,7 @@ class Lease:
         return found.date
 
     def begin(self, upload: str) -> None:
-        """Store that the upload of this archive begins now. Raises the same errors as `confirm`."""
+        """Record in the lease that the upload of this tarball begins now. Raises the same errors as `renew`."""
         self.upload = upload
         self.confirm()
 
@@ -102,14 +103,14 @@ class Lease:
             self._write("", self._etag)
 
     def _write(self, holder: str, etag: str) -> None:
-        """Write the lease by compare-and-set. `etag` is "" if there is none yet."""
+        """Write the lease by compare-and-set. `etag` is "" if the lease's object does not exist yet."""
         fields = {"schema": SCHEMA, "holder": holder, "upload": self.upload, "nonce": secrets.token_hex(8)}
         self._etag = records.put_own(self._store, self._key, json.dumps(fields).encode(), etag)
 
 
 @contextmanager
 def held(store: Store, cluster: str, holder: str, name: str = BACKUPS) -> Iterator[tuple[Lease, float]]:
-    """Hold the lease until the context ends. Returns the lease, and the time of the store's clock when it was taken.
+    """Hold the lease until the context ends. Yield the lease, and the time of the store's clock when it was acquired.
 
     A thread renews the lease until the context ends. Then the lease is released.
     """
@@ -124,7 +125,7 @@ def held(store: Store, cluster: str, holder: str, name: str = BACKUPS) -> Iterat
     finally:
         ended.set()
         renewal.join()
-        with suppress(Stale, UnknownFact):  # a lease that is not released ends by itself
+        with suppress(Stale, UnknownFact):  # a lease that is not released expires
             lease.release()
 
 
@@ -133,13 +134,13 @@ def _renew(lease: Lease, ended: threading.Event) -> None:
         try:
             lease.confirm()
         except Stale:
-            return  # the holder notices this when it confirms the lease before it commits
+            return  # the holder notices the loss when it renews the lease before its commit
         except UnknownFact:
             continue
 
 
 def _read(stored: Stored) -> tuple[str, str]:
-    """The lease's holder, "" if no node holds it, and the archive whose upload began last."""
+    """Return the lease's holder ("" if there is none), and the key of the tarball whose upload began last."""
     try:
         document: Any = json.loads(stored.body)
         return str(document["holder"]), str(document.get("upload", ""))
@@ -150,7 +151,7 @@ def _read(stored: Stored) -> tuple[str, str]:
 
 
 def attempt(what: str, work: Callable[[], T], tell: Callable[[str], None]) -> T | None:
-    """Do work whose failure must not stop the backup itself. If it fails, `tell` gets the reason, and a later run tries again."""
+    """Run work whose failure must not stop the backup itself. A failure is logged and gives None, and a later run tries again."""
     try:
         return work()
     except Stale:

@@ -1,7 +1,7 @@
-"""Makes one backup: uploads the archive, then the manifest.
+"""This module creates one backup: it uploads the tarball, then the manifest.
 
-Only the manifest makes a backup of the archive. If zkboot is killed before the manifest is written, there is no backup. The next
-node that holds the lease aborts the unfinished upload.
+Only the manifest turns the tarball into a backup. If zkboot is killed before the manifest is written, there is no backup. The
+next node that holds the lease aborts the unfinished upload.
 """
 
 import contextlib
@@ -28,16 +28,16 @@ from zkboot.upkeep.node import Node, expect_same_tree, identity_on_disk, read_no
 from zkboot.world import World
 from zkboot.zookeeper import contents, zoo_cfg
 
-ATTEMPTS = 3  # to make a copy while the server changes no file of it
+ATTEMPTS = 3  # an attempt fails if the server changes a file during the copy
 COLD = "cold"  # a value of the setting backup.mode
 
 
 class Begun(NamedTuple):
-    """The facts when a backup began.
+    """The facts at the start of a backup.
 
-    `listed` has the earlier backups and the store's clock, from which the backup's name is made. `monotonic` is the machine's
-    clock. `epoch` is the server's current epoch. A later epoch must not be used: if the epoch changed during the copy, the backup
-    would count as newer than servers that hold more data.
+    `earlier_backups` also has the store's clock, from which the backup's name is made. `monotonic_time` is the machine's clock.
+    `epoch` is the server's current epoch. A later epoch must not be used: if the epoch changed during the copy, the backup would
+    count as newer than servers that hold more data.
     """
 
     listed: Catalogue
@@ -46,9 +46,9 @@ class Begun(NamedTuple):
 
 
 def make(world: World, repository: Repository, settings: Settings, node: Node, held: lease.Lease, tell: Tell) -> Manifest | None:
-    """Make one backup and read it back. This node must hold the lease. Returns None if no new backup was necessary.
+    """Create one backup and verify it. This node must hold the lease. Returns None if no new backup was necessary.
 
-    Raises Stale if the lease was lost, Damaged, UnknownFact. A failed copy leaves no objects.
+    Raises Stale if the lease was lost, Damaged, UnknownFact. A failed upload leaves no objects.
     """
     expect_same_tree(world, node)
     if held.upload and repository.store.abort_unfinished(held.upload):
@@ -64,7 +64,7 @@ def make(world: World, repository: Repository, settings: Settings, node: Node, h
 
 
 def hot(repository: Repository, settings: Settings, node: Node, held: lease.Lease, tell: Tell) -> Manifest | None:
-    """Make a backup while the server may keep running and writing."""
+    """Create a backup while the server may keep running and writing."""
     begun = begin(repository, settings)
     for attempt in range(1, ATTEMPTS + 1):
         try:
@@ -82,6 +82,7 @@ def hot(repository: Repository, settings: Settings, node: Node, held: lease.Leas
 def stopped(
     world: World, repository: Repository, settings: Settings, node: Node, held: lease.Lease, tell: Tell
 ) -> Manifest | None:
+    """Create a backup while the server is stopped. The server is not stopped if an existing backup suffices."""
     begun = begin(repository, settings)
     with survey(source(settings), node.wanted) as found:
         if already_backed_up(repository, settings, node, begun, found, tell):
@@ -105,12 +106,12 @@ def source(settings: Settings) -> DataFolders:
 
 
 def new_name(listed: Catalogue) -> str:
-    """A name for a backup that begins now, by the store's clock. It is later than the names of all other backups."""
+    """Return a name for a backup that begins now, by the store's clock. The name sorts after those of all other backups."""
     return manifests.name_of(max(listed.date, listed.latest.began + 1 if listed.latest else 0.0))
 
 
 def already_backed_up(repository: Repository, settings: Settings, node: Node, begun: Begun, found: Survey, tell: Tell) -> bool:
-    """Whether no new backup is necessary, because a whole backup already holds all data of this node.
+    """Return whether no new backup is necessary, because an intact backup already holds all data of this node.
 
     If this node has all data of the ensemble, the backup is also marked as current. Without a quorum, an earlier backup may hold
     more data than this node, or may be of a later generation. Then no backup is made, because the new backup would wrongly count
@@ -147,7 +148,8 @@ def already_backed_up(repository: Repository, settings: Settings, node: Node, be
         elif same:
             still_current(repository, node, other, tell)
         elif ahead:
-            one, two = f"0x{other.last:x} of generation {other.generation}", f"0x{found.last:x} of generation {here[0]}"
+            one = f"0x{other.last:x} of generation {other.generation}"
+            two = f"0x{found.last:x} of generation {identity.generation}"
             tell(f"no new backup is made: {other.name} ({one}) is newer than this node's data ({two})")
         if same or ahead or entry.verified is not None:
             return same or ahead
@@ -155,6 +157,7 @@ def already_backed_up(repository: Repository, settings: Settings, node: Node, be
 
 
 def still_current(repository: Repository, node: Node, newest: Manifest, tell: Tell) -> None:
+    """Mark a backup that has all of this node's data as current, unless other nodes may have newer data."""
     if not node.has_all:
         tell(f"no new backup is made: {newest.name} holds all of this node's data; other nodes may have newer data")
         return
@@ -166,7 +169,7 @@ def still_current(repository: Repository, node: Node, newest: Manifest, tell: Te
 def copy(
     repository: Repository, settings: Settings, node: Node, found: Survey, begun: Begun, held: lease.Lease, tell: Tell
 ) -> Manifest:
-    """Upload the archive, then the manifest. Raises Damaged if a file changed meanwhile. After an error the upload is aborted."""
+    """Upload the tarball, then the manifest. Raises Damaged if a file changed meanwhile. After an error the upload is aborted."""
     name, written = upload(repository, settings, found, begun.listed, held, tell)
     made = Manifest(
         name=name,
@@ -193,7 +196,7 @@ def copy(
 def upload(
     repository: Repository, settings: Settings, found: Survey, listed: Catalogue, held: lease.Lease, tell: Tell
 ) -> tuple[str, archive.Written]:
-    """Upload the archive of a new backup. Returns the backup's name. After an error the upload is aborted."""
+    """Upload the tarball of a new backup, and return the backup's name and contents. After an error the upload is aborted."""
     name = new_name(listed)
     size = sum(part.size for part in found.parts)
     held.begin(repository.key(name, ARCHIVE))
@@ -212,7 +215,7 @@ def upload(
 
 
 def finish(repository: Repository, made: Manifest, held: lease.Lease, check: Callable[[], None]) -> None:
-    """Write the manifest, which makes a backup of the archive. `check` is called right before that, and may raise an error."""
+    """Write the manifest, which turns the tarball into a backup. `before_commit` runs right before the write, and may raise."""
     key = repository.key(made.name, MANIFEST)
     body = manifests.to_json(made)
     manifests.of_json(body, key)  # raises an error if the manifest could not be read again later
@@ -223,20 +226,20 @@ def finish(repository: Repository, made: Manifest, held: lease.Lease, check: Cal
 
 
 def expect_same(settings: Settings, node: Node) -> None:
-    """Raises Stale if the data of this node was replaced by another cluster's or generation's while it was copied."""
+    """Raise Stale if this node's data was replaced by that of another cluster or generation during the copy."""
     if identity_on_disk(settings) != node.identity:
         raise Stale("this node's data was replaced during the copy; the backup is discarded")
 
 
 def current_epoch(settings: Settings) -> int:
-    """The server's current epoch; 0 if there is no file with it: then the epoch of its last transaction counts."""
+    """Return the server's current epoch, or 0 if its file is missing: then the epoch of the last transaction counts."""
     with files.unknown_on_error():
         text = files.read_text(f"{settings.node.data_dir}/version-2/{contents.CURRENT_EPOCH}") or ""
     return int(text) if text.strip().isdecimal() else 0
 
 
 def zookeeper_version(settings: Settings) -> str:
-    """The version in the name of ZooKeeper's own jar; "" if it is unknown."""
+    """Return the version in the name of ZooKeeper's own jar, or "" if the version is unknown."""
     with files.unknown_on_error():
         names = files.listing(os.path.join(settings.node.zookeeper_home, "lib"))
     versions = [name.removeprefix("zookeeper-").removesuffix(".jar") for name in names if name.startswith("zookeeper-")]

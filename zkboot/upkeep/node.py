@@ -1,4 +1,4 @@
-"""The facts about this node that a backup needs: to which cluster its data belongs, and whether the ensemble has a quorum."""
+"""A backup needs these facts about its node: to which cluster the data belongs, and whether the ensemble has a quorum."""
 
 from typing import NamedTuple
 
@@ -15,10 +15,10 @@ from zkboot.zookeeper.generation import Generation
 
 
 class Node(NamedTuple):
-    """This node, when a backup begins.
+    """The facts about this node at the start of a backup.
 
-    `quorum` is None if no quorum was found. `wanted` is the zxid that a copy must reach. `alone` is whether this node is a quorum
-    by itself, even if its server is stopped: it is the last node of a group whose desired capacity is 0.
+    `quorum` is None if no quorum was found. `required_zxid` is the zxid that the backup must reach. A sole voter is a quorum by
+    itself, even if its server is stopped: it is the last node of a group whose desired capacity is 0.
     """
 
     me: Me
@@ -31,12 +31,12 @@ class Node(NamedTuple):
 
     @property
     def has_all(self) -> bool:
-        """Whether a copy that reaches `wanted` holds all data that was acknowledged before. If not, other nodes may have more."""
+        """Whether a backup that reaches `required_zxid` holds all acknowledged writes. If not, other nodes may have more."""
         return self.quorum is not None or self.alone
 
 
 def read_node(world: World, settings: Settings) -> Node:
-    """Find out the facts. Raises UnknownFact if this node has no data of the cluster that the record describes."""
+    """Collect the facts about this node. Raises UnknownFact if the node has no data of the cluster in the cluster record."""
     me = world.metadata.me()
     with files.unknown_on_error():
         generation = Generation.read(settings.node.data_dir)
@@ -61,7 +61,7 @@ def read_node(world: World, settings: Settings) -> Node:
 
 
 def expect_same_tree(world: World, node: Node) -> None:
-    """Leave the backup to another member if this server's tree provably differs from the leader's. Raises UnknownFact then.
+    """Raise UnknownFact if this server's tree provably differs from the leader's, so that another member makes the backup.
 
     The leader never differs from itself, so there is always a member that makes the backup.
     """
@@ -98,10 +98,10 @@ def belongs(identity: Identity, record: Record, quorum: Quorum | None | Unknown)
 
 
 def reached(world: World, quorum: Quorum) -> int:
-    """The highest zxid that a serving member has applied. No write that was acknowledged before has a higher zxid.
+    """Return the highest zxid that a serving member has applied. No write that was acknowledged before has a higher zxid.
 
-    If there was no write in the leader's epoch, the leader's zxid is only the epoch, with the counter 0. Then NOTHING is
-    returned: the members that serve with this leader have all earlier writes.
+    If there was no write in the leader's epoch, the leader's zxid is only the epoch, with the counter 0. Then -1 is returned,
+    because the members that serve with this leader have all earlier writes.
     """
     peers = world.server.ask(frozenset(server.address for server in quorum.configuration.servers))
     highest = max((peer.zxid for peer in peers.values() if peer is not None), default=contents.NOTHING)
@@ -109,7 +109,7 @@ def reached(world: World, quorum: Quorum) -> int:
 
 
 def identity_on_disk(settings: Settings) -> Identity | None:
-    """Whose data this node has; None if it has none. Raises UnknownFact."""
+    """Return the cluster id and generation of this node's data, or None if the node has no data. Raises UnknownFact."""
     with files.unknown_on_error():
         generation = Generation.read(settings.node.data_dir)
     return generation.identity if generation else None

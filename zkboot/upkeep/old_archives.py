@@ -1,8 +1,8 @@
-"""Deletes a node's archives of old data (`zookeeper.archives`) once a newer backup is verified, so that they never fill the disk.
+"""This module deletes a node's quarantined data once a newer backup is verified, so that the quarantine never fills the disk.
 
-A backup has all data of an older archive of the same generation. An archive of an earlier generation may have data that the next
-generation lost and that is in no backup. So it is kept for a while (see KEPT_FOR), because an operator may need it. An archive of
-another cluster is never deleted by zkboot: only an operator removes it.
+A backup has all data of an older quarantine entry of the same generation. An entry of an earlier generation may have data that
+the next generation lost and that is in no backup. An operator may need such an entry, so it is kept for
+`OLD_GENERATION_RETENTION_SECONDS`. zkboot never deletes an entry of another cluster: only an operator removes it.
 """
 
 import os
@@ -21,13 +21,13 @@ from zkboot.upkeep.node import read_node
 from zkboot.world import World
 from zkboot.zookeeper.archives import Archives
 
-KEPT_FOR = 7 * 86_400.0  # seconds
+KEPT_FOR = 7 * 86_400.0
 
 
 def delete_outdated(world: World, repository: Repository, settings: Settings, listed: Catalogue, tell: Tell) -> None:
-    """Delete the archives that are outdated by the newest verified backup of `listed`.
+    """Delete the quarantine entries that the newest verified backup supersedes.
 
-    This needs a quorum and the node's lock, so that recovery does not use an archive meanwhile. Raises Busy, UnknownFact.
+    The deletion needs a quorum and the node's lock, so that recovery does not use an entry meanwhile. Raises Busy, UnknownFact.
     """
     newest = listed.newest_verified
     archives = Archives(settings.node.data_dir, settings.node.data_log_dir, settings.node.conf_dir)
@@ -54,8 +54,9 @@ def delete_outdated(world: World, repository: Repository, settings: Settings, li
 
 
 def outdated(archive: Archive, age: float, backup: Backup) -> bool:
-    """Whether the backup outdates the archive. `age` is the archive's age in seconds."""
-    whose, now = archive.identity, backup.identity
+    """Whether the backup makes the quarantine entry unnecessary. `age` is the entry's age in seconds."""
+    whose = archive.identity
+    now = backup.identity
     if whose == now:
         newer = backup.age is not None and backup.age < age
         return newer and (backup.epoch, backup.zxid) >= (archive.current_epoch, archive.zxid)

@@ -1,6 +1,6 @@
-"""Deletes the backups and the parts of the stream that no retention rule keeps.
+"""A prune deletes the backups and the stream's segments that no retention rule keeps.
 
-If the bucket keeps versions of its objects (or locks them), a deleted backup is only hidden: zkboot never deletes versions. The
+If the bucket keeps versions of its objects (or locks them), a deleted backup is only hidden. zkboot never deletes versions: the
 bucket's own lifecycle rules do.
 """
 
@@ -26,13 +26,16 @@ from zkboot.world import World
 
 # The manifest is deleted first: without it there is no backup. If zkboot is interrupted, the next prune deletes the rest.
 OBJECTS = (MANIFEST, VERIFIED, DAMAGED, CURRENT, DRILLED, DIFFERS, ARCHIVE)
-LEFT = 86_400.0  # seconds after which objects without a manifest count as left over
+LEFT = 86_400.0  # after this time, objects without a manifest count as left over
 
 
 def delete_old(
     world: World, repository: Repository, settings: Settings, held: Lease, tell: Tell, first: Listed | None = None
 ) -> bool:
-    """Delete old backups, and merge the stream. Returns whether there was anything to delete. For `first` see `plan`."""
+    """Delete old backups and merge the stream's small segments. Return whether there was anything to delete.
+
+    `plan_prune` explains `primary_listing`.
+    """
     planned = plan(world, repository, settings, first)
     prune(repository, settings, planned, held.confirm, tell)
     attempt("the stream is not merged", lambda: merge_stream(repository, settings, held, tell), tell)
@@ -45,10 +48,10 @@ def merge_stream(repository: Repository, settings: Settings, held: Lease, tell: 
 
 
 def plan(world: World, repository: Repository, settings: Settings, first: Listed | None = None) -> Plan:
-    """Decide which backups are deleted. A backup that a restore needs is always kept, and so is all of another cluster.
+    """Decide which backups are deleted. A backup that a restore needs is always kept, and so is every backup of another cluster.
 
-    For copies in a second bucket, `first` has the backups of the first bucket: a copy is as current as its backup there. Another
-    region may copy there too, and its cluster may have the same name.
+    When the copy bucket is pruned, `primary_listing` has the backups of the primary bucket: a copy is as current as its original.
+    Another region may write to the same copy bucket, and its cluster may have the same name.
 
     Raises UnknownFact if the store does not answer. Raises ZkbootError with the name of a manifest that cannot be read: then
     nothing is deleted, because the manifest's content is unknown.
@@ -59,7 +62,7 @@ def plan(world: World, repository: Repository, settings: Settings, first: Listed
         listed = listed.as_current_as(entry for entry, _ in first.rows)
     backups = _all_readable(table.of_catalogue(repository, listed))
     record, _ = records.read(world.store, settings.cluster) or (None, "")
-    own_id = record.cluster_id if record else identity.cluster_id if (identity := identity_on_disk(settings)) else None
+    own_id = _find_own_cluster_id(record, settings)
     here = _prunable_ids(backups, own_id)
     kept = {entry.name: why for entry, manifest in backups if (why := foreign(manifest, settings.cluster, here))}
     own = [(entry, manifest) for entry, manifest in backups if entry.name not in kept]
@@ -76,6 +79,14 @@ def plan(world: World, repository: Repository, settings: Settings, first: Listed
     )
 
 
+def _find_own_cluster_id(record: Record | None, settings: Settings) -> str | None:
+    """Return the cluster id from the cluster record or, without a record, from this node's disk."""
+    if record:
+        return record.cluster_id
+    identity = identity_on_disk(settings)
+    return identity.cluster_id if identity else None
+
+
 def _all_readable(listed: Listed) -> list[Usable]:
     if listed.unreadable:
         why = "; ".join(manifest for _, manifest in listed.rows if isinstance(manifest, str))
@@ -90,9 +101,10 @@ def _cluster_ids(backups: list[Usable]) -> set[str]:
 
 
 def _kept_by_rules(backups: list[Usable], settings: Settings, date: float) -> dict[str, str]:
-    """The backups that the retention rules keep, and why. Those of each cluster id count apart."""
+    """Return the backups that the retention rules keep, with the reasons. The rules apply to each cluster id separately."""
     by_volume = {entry.name for entry, manifest in backups if manifest.by_volume and any(rules(settings))}
-    streamed, interval = (settings.backup.stream_days + 1) * retention.DAY, settings.backup.interval or retention.DAY
+    streamed = (settings.backup.stream_days + 1) * retention.DAY
+    interval = settings.backup.interval or retention.DAY
     kept: dict[str, str] = {}
     for cluster_id in _cluster_ids(backups):
         entries = [entry for entry, manifest in backups if manifest.cluster_id == cluster_id]
@@ -101,7 +113,7 @@ def _kept_by_rules(backups: list[Usable], settings: Settings, date: float) -> di
 
 
 def _prunable_ids(backups: list[Usable], own_id: str | None) -> set[str]:
-    """The cluster ids whose backups this cluster's rules apply to: its own, and those of its imports.
+    """Return the cluster ids whose backups this cluster's rules apply to: its own id, and the ids of its imports.
 
     Nothing proves that another cluster has ended: its stream may be off, or its region cut off. If another cluster has backups
     here, the imports may be that cluster's too.
@@ -113,30 +125,30 @@ def _prunable_ids(backups: list[Usable], own_id: str | None) -> set[str]:
 
 
 def foreign(manifest: Manifest, cluster: str, here: Collection[str]) -> str:
-    """Why a backup is not deleted by this cluster; "" if its rules hold for it. They hold for the cluster ids `here`."""
+    """Return why this cluster must not delete a backup, or "" if the cluster's retention rules apply to the backup."""
     if manifest.cluster != cluster:
         return f"it belongs to cluster {manifest.cluster}"
     return "" if manifest.cluster_id in here else f"it belongs to cluster {manifest.cluster_id}, which may still run"
 
 
 def _outdated_segments(repository: Repository, settings: Settings, staying: list[Usable], own_id: str) -> tuple[str, ...]:
-    """The segments of this cluster's own stream that no rule keeps. `staying` are the backups that are not deleted."""
+    """Return the segments of this cluster's own stream that no rule keeps. `retained` are the backups that are not deleted."""
     try:
         stream = repository.store.list(f"{repository.streams}{own_id}/")
-    except UnknownFact:  # a role of an earlier version may not list the stream, and its backups are pruned still
+    except UnknownFact:  # the IAM role of an earlier version may not list the stream, but backups must still be pruned
         return ()
     return keep.outdated(stream, repository.streams, settings.backup.stream_days, staying, own_id)
 
 
 def restored(record: Record) -> tuple[str, ...]:
-    """The backups (prefix and name) that an operator command or a restore in progress needs."""
+    """Return the backups (prefix and name) that an intent or a restore in progress needs."""
     asked = (record.intent.source,) if record.intent else ()
     sources = (*asked, record.source) if record.state is State.RESTORING else asked
     return tuple(source_of(source).backup for source in sources if source)
 
 
 def prune(repository: Repository, settings: Settings, planned: Plan, confirm: Callable[[], None], tell: Tell) -> None:
-    """Delete the planned backups. `confirm` raises if this node no longer has the lease.
+    """Delete the planned backups and segments. `renew_lease` raises if this node has lost the lease.
 
     Raises UnknownFact with the name of an object that could not be deleted.
     """
@@ -168,7 +180,7 @@ def delete(repository: Repository, name: str) -> None:
 
 
 def _left(objects: Mapping[str, float], prefix: str, names: set[str], date: float) -> tuple[str, ...]:
-    """The names that have objects but no manifest, if none of their objects was written recently (see LEFT)."""
+    """Return the names that have objects but no manifest, and no object younger than `INCOMPLETE_GRACE_SECONDS`."""
     written: dict[str, float] = {}
     for key, modified in objects.items():
         name = key.removeprefix(prefix)[:NAME_LENGTH]

@@ -1,4 +1,4 @@
-"""The output of `zkboot backups` and `zkboot prune --dry-run`, as text and as JSON."""
+"""This module builds the output of `zkboot backups` and `zkboot prune --dry-run`, as text and as JSON."""
 
 import json
 from typing import NamedTuple
@@ -20,13 +20,13 @@ HEADER = ("backup", "age", "up to", "size", "archive", "mode", "verified", "")
 class Listed(NamedTuple):
     """The backups, oldest first, each with its manifest, or with the reason why the manifest cannot be read.
 
-    `date` is the time of the store's clock.
+    `listed_at` is the time of the store's clock.
     """
 
     rows: tuple[tuple[Entry, Manifest | str], ...]
     date: float
-    stream: Reach | Unknown | None = None  # after the newest verified backup that is complete
-    meant: str | None = None  # the id of the cluster whose stream that is, if several have backups
+    stream: Reach | Unknown | None = None  # after the newest verified backup with all acknowledged writes
+    meant: str | None = None  # whose stream is shown, if several clusters have backups
 
     @property
     def readable(self) -> list[Usable]:
@@ -37,7 +37,7 @@ class Listed(NamedTuple):
         return {manifest.cluster_id for _, manifest in self.readable if manifest.mode != IMPORT}
 
     def only(self, cluster_id: str) -> "Listed":
-        """Without the backups of other clusters."""
+        """Return the listing without the backups of other clusters."""
         others = {entry for entry, manifest in self.readable if manifest.cluster_id != cluster_id}
         return self._replace(rows=tuple(row for row in self.rows if row[0] not in others), meant=cluster_id)
 
@@ -47,21 +47,21 @@ class Listed(NamedTuple):
 
     @property
     def complete(self) -> Catalogue:
-        """The backups that are known to hold all data, and so neither imports nor those made without a quorum.
+        """The backups that are known to hold all acknowledged writes, which excludes imports and backups made without a quorum.
 
-        The stream goes on from the newest of them.
+        The stream continues the newest of these backups.
         """
         own = (self.only(self.meant) if self.meant else self).readable
         return Catalogue(tuple(entry for entry, manifest in own if catalogue.has_all(entry, manifest)), self.date)
 
 
 def read(repository: Repository) -> Listed:
-    """All backups under a prefix with their manifests. Raises UnknownFact if the store does not answer."""
+    """Read all backups of a repository with their manifests. Raises UnknownFact if the store does not answer."""
     return of_catalogue(repository, repository.catalogue())
 
 
 def of_catalogue(repository: Repository, listed: Catalogue) -> Listed:
-    """These backups with their manifests. Raises UnknownFact if the store does not answer."""
+    """Read the manifests of these backups in parallel. Raises UnknownFact if the store does not answer."""
 
     def load(entry: Entry) -> Manifest | str:
         try:
@@ -73,7 +73,7 @@ def of_catalogue(repository: Repository, listed: Catalogue) -> Listed:
 
 
 def as_text(listed: Listed) -> str:
-    """The backups as a text table, the newest last."""
+    """Return the backups as a text table, the newest last."""
     if not listed.rows:
         return f"there is no backup of cluster {listed.meant}" if listed.meant else "there is no backup; zkboot backup makes one"
     several = len({manifest.cluster_id for _, manifest in listed.readable}) > 1
@@ -89,27 +89,31 @@ def as_text(listed: Listed) -> str:
 
 
 def as_json(listed: Listed) -> str:
-    """The backups as JSON, one object per line. Sizes are in bytes, ages in seconds.
+    """Return the backups as JSON, one object per line. Sizes are in bytes, ages in seconds.
 
-    The newest verified one that is complete also tells how far the stream goes on from it.
+    The object of the newest verified backup with all acknowledged writes also tells how far the stream continues that backup.
     """
     objects = {entry.name: _object(entry, manifest, listed.date) for entry, manifest in listed.rows}
-    if isinstance(stream := listed.stream, Reach) and (newest := listed.complete.newest_verified):
+    stream = listed.stream
+    newest = listed.complete.newest_verified
+    if isinstance(stream, Reach) and newest:
         objects[newest.name]["stream"] = {"zxid": f"0x{stream.last:x}", "age": stream.age, "gap": stream.gap or None}
     return "\n".join(json.dumps(found, sort_keys=True) for found in objects.values())
 
 
 def plan_as_text(planned: Plan) -> str:
-    """The plan of a prune as text, oldest backup first."""
+    """Return the plan of a prune as text, oldest backup first."""
     lines = {name: f"{name}  kept: {why}" for name, why in planned.kept.items()}
     lines |= {name: f"{name}  deleted: no rule keeps it" for name in planned.delete}
     lines |= {name: f"{name}  deleted: incomplete, it has no manifest" for name in planned.left}
     told = [lines[name] for name in sorted(lines)] or ["there is no backup"]
-    return "\n".join([*told, *([f"stream  deleted: {len(planned.segments)} old segments"] if planned.segments else [])])
+    if planned.segments:
+        told.append(f"stream  deleted: {len(planned.segments)} old segments")
+    return "\n".join(told)
 
 
 def plan_as_json(planned: Plan) -> str:
-    """The plan of a prune as JSON, one object per line, oldest backup first.
+    """Return the plan of a prune as JSON, one object per line, oldest backup first.
 
     `kept` is the reason why a backup is kept, and null for a backup that is deleted.
     """
@@ -119,7 +123,12 @@ def plan_as_json(planned: Plan) -> str:
 
 def _cells(entry: Entry, manifest: Manifest | str, date: float, several_clusters: bool) -> tuple[str, ...]:
     age = span(date - entry.began)
-    verified = "DAMAGED" if entry.damaged else instant(entry.verified) if entry.verified else "no"
+    if entry.damaged:
+        verified = "DAMAGED"
+    elif entry.verified:
+        verified = instant(entry.verified)
+    else:
+        verified = "no"
     if isinstance(manifest, str):
         return entry.name, age, "?", "?", "?", "?", verified, manifest
     remarks = [f"current as of {instant(entry.current)}"] if entry.current else []

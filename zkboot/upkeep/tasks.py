@@ -1,4 +1,4 @@
-"""The tasks of `zkboot backup`, `zkboot prune` and the timers on one node."""
+"""These functions are the entry points of `zkboot backup`, `zkboot prune` and the timers on one node."""
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
@@ -25,11 +25,11 @@ from zkboot.world import World
 
 
 class Work(NamedTuple):
-    """What this node has done in the first bucket."""
+    """What this node has done in the primary bucket during one scheduled run."""
 
-    gap: str | None = None  # in the stream, before the work
-    node: Node | None = None  # this node, if it has had the turn
-    made: bool = False  # a new backup, and not only a mark
+    gap: str | None = None  # the gap that the stream had before the run
+    node: Node | None = None  # this node's facts, if this node did the work
+    made: bool = False  # False if only a marker was written
 
 
 def scheduled(
@@ -41,8 +41,9 @@ def scheduled(
 ) -> None:
     """Do the scheduled work on backups. The backup timer calls this on every node. Raises the errors of `back_up_if_due`.
 
-    The first bucket never waits for the copy. Its work comes first, and only its work is `locked` against other commands on this
-    node. The timer cannot start this again before it has ended, so that work is repeated while the copy is slow.
+    The primary bucket never waits for the copy bucket. The work in the primary bucket comes first, and only that work holds
+    `local_lock` against other commands on this node. The timer cannot start a second run before this run has ended, so the work
+    in the primary bucket is repeated while the copy bucket is slow.
     """
     if not settings.backup.interval:
         with files.unknown_on_error():
@@ -72,20 +73,23 @@ def scheduled(
     except ZkbootError:
         attempt("the copies cannot be checked", partial(copy, Work()), tell)
         raise
-    if (gap := copy(work)) and (work := back_up(gap)).node:
-        copy(work)
+    gap = copy(work)
+    if gap:
+        second_outcome = back_up(gap)
+        if second_outcome.node:
+            copy(second_outcome)
 
 
 def back_up_if_due(world: World, first: Repository, settings: Settings, tell: Tell, gap_there: str = "") -> Work:
-    """Do the scheduled work in the first bucket. `gap_there` is a gap in the stream of the copy.
+    """Do the scheduled work in the primary bucket. `copy_stream_gap` describes a gap in the copy bucket's stream.
 
-    First, archives that are older than a verified backup are deleted. Then, if a backup is due and it is this node's turn, the
-    node makes the backup, and deletes old backups. Raises UnknownFact if it is unknown whether this node should do this, and the
-    errors of `make`.
+    First, quarantined data that is older than a verified backup is deleted. Then, if a backup is due and no other member ranks
+    before this node, the node makes the backup, and deletes old backups. Raises UnknownFact if it is unknown whether this node
+    should do the work, and the errors of `create_and_verify_backup`.
     """
     listed = own_backups(first, settings)
     gap = gap_there or gap_after(first, listed, tell)
-    if not settings.backup.copy_bucket:  # else the copies count
+    if not settings.backup.copy_bucket:  # with a copy bucket, the age of the copies is reported instead
         remember(settings, listed, gap, listed)
     outdated = partial(old_archives.delete_outdated, world, first, settings, listed, tell)
     attempt("archives of earlier data are not deleted", outdated, tell)
@@ -99,10 +103,12 @@ def back_up_if_due(world: World, first: Repository, settings: Settings, tell: Te
         tell("this node makes no backup: Auto Scaling is terminating this instance")
         return Work(gap)
     node = read_node(world, settings)
-    if not kept and (refusal := due.why_not_now(node, listed, overdue)):
+    refusal = "" if kept else due.why_not_now(node, listed, overdue)
+    if refusal:
         tell(f"this node makes no backup now: {refusal}")
         return Work(gap)
-    made, me = None, node.me.instance_id
+    made = None
+    me = node.me.instance_id
     with lease.held(world.store, settings.cluster, me) as (held, _):
         if overdue >= 0:
             made = make(world, first, settings, node._replace(by_volume=by_volume), held, tell)
@@ -117,13 +123,19 @@ def back_up_if_due(world: World, first: Repository, settings: Settings, tell: Te
 def how_overdue(
     first: Repository, settings: Settings, listed: Catalogue, gap: str | None, kept: bool, tell: Tell
 ) -> tuple[float, bool]:
-    """For how many seconds a backup has been due, and whether only the stream's length is the reason. See `due.is_kept`."""
+    """Return for how many seconds a backup has been due, and whether the stream's size is the only cause.
+
+    `due_checks.is_termination_stalled` explains `termination_stalled`.
+    """
     interval = settings.backup.interval
     overdue = due.by_time(first, settings, listed, min(interval, schedule.KEPT_INTERVAL) if kept else interval)
-    if gap and (after_gap := schedule.due_after_gap(listed)) > overdue:
+    after_gap = schedule.due_after_gap(listed)
+    if gap and after_gap > overdue:
         overdue = after_gap
         tell(f"{gap}: a new backup goes on from there")
-    grown = attempt("the stream's size is unknown", lambda: due.by_volume(first, settings, listed), tell) if overdue < 0 else None
+    if overdue >= 0:
+        return overdue, False
+    grown = attempt("the stream's size is unknown", lambda: due.by_volume(first, settings, listed), tell)
     if grown is None:
         return overdue, False
     tell("a backup is due, because the stream after the last one has grown long")
@@ -131,13 +143,15 @@ def how_overdue(
 
 
 def keep_copies(world: World, buckets: Buckets, settings: Settings, work: Work, tell: Tell) -> str:
-    """Do the scheduled work in the copy. Returns the gap in its stream if that makes a backup due, else "".
+    """Do the scheduled work in the copy bucket. Return the gap in its stream if that gap makes a backup due, else "".
 
-    The node that has had the turn makes the copies, and deletes old ones. If it has failed, the first node in the order does.
+    The node that has acted in the primary bucket makes the copies, and deletes old copies. If that node has failed, the member
+    that ranks first does the work.
     """
     warn_if_moved(world, settings, tell)
     listed = own_backups(buckets.first, settings)
-    node, copied = work.node, None if work.node else copies.copies_of(buckets, settings, listed, tell)
+    node = work.node
+    copied = None if node else copies.copies_of(buckets, settings, listed, tell)
     if copies.copy_is_late(listed, copied):
         node = attempt("this node makes no copy", partial(due.if_first, world, settings), tell)
     if node is not None:
@@ -146,18 +160,23 @@ def keep_copies(world: World, buckets: Buckets, settings: Settings, work: Work, 
         copied = copies.copies_of(buckets, settings, listed, tell)
     gap = "" if work.made else copies.gap_in_any(buckets, listed, copied, tell)
     remember(settings, copied, gap, listed)
-    return gap if gap and gap != work.gap and not work.node and schedule.due_after_gap(listed) >= 0 else ""
+    if not gap or gap == work.gap or work.node:
+        return ""
+    return gap if schedule.due_after_gap(listed) >= 0 else ""
 
 
 def warn_if_moved(world: World, settings: Settings, tell: Tell) -> None:
-    """Ask whether this cluster's data goes on elsewhere. The metrics then have the answer."""
+    """Log a warning if this cluster's data continues in another cluster. The check also caches its answer for the metrics."""
     own = identity_on_disk(settings)
-    if own is not None and (warning := world.backups.moved(own.cluster_id)):
+    if own is None:
+        return
+    warning = world.backups.moved(own.cluster_id)
+    if warning:
         tell(f"WARNING: {warning}")
 
 
 def make_now(world: World, buckets: Buckets, settings: Settings, tell: Tell) -> None:
-    """Make the backup that an operator asked for: of this node's data, now, even without a quorum."""
+    """Make the backup that an operator asked for. The backup is made at once from this node's data, even without a quorum."""
     node = read_node(world, settings)
     if not node.has_all:
         tell("no quorum was found: this backup holds only this node's data, and other nodes may have newer data")
@@ -170,12 +189,13 @@ def make_now(world: World, buckets: Buckets, settings: Settings, tell: Tell) -> 
 
 
 def make_first(world: World, buckets: Buckets, settings: Settings, tell: Tell) -> None:
-    """Make the first backup of the generation that this node has begun. It leads, so the backup is never a cold one.
+    """Make the first backup of the generation that this node has seeded. This node is the leader, so the backup is never cold.
 
-    Another node may still hold the lease for a backup of the former generation, or make this very backup.
+    Another node may still hold the lease for a backup of the former generation, or may be making this very backup.
     """
     hot = settings._replace(backup=settings.backup._replace(mode="hot"))
-    end, waits = world.clock.monotonic() + lease.LASTS + lease.RENEWED, False
+    end = world.clock.monotonic() + lease.LASTS + lease.RENEWED
+    waits = False
     while True:
         try:
             return make_now(world, buckets, hot, tell)
@@ -189,17 +209,17 @@ def make_first(world: World, buckets: Buckets, settings: Settings, tell: Tell) -
 
 
 def drill_scheduled(world: World, first: Repository, settings: Settings, tell: Tell) -> None:
-    """Make a scheduled drill of the newest backup, if a drill is due and it is this node's turn.
+    """Run a scheduled drill of the newest backup, if a drill is due and no other member ranks before this node.
 
-    The timer for drills calls this on every node. Raises UnknownFact if it is unknown whether this node should make the drill,
-    and the errors of `drill`.
+    The drill timer calls this on every node. Raises UnknownFact if it is unknown whether this node should run the drill, and the
+    errors of the drill itself.
     """
     scratch.Scratch(settings, sizing.SMALLEST_HEAP).remove()
     interval = settings.backup.drill_interval
     if not interval:
         tell("no drill: backup.drill_interval is 0, which switches scheduled drills off")
         return
-    listed = own_backups(first, settings, enough=was_drilled)  # without imports: each of them was drilled, too
+    listed = own_backups(first, settings, enough=was_drilled)  # leaves out imports, which have drill markers too
     overdue = schedule.drill_due(listed, interval)
     if listed.newest is None or overdue < 0:
         tell(f"no drill is due: the next one in {span(-overdue)}" if listed.newest else "no drill: there is no backup yet")
