@@ -1,10 +1,11 @@
-"""Archives of old data: each is a folder `archive/<generation>-<UTC time>/` beside the data folder, on the same file system.
+"""The quarantine: the folder into which a node's old data is moved instead of being deleted.
 
-An archive has one manifest, whose name tells its state:
+Each entry is a folder `archive/<generation>-<UTC time>/` beside the data folder, on the same file system. An entry has one
+manifest, whose name tells the entry's state:
 
-- `moving.json`: zkboot decided to archive the data, and the renames follow. After them, the manifest is called `archive.json`.
-- `returning.json`: zkboot decided to bring the archive back. After the renames, the manifest is called `returned.json`.
-- `given-up.json`: zkboot decided to delete the archive.
+- `moving.json`: zkboot decided to quarantine the data, and the renames follow. After them, the manifest is called `archive.json`.
+- `returning.json`: zkboot decided to move the entry back. After the renames, the manifest is called `returned.json`.
+- `given-up.json`: zkboot decided to delete the entry.
 
 Configuration files may be on another file system. So they are copied, without the super digest, before they are removed.
 """
@@ -28,11 +29,11 @@ RETURNING = "returning.json"
 RETURNED = "returned.json"
 GIVEN_UP = "given-up.json"
 
-FULL = 1 << 20  # bytes: if less is free, a server ended because the disk was full
+FULL = 1 << 20  # if less is free, a server has ended because the disk was full
 
 
 class Archives:
-    """The archives of one node. Every method raises OSError or UnknownFact."""
+    """The quarantine of one node. Every method raises OSError or UnknownFact."""
 
     def __init__(self, data_dir: str, log_dir: str, conf_dir: str) -> None:
         self._data_dir = data_dir
@@ -42,33 +43,36 @@ class Archives:
         self._log_folder = f"{os.path.dirname(log_dir)}/archive"
 
     def read(self) -> tuple[Archive, ...]:
-        """All archives by name, unfinished ones included. An archive that was brought back does not count."""
+        """Return all entries in the order of their names, also unfinished entries. An entry that was moved back is left out."""
         return self._having(MANIFEST, MOVING, RETURNING)
 
     def unfinished(self) -> Archive | None:
-        """The archive that was begun or is to be brought back, and whose renames may not all have been made."""
+        """Return the entry that is being moved into the quarantine or back, and whose renames may not all have been made."""
         return next(iter(self._having(MOVING, RETURNING)), None)
 
     def whole(self) -> tuple[Archive, ...]:
-        """The finished archives: all their renames are made."""
+        """Return the entries whose renames have all been made."""
         return self._having(MANIFEST)
 
     def made(self, archive: Archive) -> float:
-        """When the archive was made, in seconds since 1970, by the clock of the machine that made it."""
+        """Return when the entry was made, in seconds since 1970, by the clock of the machine that made the entry."""
         return os.stat(f"{self._folder}/{archive.name}/{MANIFEST}").st_mtime
 
     def begin(self, identity: Identity | None, epoch: int, zxid: int, now: float, damaged: bool) -> Archive:
-        """Decide to archive all data: from now on the disk counts as empty. `now` is seconds since 1970, for the name."""
+        """Record the decision to quarantine all data. From now on the disk counts as empty.
+
+        `now` is in seconds since 1970, and becomes part of the entry's name.
+        """
         archive = Archive(self._new_name(identity.generation if identity else 0, now), identity, epoch, zxid, damaged)
         files.make_folder(f"{self._folder}/{archive.name}")
         self._write(archive, MOVING)
         return archive
 
     def clear(self, name: str) -> tuple[str, str]:
-        """Make empty folders for an archive whose files do not come from this disk.
+        """Make empty folders for an entry whose files do not come from this disk.
 
         Returns the folder for the files of dataDir, and the folder for the files of dataLogDir. Deletes the files of an earlier
-        attempt at the same archive.
+        attempt at the same entry.
         """
         folders = dict.fromkeys((f"{self._folder}/{name}", f"{self._log_folder}/{name}"))
         for manifest in (MANIFEST, RETURNED):
@@ -80,12 +84,12 @@ class Archives:
         return self.folders(name)
 
     def folders(self, name: str) -> tuple[str, str]:
-        """An archive's dataDir and dataLogDir."""
+        """Return the entry's dataDir and dataLogDir."""
         data = f"{self._folder}/{name}/data"
         return data, data if self._log_dir == self._data_dir else f"{self._log_folder}/{name}/log"
 
     def enter(self, archive: Archive) -> None:
-        """Make an archive of the folders that `clear` returned. All files must be in them."""
+        """Make an entry of the folders that `create_empty_entry_folders` returned. All files must already be in these folders."""
         self._write(archive, MANIFEST)
 
     def _write(self, archive: Archive, manifest: str) -> None:
@@ -101,11 +105,11 @@ class Archives:
         files.write(f"{self._folder}/{archive.name}/{manifest}", json.dumps(fields, sort_keys=True, indent=1) + "\n")
 
     def begin_return(self, name: str) -> None:
-        """Decide to bring an archive back to the disk, which is empty."""
+        """Record the decision to move an entry back to the data folder, which must be empty."""
         files.rename(f"{self._folder}/{name}/{MANIFEST}", f"{self._folder}/{name}/{RETURNING}")
 
     def finish(self) -> None:
-        """Make the renames of every archive that was begun or is to be brought back."""
+        """Make the outstanding renames of every entry that is being moved into the quarantine or back."""
         for archive in self._having(MOVING):
             self._move_configuration(f"{self._folder}/{archive.name}/conf")
             for folder, part, target in self._parts(archive.name):
@@ -119,13 +123,14 @@ class Archives:
             files.rename(f"{self._folder}/{archive.name}/{RETURNING}", f"{self._folder}/{archive.name}/{RETURNED}")
 
     def give_up(self, archive: Archive) -> None:
-        """Decide to delete an archive: from now on it does not count."""
+        """Record the decision to delete an entry. From now on the entry is not listed."""
         files.rename(f"{self._folder}/{archive.name}/{MANIFEST}", f"{self._folder}/{archive.name}/{GIVEN_UP}")
 
     def remove_given_up(self) -> None:
-        """Delete the archives that were given up. Each manifest goes last, so an interrupted deletion can be finished."""
+        """Delete the entries that are marked for deletion. Each manifest goes last, so an interrupted deletion can resume."""
         for archive in self._having(GIVEN_UP):
-            folder, log_folder = f"{self._folder}/{archive.name}", f"{self._log_folder}/{archive.name}"
+            folder = f"{self._folder}/{archive.name}"
+            log_folder = f"{self._log_folder}/{archive.name}"
             parts = (f"{folder}/{part}" for part in files.listing(folder) if part != GIVEN_UP)
             # In the logs' folder, only the known name is deleted: the server's user could have replaced the folder by a link.
             for path in (f"{log_folder}/log", *parts, folder):
@@ -135,15 +140,15 @@ class Archives:
                 os.rmdir(log_folder)
 
     def _parts(self, name: str) -> Iterator[tuple[str, str, str]]:
-        """The parts of an archive: for each, the archive's folder, the part's name in it, and the folder that it came from."""
+        """Yield for each part of an entry (data, log): the entry's folder, the part's name there, and the folder it came from."""
         yield f"{self._folder}/{name}", "data", self._data_dir
         if self._log_dir != self._data_dir:
             yield f"{self._log_folder}/{name}", "log", self._log_dir
 
     def _move_back(self, folder: str, part: str, target: str) -> None:
-        """Move one part of an archive back to the disk. A folder that is in the way holds no data, and is renamed.
+        """Move one part of an entry back to its live folder. A folder that is in the way holds no data, and is renamed.
 
-        The configuration stays in the archive: the caller writes a new one.
+        The configuration stays in the quarantine, because the caller writes a new configuration.
         """
         if files.exists(f"{folder}/{part}"):
             if files.exists(target):
@@ -157,7 +162,8 @@ class Archives:
     def set_aside_leftovers(self, now: float) -> None:
         """Empty the folders of a disk that holds no data.
 
-        Epoch files and an unfinished first copy are deleted. If there is anything else, the folder is renamed and kept.
+        Epoch files and the partial snapshots of a first sync are deleted. If a folder has any other file, the folder is renamed
+        and kept.
         """
         for path in self._unfinished_copies():
             files.remove(path)
@@ -174,10 +180,10 @@ class Archives:
                 files.sync_folder(version_2)
 
     def _unfinished_copies(self) -> list[str]:
-        """The unfinished snapshots that a joining server left when it ended while it copied its leader's tree.
+        """Return the partial snapshots that a joining server left when it ended during its first sync with the leader.
 
-        Perhaps the disk was full. Each further attempt would leave as much. They can be deleted: no server loads a snapshot
-        without a seal, and the current epoch shows that this disk never held a whole snapshot.
+        Perhaps the disk was full, and each further attempt would leave as much. These files can be deleted: no server loads a
+        snapshot without a seal, and the current epoch shows that this disk never held a complete snapshot.
         """
         version_2 = f"{self._data_dir}/version-2"
         if (files.read_text(f"{version_2}/{contents.CURRENT_EPOCH}") or "").strip() != str(contents.NOTHING):
@@ -185,9 +191,12 @@ class Archives:
         return [path for _, path in formats.named(version_2, formats.SNAPSHOT) if not formats.is_sealed(path)]
 
     def lack_of_room(self) -> str:
-        """What to do if a joining server's first copy filled the disk; "" if none did."""
+        """Return advice for the operator if a joining server's first sync has filled the disk; "" otherwise."""
         copies = self._unfinished_copies()
-        if not copies or (free := files.room(self._data_dir)) >= FULL:
+        if not copies:
+            return ""
+        free = files.room(self._data_dir)
+        if free >= FULL:
             return ""
         free += sum(os.path.getsize(path) for path in copies)
         return (
@@ -196,7 +205,7 @@ class Archives:
         )
 
     def _move_configuration(self, target: str) -> None:
-        """Move the configuration files to `target`: copy them, remove the pointer to them from zoo.cfg, then delete them.
+        """Move the configuration files to `target_folder`: copy them, remove `dynamicConfigFile` from zoo.cfg, then delete them.
 
         The static part of zoo.cfg and the super digest stay for the next start.
         """
@@ -221,7 +230,7 @@ class Archives:
         return next(n for n in (name, *(f"{name}-{i}" for i in range(2, 1000))) if n not in taken)
 
     def _having(self, *manifests: str) -> tuple[Archive, ...]:
-        """The archives with one of these manifests, by name."""
+        """Return the entries that have one of these manifests, in the order of the entries' names."""
         found = (self._manifest(name, manifest) for name in files.listing(self._folder) for manifest in manifests)
         return tuple(archive for archive in found if archive is not None)
 

@@ -1,6 +1,7 @@
-"""Reads millions of transactions quickly: in blocks, without an object for each. `formats` and `transactions` have the formats.
+"""Reads millions of transactions quickly: in blocks, without a Python object for each transaction.
 
-The loops here run once for each transaction or change, so they call as little as they can.
+`data_files` and `transactions` describe the formats. The loops here run once for each transaction or change, so they call as few
+functions as they can.
 """
 
 import io
@@ -17,20 +18,28 @@ from zkboot.zookeeper import formats, transactions
 from zkboot.zookeeper.formats import CLOSE_SESSION, CREATE_SESSION, Record
 from zkboot.zookeeper.transactions import CREATE, CREATE_CONTAINER, CREATE_TTL, CREATES, DELETE, DELETES, INT, MULTI, SET_DATA
 
-BEGIN = struct.Struct(">qi12xq")  # of a record: checksum, length, zxid
-WHOSE = struct.Struct(">12xq20xi")  # of a record: session, type
-WHEN = struct.Struct(">32xq")  # of a record: time in ms
-PART = struct.Struct(">iii")  # of a part of a multi: type, length, and the length of its path
-LAST = struct.Struct(">?i")  # the end of a creation: whether the znode is ephemeral, and its parent's counter
-PAYLOAD = formats.RECORD_HEADER.size  # offsets in a record
+# These three structs pick fields from a record, and are applied at the record's first byte. The timestamp is in ms.
+BEGIN = struct.Struct(">qi12xq")
+WHOSE = struct.Struct(">12xq20xi")
+WHEN = struct.Struct(">32xq")
+
+PART = struct.Struct(">iii")  # the part's type, its length, and the length of its path
+LAST = struct.Struct(">?i")  # whether the new znode is ephemeral, and its parent's sequence counter
+
+# These offsets count from the first byte of a record.
+PAYLOAD = formats.RECORD_HEADER.size
 BODY = PAYLOAD + transactions.HEADER
 
-# Session, type, path, bytes of data (null may be -1), the parent's new counter, and whether the new znode is ephemeral.
+# The fields are: session, type, path, bytes of data (null data may be -1), the parent's new sequence counter, and whether the new
+# znode is ephemeral.
 Step = tuple[int, int, bytes, int, int, bool]
 
 
 class Block(NamedTuple):
-    """Verified records with the consecutive zxids after `after`. `edges` are their offsets in `data`, and where they end."""
+    """A run of verified log entries with consecutive zxids, the first of which is `after_zxid` + 1.
+
+    `record_offsets` has the offset of each record in `data`, and then the offset at which the last record ends.
+    """
 
     after: int
     data: bytes
@@ -50,15 +59,15 @@ class Block(NamedTuple):
 
     @property
     def logged(self) -> bytes:
-        """The records as they stand in a log."""
+        """The bytes of the records, exactly as a log file contains them."""
         return self.data[self.edges[0] : self.edges[-1]]
 
     def instant(self, number: int) -> float:
-        """When the transaction with this place in the block was made, in seconds since 1970."""
+        """Return the time of the block's transaction with this index, in seconds since 1970."""
         return int(WHEN.unpack_from(self.data, self.edges[number])[0]) / 1000
 
     def between(self, after: int, last: int = 1 << 63) -> "Block":
-        """Only the records after one zxid, up to another; perhaps none."""
+        """Return the part of the block after `after_zxid`, up to and including `last_zxid`. The part may be empty."""
         begin = min(max(after - self.after, 0), self.transactions)
         return Block(self.after + begin, self.data, self.edges[begin : max(last - self.after, begin) + 1])
 
@@ -66,38 +75,45 @@ class Block(NamedTuple):
         return formats.read_records(io.BytesIO(self.logged), "", self.edges[0], formats.LONGEST)
 
     def having(self, texts: Iterable[bytes]) -> Iterator[Record]:
-        """The records in which one of these texts occurs, in order."""
+        """Yield the records that contain one of the `needles`, in order."""
         found = set()
         for text in texts:
             at = self.edges[0]
             while (at := self.data.find(text, at, self.edges[-1])) >= 0:
-                found.add(number := bisect_right(self.edges, at))
+                number = bisect_right(self.edges, at)
+                found.add(number)
                 at = self.edges[number]
         for number in sorted(found):
             yield from self.between(self.after + number - 1, self.after + number).records()
 
     def steps(self) -> Iterator[Step]:
-        """What the transactions do: CREATE, DELETE, SET_DATA, CREATE_SESSION and CLOSE_SESSION. Raises Damaged.
+        """Yield the operations of the transactions: CREATE, DELETE, SET_DATA, CREATE_SESSION and CLOSE_SESSION. Raises Damaged.
 
-        The end of a session follows the deletions of its znodes. Its size is -1 if it does not name them.
+        CLOSE_SESSION follows the deletions of the session's ephemeral znodes. Its size is -1 if the transaction does not name
+        these znodes.
         """
-        data, whose, number, part, last = self.data, WHOSE.unpack_from, INT.unpack_from, PART.unpack_from, LAST.unpack_from
+        data = self.data
+        session_and_type_at = WHOSE.unpack_from
+        int_at = INT.unpack_from
+        part_header_at = PART.unpack_from
+        create_trailer_at = LAST.unpack_from
         try:
             for place, begin in enumerate(self.edges[:-1]):
-                session, kind = whose(data, begin)
+                session, kind = session_and_type_at(data, begin)
                 at = begin + BODY + 4
                 if kind == MULTI:
                     found: list[Step] = []
-                    for _ in range(number(data, at - 4)[0]):
-                        kind, size, length = part(data, at)
-                        path, at = at + 12, at + 8 + size
+                    for _ in range(int_at(data, at - 4)[0]):
+                        kind, size, length = part_header_at(data, at)
+                        path = at + 12
+                        at += 8 + size
                         end = path + length
                         if kind in DELETES:
                             found.append((session, DELETE, data[path:end], 0, 0, False))
                         elif kind in CREATES:
-                            ephemeral, counter = last(data, at - 13 if kind == CREATE_TTL else at - 5)
+                            ephemeral, counter = create_trailer_at(data, at - 13 if kind == CREATE_TTL else at - 5)
                             ephemeral = ephemeral and kind < CREATE_CONTAINER
-                            found.append((session, CREATE, data[path:end], number(data, end)[0], counter, ephemeral))
+                            found.append((session, CREATE, data[path:end], int_at(data, end)[0], counter, ephemeral))
                         elif kind == SET_DATA:
                             found.append((session, SET_DATA, data[path:end], size - length - 12, 0, False))
                         elif kind == formats.ERROR:  # if one part was refused, none is carried out
@@ -105,10 +121,10 @@ class Block(NamedTuple):
                     else:
                         yield from found
                 elif kind == SET_DATA:
-                    end = at + number(data, at - 4)[0]
-                    yield session, SET_DATA, data[at:end], number(data, end)[0], 0, False
+                    end = at + int_at(data, at - 4)[0]
+                    yield session, SET_DATA, data[at:end], int_at(data, end)[0], 0, False
                 elif kind in DELETES:
-                    yield session, DELETE, data[at : at + number(data, at - 4)[0]], 0, 0, False
+                    yield session, DELETE, data[at : at + int_at(data, at - 4)[0]], 0, 0, False
                 elif kind in CREATES:
                     yield _creation(data, at, session, kind)
                 elif kind == CREATE_SESSION:
@@ -123,7 +139,7 @@ class Block(NamedTuple):
 
 
 def _creation(data: bytes, path: int, session: int, kind: int) -> Step:
-    """A creation that is a transaction of its own. A digest may follow it, so its end is found from its beginning."""
+    """Decode a `create` that is not part of a multi. A digest may follow its body, so the body is read from its beginning."""
     end = path + INT.unpack_from(data, path - 4)[0]
     (size,) = INT.unpack_from(data, end)
     at = end + 8 + max(size, 0)
@@ -136,28 +152,39 @@ def _creation(data: bytes, path: int, session: int, kind: int) -> Step:
 
 
 def split(data: bytes, at: int) -> tuple[list[Block], int]:
-    """The records from the offset `at` up to the first one that is not whole, and the offset at which they end."""
+    """Parse the records from `offset` up to the first incomplete or damaged record. Returns the blocks, and their end offset."""
     found: list[Block] = []
-    begin, (mark,), expected, edges = BEGIN.unpack_from, formats.RECORD_END, -1, list[int]()
+    header_at = BEGIN.unpack_from
+    (end_byte,) = formats.RECORD_END
+    expected = -1
+    edges: list[int] = []
     with suppress(struct.error, IndexError):  # raised at the end of the data
         while True:
-            checksum, length, zxid = begin(data, at)
+            checksum, length, zxid = header_at(data, at)
             end = at + PAYLOAD + length
-            if length <= 0 or data[end] != mark or adler32(data[at + PAYLOAD : end]) != checksum:
+            if length <= 0 or data[end] != end_byte or adler32(data[at + PAYLOAD : end]) != checksum:
                 break
             if zxid != expected:
                 edges = [at]
                 found.append(Block(zxid - 1, data, edges))
-            at, expected = end + 1, zxid + 1
+            at = end + 1
+            expected = zxid + 1
             edges.append(at)
     return found, at
 
 
 def of_log(file: BinaryIO, path: str, largest: int) -> Iterator[Block]:
-    """The records of a log, up to the first one that is not whole. `txnlog.read_log` tells whether that is damage."""
+    """Yield the records of a log in blocks, up to the first incomplete or damaged record.
+
+    Only `txnlog.read_log` tells whether the log is damaged there, or simply ends.
+    """
     formats.expect_header(file, path)
     rest = b""
-    while len(rest) <= PAYLOAD + largest and (more := file.read(max(formats.PIECE, len(rest)))):
-        found, end = split(data := rest + more, 0)
+    while len(rest) <= PAYLOAD + largest:
+        more = file.read(max(formats.PIECE, len(rest)))
+        if not more:
+            break
+        data = rest + more
+        found, end = split(data, 0)
         yield from found
         rest = data[end:]

@@ -1,6 +1,7 @@
-"""ZooKeeper's digest hashes each path in its JVM's default charset. On Java 17 and older that is the charset of the locale.
+"""Recognises digest mismatches that are caused only by different charsets.
 
-So two servers with the same tree have different digests if their charsets differ, and a znode's name goes beyond ASCII.
+ZooKeeper's digest hashes each path in its JVM's default charset. On Java 17 and older that is the charset of the locale. So two
+servers with the same tree have different digests if their charsets differ, and a znode's name has non-ASCII characters.
 """
 
 import struct
@@ -14,7 +15,7 @@ from zkboot.zookeeper import formats, txnlog
 from zkboot.zookeeper.transactions import effect_of
 from zkboot.zookeeper.znodes import Subtree, Znode
 
-STAT = struct.Struct(">qqqqqiiiq")  # as `DigestCalculator` hashes it
+STAT = struct.Struct(">qqqqqiiiq")  # a znode's stat, as `DigestCalculator` hashes it
 
 
 class _BeyondAscii(Subtree):
@@ -26,9 +27,10 @@ class _BeyondAscii(Subtree):
 
 
 def beyond_ascii(data_dir: str, log_dir: str, before: int, until: int | None = None) -> Mapping[str, Znode]:
-    """The znodes whose digest depends on the charset, from the newest snapshot up to the zxid `before`, and the logs after it.
+    """Return the znodes whose digest depends on the charset. Raises OSError.
 
-    The logs are read to their end, or to the transaction with the digest `until`. Raises OSError.
+    They are read from the newest snapshot up to `max_snapshot_zxid`, and from the logs after that snapshot. The logs are read to
+    their end, or to the transaction with the digest `stop_at_digest`.
     """
     tree = _BeyondAscii()
     snapshots = [one for one in formats.named(f"{data_dir}/version-2", formats.SNAPSHOT) if one.zxid <= before]
@@ -38,13 +40,14 @@ def beyond_ascii(data_dir: str, log_dir: str, before: int, until: int | None = N
             tree.load(file, path)
         for record, log in _records(log_dir, begin):
             tree.follow(record, log)
-            if (digest := effect_of(record, log).digest) and digest.value == until:
+            digest = effect_of(record, log).digest
+            if digest and digest.value == until:
                 break
     return tree.znodes
 
 
 def explain(difference: int, znodes: Mapping[str, Znode]) -> bool:
-    """Whether two charsets give digests of these znodes that differ by exactly so much."""
+    """Whether there are two charsets in which the digests of these znodes differ by exactly `difference`."""
     sums = set()
     for charset in set(aliases.values()):
         with suppress(LookupError):  # Python also has codecs that are no charsets
@@ -60,6 +63,8 @@ def _records(log_dir: str, after: int) -> Iterator[tuple[formats.Record, str]]:
 
 
 def _digest(path: bytes, znode: Znode) -> int:
-    s = znode.stat
-    stat = STAT.pack(s.czxid, s.mzxid, s.pzxid, s.ctime, s.mtime, s.version, s.created, s.aversion, s.owner)
-    return zlib.crc32(path + znode.data + stat)
+    stat = znode.stat
+    encoded_stat = STAT.pack(
+        stat.czxid, stat.mzxid, stat.pzxid, stat.ctime, stat.mtime, stat.version, stat.created, stat.aversion, stat.owner
+    )
+    return zlib.crc32(path + znode.data + encoded_stat)

@@ -1,8 +1,8 @@
-"""Reads and writes ZooKeeper's membership files: `server.N=` lines, and the files beside zoo.cfg that contain them.
+"""Reads and writes ZooKeeper's dynamic configuration: the `server.N=` lines, and the files beside zoo.cfg that contain them.
 
-Format: "Dynamic Reconfiguration" in ZooKeeper's documentation and `QuorumPeerConfig`, `QuorumPeer.QuorumServer` in its source.
-zoo.cfg names the file of the committed configuration (`dynamicConfigFile=`). The hex suffix of this file's name is the version.
-The files of a proposed configuration are in `pending`.
+The format is in "Dynamic Reconfiguration" in ZooKeeper's documentation, and in `QuorumPeerConfig` and `QuorumPeer.QuorumServer`
+in its source. zoo.cfg names the file of the committed configuration (`dynamicConfigFile=`). The hex suffix of this file's name is
+the version. `pending_config` handles the files of a proposed configuration.
 
 The quick check of each minute reads these files, so this module imports nothing slow.
 """
@@ -17,7 +17,8 @@ from zkboot.model import Configuration, Ports, Role, Server
 POINTER = "dynamicConfigFile"
 UNFINISHED = (".next", ".tmp", ".zkboot-new")  # only proposed, or still being written by ZooKeeper or zkboot
 PROPERTY = re.compile(r"^[ \t]*([^#!=:\s][^=:\s]*)[ \t]*[=:]?(.*)", re.MULTILINE)
-# A comment never goes on, and an escaped character is passed over. The next line's first character begins no comment.
+# In Java properties, a comment line is never continued, an escaped character is kept, and a continuation line that begins with
+# `#` or `!` is no comment.
 CONTINUED = re.compile(r"(?P<kept>^[ \t]*[#!].*|\\[^\r\n])|\\(?:\r?\n[ \t]*(?P<first>[#!]?)|\Z)", re.MULTILINE)
 ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|.)")
 IP_ADDRESS = re.compile(r"[0-9]+(\.[0-9]+){3}|.*:.*")
@@ -28,15 +29,15 @@ def zoo_cfg(conf_dir: str) -> str:
 
 
 def dynamic_file(conf_dir: str, version: int) -> str:
-    """The path of the configuration with this version. Version 0 has no suffix."""
+    """Return the path of the configuration with this version. Version 0 has no suffix."""
     return f"{conf_dir}/zoo.cfg.dynamic" + (f".{version:x}" if version else "")
 
 
 def parse(text: str, version: int = 0, client_port: int = Ports().client) -> Configuration:
-    """The configuration in a text, which is from a file or from /zookeeper/config.
+    """Parse the text of a dynamic configuration file, or of the znode /zookeeper/config.
 
     A `version=` line takes precedence over `version`. `client_port` is used for lines without a client port. Raises ValueError if
-    the text is no configuration, Unsupported for weighted votes.
+    the text is no configuration, and Unsupported for weighted votes.
     """
     servers = []
     for key, value in properties(text).items():
@@ -55,7 +56,7 @@ def parse(text: str, version: int = 0, client_port: int = Ports().client) -> Con
 
 
 def resolved(configuration: Configuration) -> Configuration:
-    """The configuration with IP addresses. Ensembles that were built without zkboot may have host names.
+    """Return the configuration with IP addresses. Ensembles that were built without zkboot may have host names.
 
     Raises UnknownFact if a name cannot be looked up now.
     """
@@ -79,24 +80,24 @@ def _ip_address(host: str) -> str:
 
 
 def server_line(server: Server) -> str:
-    """The server's line, as ZooKeeper writes it: server.4=10.0.0.4:2888:3888:participant;10.0.0.4:2181"""
+    """Return the server's line as ZooKeeper writes it: server.4=10.0.0.4:2888:3888:participant;10.0.0.4:2181"""
     address = f"[{server.address}]" if ":" in server.address else server.address
     ports = f"{server.quorum_port}:{server.election_port}"
     return f"server.{server.id}={address}:{ports}:{server.role.value};{address}:{server.client_port}"
 
 
 def text_of(configuration: Configuration) -> str:
-    """The text for the file of a committed configuration. It has no version line: with one, a server would not start."""
+    """Return the text for the file of a committed configuration. A server would not start if that file had a version line."""
     return "".join(f"{server_line(s)}\n" for s in configuration.servers)
 
 
 def text_with_version(configuration: Configuration) -> str:
-    """The text for any other file."""
+    """Return the text for any file other than that of a committed configuration."""
     return text_of(configuration) + f"version={configuration.version:x}\n"
 
 
 def properties(text: str) -> dict[str, str]:
-    """Parse Java properties, as far as zoo.cfg and the membership files use them. A line that ends with \\ goes on."""
+    """Parse Java properties, as far as zoo.cfg and the dynamic configuration use them. A final backslash continues a line."""
     joined = CONTINUED.sub(lambda found: found["kept"] or found["first"] or "", text)
     return {key: ESCAPE.sub(_unescaped, value.strip()) for key, value in PROPERTY.findall(joined)}
 
@@ -107,13 +108,13 @@ def _unescaped(found: re.Match[str]) -> str:
 
 
 def pointer(conf_dir: str) -> str | None:
-    """The file that zoo.cfg names as the committed configuration. Raises OSError."""
+    """Return the path that zoo.cfg names as the committed configuration; None if it names no path. Raises OSError."""
     text = files.read_text(zoo_cfg(conf_dir))
     return properties(text).get(POINTER) if text is not None else None
 
 
 def committed(conf_dir: str) -> Configuration | None:
-    """The configuration that zoo.cfg names; None if it names none. Raises UnknownFact, OSError."""
+    """Return the configuration that zoo.cfg names; None if it names no configuration. Raises UnknownFact, OSError."""
     path = pointer(conf_dir)
     if path is None:
         return None
@@ -124,38 +125,41 @@ def committed(conf_dir: str) -> Configuration | None:
 
 
 def own_id(data_dir: str) -> int | None:
-    """The id of this node's server, from the file `myid`; None if there is none. Raises OSError.
+    """Return the id of this node's server from the file `myid`; None if there is no id. Raises OSError.
 
-    Debian's package and Puppet make the file a link. It is safe to follow it, because nothing but a number is taken from it.
+    Debian's package and Puppet make the file a link. It is safe to follow the link, because only a number is taken from the file.
     """
     text = (files.read_text(os.path.realpath(f"{data_dir}/myid")) or "").strip()
     return int(text) if text.isdecimal() else None
 
 
 def own_server(conf_dir: str, server_id: int) -> Server | None:
-    """This node's server as the configuration describes it, with the address and port on which it listens.
+    """Return this node's server as the configuration describes it, with the address and port on which the server listens.
 
-    This is its line in the committed configuration, or else in the newest file that has such a line. A joining server adopts the
-    committed configuration but is not in it, and neither is a server that was removed. Raises UnknownFact, OSError.
+    The result is the server's line in the committed configuration, or else in the newest file that has such a line. A joining
+    server takes over the committed configuration but is not in it, and neither is a server that was removed. Raises UnknownFact,
+    OSError.
     """
-    now = committed(conf_dir)
-    if now is not None and (found := now.server(server_id)) is not None:
-        return found
-    names = [n for n in files.listing(conf_dir) if n.startswith("zoo.cfg.dynamic") and not n.endswith(UNFINISHED)]
-    older = [c for n in names if (c := read_file(f"{conf_dir}/{n}", _version_of_name(n))) is not None]
-    naming = [s for c in sorted(older, key=lambda c: c.version) if (s := c.server(server_id)) is not None]
-    return _resolved(naming[-1]) if naming else None
+    current = committed(conf_dir)
+    server = current.server(server_id) if current is not None else None
+    if server is not None:
+        return server
+    names = [name for name in files.listing(conf_dir) if name.startswith("zoo.cfg.dynamic") and not name.endswith(UNFINISHED)]
+    older = [config for name in names if (config := read_file(f"{conf_dir}/{name}", _version_of_name(name))) is not None]
+    older.sort(key=lambda config: config.version)
+    entries = [entry for config in older if (entry := config.server(server_id)) is not None]
+    return _resolved(entries[-1]) if entries else None
 
 
 def write(conf_dir: str, configuration: Configuration) -> None:
-    """Put a configuration in place as the committed one: its file first, then the pointer. Raises OSError."""
+    """Install a configuration as the committed one: write its file first, then name the file in zoo.cfg. Raises OSError."""
     path = dynamic_file(conf_dir, configuration.version)
     files.write(path, text_of(configuration))
     point_to(conf_dir, path)
 
 
 def point_to(conf_dir: str, path: str | None) -> None:
-    """Write the file's path (or none) into zoo.cfg as the committed configuration. Other lines stay. Raises OSError."""
+    """Set `dynamicConfigFile` in zoo.cfg to `path`, or remove that line if `path` is None. Other lines stay. Raises OSError."""
     old = files.read_text(zoo_cfg(conf_dir)) or ""
     lines = [line for line in old.splitlines() if line.partition("=")[0].strip() != POINTER]
     if path is not None:
@@ -164,12 +168,15 @@ def point_to(conf_dir: str, path: str | None) -> None:
 
 
 def dynamic_names(conf_dir: str) -> list[str]:
-    """The names of every membership file beside zoo.cfg. Raises OSError."""
+    """Return the names of all files beside zoo.cfg that hold a committed or pending configuration. Raises OSError."""
     return [n for n in files.listing(conf_dir) if n.startswith(("zoo.cfg.dynamic", "pending"))]
 
 
 def read_file(path: str, version: int = 0) -> Configuration | None:
-    """The configuration in a file, with that version if the file names none; None if there is no file. Raises UnknownFact."""
+    """Return the configuration in a file; None if there is no such file. Raises UnknownFact.
+
+    `default_version` is used if the file has no version line.
+    """
     text = files.read_text(path)
     if text is None:
         return None

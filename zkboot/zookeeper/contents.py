@@ -1,4 +1,4 @@
-"""The contents of a data folder: the state that ZooKeeper would load from it at a start, and whether this state is whole.
+"""Determines the state that ZooKeeper would load from a data folder at a start, and whether that state is intact.
 
 The rules are those of `FileTxnSnapLog.restore`, `FileSnap.deserialize`, `FileTxnLog.FileTxnIterator` and
 `QuorumPeer.loadDataBase` (3.9.5). One rule is added: ZooKeeper silently loads logs that have a gap, but zkboot reports the gap
@@ -24,9 +24,9 @@ NOTHING = -1  # the zxid that ZooKeeper itself uses for an empty database
 
 
 class Contents(NamedTuple):
-    """The state that a server would load. `zxid` is NOTHING if there is no state.
+    """The state that a server would load. `zxid` is `EMPTY_DATABASE_ZXID` if there is no state.
 
-    If there is `damage`, this is the state that could be read before the damage.
+    If there is `damage`, the fields describe the state that could be read before the damage.
     """
 
     zxid: int
@@ -34,9 +34,10 @@ class Contents(NamedTuple):
     accepted_epoch: int = 0
     snapshot: formats.Snapshot | None = None
     damage: str = ""
-    torn: bool = False  # a full disk tore a log: zkboot can mend this damage
-    obstacles: tuple[str, ...] = ()  # paths of snapshots that must be renamed before a start: see `Reader.to_load`
-    logged: bool = True  # there is a log
+    torn: bool = False  # a full disk has torn a log, and zkboot can repair that damage
+    # These snapshots must be renamed before a start: see `DataFolderReader.choose_contents_for_start`.
+    obstacles: tuple[str, ...] = ()
+    logged: bool = True
 
     @property
     def empty(self) -> bool:
@@ -44,17 +45,17 @@ class Contents(NamedTuple):
 
 
 class LogPart(NamedTuple):
-    """The part of a log that was read and is whole: from the first transaction after `since` to `last`, without a gap."""
+    """The verified part of a log: from the first transaction after `after_zxid` to `last_record`, without a gap."""
 
     since: int
     last: formats.Record
 
 
 class Reader:
-    """Reads one pair of folders: the snapshots and the logs.
+    """The reader of one server's snapshot folder and log folder.
 
-    `walks` remembers the result for each snapshot. Logs are long, and grow while a server runs: the reader continues each log at
-    the place that it reached before.
+    `verifier` caches the result for each snapshot. Logs are long, and grow while a server runs. So the reader continues each log
+    at the position that it reached before.
     """
 
     def __init__(self, data_dir: str, log_dir: str, largest: int, walks: Walks | None = None) -> None:
@@ -63,14 +64,14 @@ class Reader:
         self.largest = largest
         self._walks = walks or Walks(largest)
         self._read_parts: dict[str, LogPart] = {}
-        self._lost: list[int] = []  # see `follows`
+        self._lost: list[int] = []  # see `is_next_zxid`
         self._known: tuple[object, Contents] | None = None
 
     def read(self) -> Contents:
-        """The contents of both folders. Raises UnknownFact if the files change all the time or cannot be read.
+        """Return the contents of both folders. Raises UnknownFact if the files change all the time or cannot be read.
 
         A server may write while zkboot reads. So a result counts only in one of these cases: no file changed meanwhile, the
-        contents are whole, or two attempts found the same damage.
+        contents are intact, or two attempts found the same damage.
         """
         damage = ""
         with files.unknown_on_error():
@@ -91,10 +92,10 @@ class Reader:
         raise UnknownFact(f"{self.snapshots}: the files change faster than zkboot can read them", "zkboot tries again")
 
     def to_load(self) -> Contents:
-        """The contents for a start. Raises UnknownFact, OSError.
+        """Return the contents from which a server should start. Raises UnknownFact, OSError.
 
-        A snapshot that may lack a write (`doubts`) or has lost ACLs (`acls`) is passed over, if an older snapshot and the logs
-        reach as far. Otherwise it is used all the same, because refusing it would cost more data.
+        A snapshot that may lack a write (`suspect_snapshots`) or has lost ACLs (`acl_repair`) is skipped, if an older snapshot
+        and the logs reach the same zxid. Otherwise the snapshot is used all the same, because refusing it would lose more data.
         """
         held = self.read()
         if held.damage:
@@ -106,14 +107,15 @@ class Reader:
             passed_over = {}
         if held.snapshot and held.snapshot.without_acls:
             ruined = acls.ruined_snapshots(self.snapshots, self.logs, self.largest, self._walks, passed_over)
-            if ruined and (older := self._reach_without(passed_over | ruined, held.zxid)):
+            older = self._reach_without(passed_over | ruined, held.zxid) if ruined else None
+            if older:
                 held = older
         return held
 
     def prepare_load(self) -> Contents:
-        """Change the snapshots so that a server loads the contents of `to_load`, with the right ACLs. Returns these contents.
+        """Change the snapshots so that a server loads the result of `choose_contents_for_start`, with the right ACLs.
 
-        Every server that zkboot starts needs this first. Raises Damaged, UnknownFact, OSError.
+        Returns these contents. Every server that zkboot starts needs this step first. Raises Damaged, UnknownFact, OSError.
         """
         held = self.to_load()
         if held.snapshot and not held.damage:
@@ -123,7 +125,10 @@ class Reader:
         return held
 
     def _reach_without(self, obstacles: Mapping[int, Damaged], zxid: int) -> Contents | None:
-        """The contents without these snapshots; None if there are no such snapshots, or if the rest does not lead to `zxid`."""
+        """Return the contents without the excluded snapshots.
+
+        Returns None if no snapshot is excluded, or if the remaining files do not lead to `required_zxid`.
+        """
         older = self._examine(obstacles) if obstacles else None
         return older if older and not older.damage and older.zxid == zxid else None
 
@@ -136,7 +141,7 @@ class Reader:
         return sorted(found)
 
     def _examine(self, obstacles: Mapping[int, Damaged] = MappingProxyType({})) -> Contents:
-        """The contents, read once. `obstacles` are the snapshots to leave out: the zxid of each, and the reason."""
+        """Read the contents once. `excluded_snapshots` has the zxid of each snapshot to leave out, and the reason."""
         logs = formats.named(self.logs, formats.LOG)
         try:
             snapshot = self._newest_snapshot(obstacles)
@@ -160,7 +165,7 @@ class Reader:
         return Contents(zxid, current, accepted, snapshot, str(damage) if damage else wrong, torn, paths, bool(logs))
 
     def _newest_snapshot(self, obstacles: Mapping[int, Damaged]) -> formats.Snapshot | None:
-        """The newest whole snapshot. Raises Damaged if there are snapshots but none of them is whole."""
+        """Return the newest intact snapshot. Raises Damaged if there are finished snapshots, but none of them is intact."""
         first: Damaged | None = None
         self._lost = []
         for zxid, path in reversed(formats.named(self.snapshots, formats.SNAPSHOT)):
@@ -179,7 +184,7 @@ class Reader:
         return None
 
     def _replay(self, zxid: int, logs: list[formats.Named]) -> tuple[int, Damaged | None]:
-        """The last zxid that the logs reach from `zxid`, and the damage that stopped the reading, if any."""
+        """Return the last zxid that the logs reach from `zxid`, and the damage that stopped the reading, if any."""
         for log in logs:
             if os.stat(log.path).st_size == 0 and log is not logs[-1]:
                 return zxid, Damaged(f"{log.path}, offset 0: this log is empty, but there are later logs")
@@ -192,7 +197,7 @@ class Reader:
         return zxid, ends_too_early(self._lost, zxid, self.logs)
 
     def _follow(self, path: str, zxid: int) -> tuple[int, Damaged | None]:
-        """The same as `_replay`, for a single log."""
+        """Return the last zxid that one log reaches from `zxid`, and the damage that stopped the reading, if any."""
         way = self._read_parts.pop(path, None) or self._skim(path, zxid)
         if way is not None and way.since <= zxid:
             reached, damage = self._read_on(path, max(zxid, way.last.zxid), way.since, way.last)
@@ -201,11 +206,13 @@ class Reader:
         return self._read_on(path, zxid, zxid, None)
 
     def _skim(self, path: str, since: int) -> LogPart | None:
-        """Most of a long log, verified in blocks, which is much quicker. It stops before anything unusual.
+        """Verify most of a long log in blocks, which is much quicker than record by record. Stop before anything unusual.
 
-        The last records are left out: `txnlog` must have seen them to know a tear behind them.
+        The last records are left out, because `txnlog` must have seen them to recognise a tear behind them.
         """
-        found, zxid, offset = None, since, formats.LOG_HEADER.size
+        found = None
+        zxid = since
+        offset = formats.LOG_HEADER.size
         with suppress(Damaged), open(path, "rb") as file:
             for block in blocks.of_log(file, path, formats.PIECE):
                 new = block.between(since) if zxid == since else block
@@ -216,7 +223,8 @@ class Reader:
                 if block.size >= 2 * txnlog.BUFFERED:
                     first = next(block.between(block.after, block.after + 1).records())
                     found = LogPart(since, first._replace(offset=offset, end=offset + first.end - first.offset))
-                zxid, offset = max(zxid, block.last), offset + block.size
+                zxid = max(zxid, block.last)
+                offset += block.size
         return found
 
     def _read_on(self, path: str, zxid: int, since: int, last: formats.Record | None) -> tuple[int, Damaged | None]:
@@ -238,7 +246,7 @@ class Reader:
         return zxid, None
 
     def _epochs(self, zxid: int) -> tuple[int, int, str]:
-        """The current and the accepted epoch as a server would read them, and the reason why it could not start, if any."""
+        """Return the current and the accepted epoch as a server would read them, and the reason why it could not start, or ""."""
         epoch = max(zxid, 0) >> 32
         try:
             current = self._epoch(CURRENT_EPOCH, epoch)
@@ -265,11 +273,11 @@ class Reader:
 
 
 def follows(zxid: int, last: int, lost: Iterable[int]) -> bool:
-    """Whether transaction `zxid` can directly follow transaction `last`: it is `last` plus one, or the first of a later epoch.
+    """Whether `zxid` can directly follow `previous_zxid`: it is the next number, or the first zxid of a later epoch.
 
-    `lost` are the zxids of damaged snapshots. If such a zxid lies between the two transactions, transactions are missing: a
-    member that got a snapshot from its leader has none of the snapshot's transactions in its own logs. A snapshot without a seal
-    was never finished, so it is not in `lost`.
+    If the zxid of a damaged snapshot lies between the two, transactions are missing: a member that got a snapshot from its leader
+    has none of the snapshot's transactions in its own logs. A snapshot without a seal was never finished, so it is not in
+    `damaged_snapshot_zxids`.
     """
     if any(last < reached < zxid for reached in lost):
         return False
@@ -277,7 +285,7 @@ def follows(zxid: int, last: int, lost: Iterable[int]) -> bool:
 
 
 def ends_too_early(lost: list[int], last: int, logs: str) -> Damaged | None:
-    """The damage if the logs end before the zxid of a damaged snapshot, else None. For `lost` see `follows`."""
+    """Return the damage if the logs end before the zxid of a damaged snapshot; None otherwise. `is_next_zxid` has the reason."""
     reached = max(lost, default=last)
     if last >= reached:
         return None

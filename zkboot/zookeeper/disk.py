@@ -1,13 +1,13 @@
-"""The node's own disk: DiskApi on real folders. Reads the disk's contents, builds and archives them, and prepares a start.
+"""Implements `DiskApi` on the node's real folders: reads the disk's contents, builds and quarantines them, and prepares a start.
 
 Every method can be killed at any point: the next call finishes the work or begins again. zkboot never deletes a server's data
 here.
 
-- An archive exists as soon as its manifest is in the archive's folder. Renames follow. If they are interrupted, the next change
-  of the disk finishes them. Until then a reader treats them as done.
+- A quarantine entry exists as soon as its manifest is in the entry's folder. Renames follow. If they are interrupted, the next
+  change of the disk finishes them. Until then a reader treats them as done.
 - A build from nothing writes the generation file last. Without this file, a disk belongs to no generation.
 - A build from the node's own data first stores the earlier state (`zkboot-build.json`). Until the generation file has the new
-  generation, a reader sees the earlier state, and a start restores it.
+  generation, a reader sees the earlier state, and a start rolls back to that state.
 """
 
 import os
@@ -31,7 +31,7 @@ VOLUME_MARKER = ".zkboot-volume"
 
 
 class NodeDisk:
-    """See zkboot.world.DiskApi. `walking` says how a large snapshot is verified."""
+    """The implementation of `DiskApi` on real folders. `verifier_class` decides how a large snapshot is verified."""
 
     def __init__(self, settings: "Settings", walking: type[Walks] = Walks) -> None:
         self._settings = settings
@@ -40,7 +40,7 @@ class NodeDisk:
         self._log_dir = node.log_dir
         self._conf_dir = node.conf_dir
         self._state_dir = node.state_dir
-        self._marker = f"{self._log_dir}/initialize"  # ZooKeeper reads it from dataLogDir; its documentation is wrong here
+        self._marker = f"{self._log_dir}/initialize"  # ZooKeeper looks in dataLogDir, contrary to its documentation
         largest = sizing.longest_record(settings.zookeeper.jute_maxbuffer)
         walks = walking(largest, node.run_dir, lambda: service.of(settings).age() is not None)
         self._contents = contents.Reader(self._data_dir, self._log_dir, largest, walks)
@@ -62,14 +62,21 @@ class NodeDisk:
             return Disk(DiskState.UNKNOWN, str(error), promised=promised)
 
     def _read(self) -> Disk:
-        generation, build = Generation.read(self._data_dir), Build.read(self._data_dir)
+        generation = Generation.read(self._data_dir)
+        build = Build.read(self._data_dir)
         held = self._contents.read()
         mismatch = 0 if held.empty else own_load.mismatch(self._data_dir, self._log_dir)
         if build is not None and not build.finished(generation):
             over = generation is not None and generation.over
             return build.as_it_was(held)._replace(over=over, torn=held.torn, mismatch=mismatch)
+        if held.empty:
+            state = DiskState.EMPTY
+        elif held.damage:
+            state = DiskState.DAMAGED
+        else:
+            state = DiskState.DATA
         disk = Disk(
-            state=DiskState.EMPTY if held.empty else DiskState.DAMAGED if held.damage else DiskState.DATA,
+            state=state,
             why=self._archives.lack_of_room() if held.empty else held.damage,
             marked=files.exists(self._marker),
             data=None if held.empty else self._data(held),
@@ -93,7 +100,7 @@ class NodeDisk:
                 raise UnknownFact(f"{volume} is not mounted: {VOLUME_MARKER} is missing there", f"mount the {which} volume{why}")
         zoo_cfg.expect_in_place(node)
 
-    # --- mending, archiving and building
+    # --- repairing, quarantining and building
 
     def mend(self) -> bool:
         with files.unknown_on_error():
@@ -113,8 +120,9 @@ class NodeDisk:
                 self._clear()
                 return unfinished
             data = disk.data or Data(0, 0, contents.NOTHING, None)
-            # A damaged disk may hold no whole transaction at all.
-            epoch, zxid = max(data.current_epoch, 0), max(data.zxid, 0)
+            # A damaged disk may hold no intact transaction at all.
+            epoch = max(data.current_epoch, 0)
+            zxid = max(data.zxid, 0)
             made = self._archives.begin(disk.identity, epoch, zxid, time.time(), disk.state is DiskState.DAMAGED)
             self._archives.finish()
             return made
@@ -200,9 +208,9 @@ class NodeDisk:
             generation._replace(over=True).write(self._data_dir)
 
     def _expect_room_for(self, identity: Identity, *, keeping_data: bool) -> Disk:
-        """The disk, after finishing an interrupted archive. Raises ZkbootError if the disk holds data that is in the way.
+        """Finish an interrupted quarantine, and return the disk. Raises ZkbootError if the disk holds data that is in the way.
 
-        The disk must be empty. With `keeping_data`, it may also hold data of exactly this generation.
+        The disk must be empty. With `allow_same_generation`, it may also hold data of exactly this generation.
         """
         self._archives.finish()
         disk = self._known()
@@ -237,7 +245,10 @@ class NodeDisk:
             files.remove(f"{self._conf_dir}/{name}")
 
     def _set_epochs(self, accepted: int, current: int) -> None:
-        """Write both epochs. The accepted epoch is never below the current one in between, because no server starts from that."""
+        """Write both epoch files, in the order that never leaves the accepted epoch below the current epoch.
+
+        No server starts with an accepted epoch below the current epoch.
+        """
         folder = f"{self._data_dir}/version-2"
         files.make_folder(folder)
         now = self._contents.read().current_epoch
@@ -270,12 +281,12 @@ class NodeDisk:
             zoo_cfg.put(self._conf_dir, text)
 
     def prepare_load(self) -> contents.Contents:
-        """Prepare the snapshots for a start: see `contents.Reader.prepare_load`."""
+        """Prepare the snapshots for a start, as `DataFolderReader.prepare_snapshots_for_start` describes."""
         with files.unknown_on_error():
             return self._contents.prepare_load()
 
     def _undo_build(self) -> None:
-        """Undo the changes of an unfinished build from the node's own data."""
+        """Undo the changes of an unfinished build of a seed from the node's own data."""
         build = Build.read(self._data_dir)
         if build is None:
             return

@@ -1,11 +1,12 @@
 """Finds the snapshots that may lack a write which the logs have.
 
 After a malformed request, a leader logs an error under the zxid of the write before it, and may apply the error in place of that
-write. Its followers apply the write and acknowledge it. Every log is whole, but the leader's snapshots lack the write, and no
-digest in its own files shows that. So a start and a backup prefer a snapshot from before the repeated zxid.
+write. Its followers apply the write and acknowledge it. Every log is complete, but the leader's snapshots lack the write, and no
+digest in the leader's own files shows the loss. So a start and a backup prefer a snapshot from before the repeated zxid.
 
-An only voter is the exception. No follower has applied the write, so no client has seen it, and later writes may conflict with
-it. Its snapshots are what the clients were told, and replaying the log would undo acknowledged writes.
+An ensemble with a single voter is the exception. No follower has applied the write, so no client has seen it, and later writes
+may conflict with it. That voter's snapshots match what the clients were told, and replaying the log would undo acknowledged
+writes.
 """
 
 import os
@@ -22,7 +23,7 @@ LOOK_BACK = 64 << 20  # older logs are searched while all searched logs together
 
 
 def of_snapshots(snapshots: str, logs: str, largest: int) -> dict[int, Damaged]:
-    """Return the zxids of the doubtful snapshots in these version-2 folders, each with the reason. Raises OSError."""
+    """Return the zxids of the suspect snapshots in these version-2 folders, each with the reason. Raises OSError."""
     taken = formats.named(snapshots, formats.SNAPSHOT)
     if len(taken) < 2:
         return {}
@@ -35,12 +36,13 @@ def of_snapshots(snapshots: str, logs: str, largest: int) -> dict[int, Damaged]:
 
 
 def _logs_to_search(logs: list[formats.Named], snapshots: list[formats.Named]) -> list[str]:
-    """Return the paths of the last logs, oldest first."""
+    """Return the paths of the newest logs that are within the limits of the search, oldest first."""
     always_since = snapshots[-SNAPSHOTS_BACK:][0].zxid
     paths: list[str] = []
-    size, optional = 0, False
+    size = 0
+    optional = False
     for log in reversed(logs):
-        with suppress(FileNotFoundError):  # the server has just purged it
+        with suppress(FileNotFoundError):  # the server has just purged the log
             size += os.stat(log.path).st_blocks * 512  # the room that a server reserves at the end of a log is a hole
         if optional and size > LOOK_BACK:
             break
@@ -55,7 +57,7 @@ def _repeated_zxids(logs: Iterable[str], largest: int) -> Iterator[int]:
     """Yield the zxids that these logs have twice in a row, also at the end of one log and the beginning of the next."""
     last = -1
     for path in logs:
-        with suppress(Damaged, FileNotFoundError), open(path, "rb") as file:  # whoever uses the log finds its damage
+        with suppress(Damaged, FileNotFoundError), open(path, "rb") as file:  # the code that replays a log reports its damage
             for block in blocks.of_log(file, path, largest):
                 if block.after + 1 == last:
                     yield last
@@ -65,7 +67,7 @@ def _repeated_zxids(logs: Iterable[str], largest: int) -> Iterator[int]:
 def _had_one_voter(later: Iterable[formats.Named], zxid: int) -> bool:
     """Whether the first readable snapshot after a transaction proves that the ensemble had one voter at that transaction.
 
-    The present configuration cannot tell: the last survivor of three voters has only itself in it when it starts as a seed.
+    The present configuration cannot tell: the last survivor of three voters is the only member when it starts as a seed.
     """
     for _, path in later:
         with suppress(Damaged, FileNotFoundError), open(path, "rb") as plain, formats.unpacked(plain, path) as file:

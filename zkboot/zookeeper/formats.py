@@ -1,12 +1,13 @@
-"""ZooKeeper's transaction logs and snapshots: zkboot reads them as a stream and verifies their content.
+"""Lists, reads and verifies ZooKeeper's transaction logs and snapshots, without holding a whole file in memory.
 
-Formats: `FileTxnLog`, `FileSnap`, `SnapStream` and `Util` in ZooKeeper's `server/persistence` (3.9). All numbers are big-endian.
+The formats are those of `FileTxnLog`, `FileSnap`, `SnapStream` and `Util` in ZooKeeper's `server/persistence` (3.9). All numbers
+are big-endian.
 
-Log `log.<zxid of its first record, hex>`: a 16-byte header (`ZKLG`, int 2, long), then records: long Adler32 of the payload, int
-length, payload, `B`. The payload begins with long session, int cxid, long zxid, long time (ms), int type. A length of 0 ends the
-records: the rest of the file is preallocated and contains only zeros.
+A log is named `log.<zxid of its first record, hex>`. It has a 16-byte header (`ZKLG`, int 2, long), and then records: long
+Adler32 of the payload, int length, payload, `B`. The payload begins with long session, int cxid, long zxid, long time (ms), int
+type. A length of 0 ends the records: the remainder of the file is preallocated and contains only zeros.
 
-Snapshot `snapshot.<zxid, hex>[.gz|.snappy]`: see `snapshot`.
+A snapshot is named `snapshot.<zxid, hex>[.gz|.snappy]`. `snapshot_parser` describes its content.
 """
 
 import errno
@@ -31,20 +32,28 @@ RECORD_HEADER = struct.Struct(">qi")
 RECORD_ZXID = struct.Struct(">q")
 ZXID_AT = 12  # offset in a payload
 RECORD_TYPE = struct.Struct(">i")
-TYPE_AT, TRANSACTION_AT = 28, 32  # offsets in a payload
-ERROR, CREATE_SESSION, CLOSE_SESSION = -1, -10, -11  # types of transactions, from `ZooDefs.OpCode`
+TYPE_AT = 28  # offset in a payload
+TRANSACTION_AT = 32  # offset in a payload
 RECORD_END = b"B"
-SEAL, DIGEST, LAST_ZXID = snapshot.SEAL, snapshot.DIGEST, snapshot.LAST_ZXID
+
+# These types of transactions are from `ZooDefs.OpCode`.
+ERROR = -1
+CREATE_SESSION = -10
+CLOSE_SESSION = -11
+
+SEAL = snapshot.SEAL
+DIGEST = snapshot.DIGEST
+LAST_ZXID = snapshot.LAST_ZXID
 LONGEST = snapshot.LONGEST  # also the limit for a record
 PIECE = snapshot.PIECE
 ZEROS = bytes(PIECE)
 
 
 class TooLong(Damaged):
-    """A whole record or znode that is longer than a server accepts. `length` is in bytes.
+    """An intact record or znode that is longer than a server accepts. `length` is in bytes.
 
-    The disk is not damaged. Either the setting was lowered, or a session with very many ephemeral nodes ended: ZooKeeper writes
-    such an end as one long record.
+    The disk is not damaged. Either the setting was lowered, or a session with very many ephemeral znodes ended: ZooKeeper writes
+    the end of such a session as one long record.
     """
 
     def __init__(self, text: str, length: int) -> None:
@@ -60,10 +69,10 @@ class Named(NamedTuple):
 
 
 class Snapshot(NamedTuple):
-    """A whole snapshot.
+    """The facts about a verified snapshot.
 
-    `zxid` is the zxid in its name. `fuzzy_end` is the last transaction that the server had finished when the tree was written.
-    The snapshot may also hold changes of the next one.
+    `zxid` is the zxid in the file's name. `fuzzy_end_zxid` is the last transaction that the server had finished when the tree was
+    written. The snapshot may also hold changes of the next transaction.
     """
 
     zxid: int
@@ -71,12 +80,14 @@ class Snapshot(NamedTuple):
     size: int  # bytes of the file
     digest: tuple[int, int, int] | None = None  # zxid, version and value of the tree's digest; None before ZooKeeper 3.6
     nodes: int = 0
-    longest: int = 0  # bytes of the longest data of a znode
+    longest: int = 0  # the largest data of any znode
     checksum: int = 0  # Adler32 of the content
-    without_acls: tuple[str, ...] = ()  # the znodes whose ACL list is missing: see `acls`
+    without_acls: tuple[str, ...] = ()  # the znodes whose ACL list is missing: see `acl_repair`
 
 
 class Record(NamedTuple):
+    """One transaction in a log, with the position of its record in the file."""
+
     zxid: int
     offset: int  # the offset of its first byte
     end: int
@@ -85,7 +96,10 @@ class Record(NamedTuple):
 
 
 def named(folder: str, kind: str) -> list[Named]:
-    """The logs or snapshots of a version-2 folder, oldest first. They are chosen by name, as ZooKeeper does. Raises OSError."""
+    """Return the logs or the snapshots of a version-2 folder, oldest first. Raises OSError.
+
+    The files are recognised by their names, as ZooKeeper does.
+    """
     try:
         names = os.listdir(folder)
     except FileNotFoundError:
@@ -94,7 +108,10 @@ def named(folder: str, kind: str) -> list[Named]:
 
 
 def zxid_of_name(name: str, kind: str) -> int:
-    """The zxid in a file's name; -1 if the file is not of this kind. As in ZooKeeper, the text after a second dot is ignored."""
+    """Return the zxid in a file's name; -1 if the name has another prefix or no zxid.
+
+    As in ZooKeeper, the text after a second dot is ignored.
+    """
     parts = name.split(".")
     if len(parts) < 2 or parts[0] != kind:
         return -1
@@ -112,9 +129,9 @@ def expect_header(file: BinaryIO, path: str) -> None:
 
 
 def read_records(file: BinaryIO, path: str, offset: int, largest: int) -> Iterator[Record]:
-    """The records of an open log, each verified. The file's position must be the first byte of a record.
+    """Verify and yield the records of an open log. The file's position must be the first byte of a record.
 
-    Unlike `txnlog.read_log`, this does not check the bytes after the last record.
+    Unlike `txnlog.read_log`, this function does not check the bytes after the last record.
     """
     while (record := _read_record(file, path, offset, largest)) is not None:
         yield record
@@ -122,7 +139,7 @@ def read_records(file: BinaryIO, path: str, offset: int, largest: int) -> Iterat
 
 
 def pack_record(payload: bytes) -> bytes:
-    """A record as it stands in a log."""
+    """Return the payload with the checksum, length and end byte that a log has around it."""
     return RECORD_HEADER.pack(zlib.adler32(payload), len(payload)) + payload + RECORD_END
 
 
@@ -138,7 +155,8 @@ def _read_record(file: BinaryIO, path: str, offset: int, largest: int) -> Record
         raise TooLong(found, length) if _is_whole(file, length, checksum) else Damaged(found)
     if length > PIECE and file.seekable() and _is_unfinished(file, length, checksum, f"{path}, offset {offset}"):
         return None
-    payload, end = file.read(length), file.read(1)
+    payload = file.read(length)
+    end = file.read(1)
     if end != RECORD_END:  # the power failed during this write: no client was told that the transaction is stored
         if _holds_a_shorter_one([payload], checksum):
             raise Damaged(f"{path}, offset {offset}: the length of a record is wrong")
@@ -154,7 +172,10 @@ def _read_record(file: BinaryIO, path: str, offset: int, largest: int) -> Record
 
 
 def _is_whole(file: BinaryIO, length: int, checksum: int) -> bool:
-    """Whether a record of this length is whole. Reads it piece by piece: the length may be wrong, and memory may be short."""
+    """Whether the next `length` bytes are a payload with this checksum, followed by the end byte.
+
+    The payload is read in chunks, because the length may be wrong, and memory may be short.
+    """
     if not 0 < length <= LONGEST:
         return False
     value = 1
@@ -164,7 +185,10 @@ def _is_whole(file: BinaryIO, length: int, checksum: int) -> bool:
 
 
 def _is_unfinished(file: BinaryIO, length: int, checksum: int, where: str) -> bool:
-    """Check a long record before memory is taken for it. If it is whole, the file's position stays. Raises Damaged."""
+    """Whether a long record was only partly written. Raises Damaged.
+
+    The check runs before memory is allocated for the record. If the record is intact, the file's position stays.
+    """
     begin = file.tell()
     whole = _is_whole(file, length, checksum)
     file.seek(begin)
@@ -172,14 +196,15 @@ def _is_unfinished(file: BinaryIO, length: int, checksum: int, where: str) -> bo
         return False
     if _holds_a_shorter_one(_pieces(file, length), checksum):
         raise Damaged(f"{where}: the length of a record is wrong")
-    if (end := file.read(1)) == RECORD_END:
+    end = file.read(1)
+    if end == RECORD_END:
         raise Damaged(f"{where}: a record fails its checksum")
     file.seek(-len(end), os.SEEK_CUR)
     return True
 
 
 def _pieces(file: BinaryIO, size: int) -> Iterator[bytes]:
-    """The next `size` bytes, or all that are left."""
+    """Yield the next `size` bytes in chunks, or all bytes that are left."""
     while size and (piece := file.read(min(size, PIECE))):
         size -= len(piece)
         yield piece
@@ -188,8 +213,8 @@ def _pieces(file: BinaryIO, size: int) -> Iterator[bytes]:
 def _changes(payload: bytes) -> bool:
     """Whether a transaction changes the tree.
 
-    These do not change it: a refused request, the beginning of a session, and the end of a session without ephemeral nodes
-    (`CloseSessionTxn`: the number of paths that are deleted with the session, then the paths).
+    These transactions change nothing: a refused request, the beginning of a session, and the end of a session without ephemeral
+    znodes (`CloseSessionTxn` has the number of paths that are deleted with the session, then the paths).
     """
     if len(payload) < TRANSACTION_AT:
         return True
@@ -200,7 +225,7 @@ def _changes(payload: bytes) -> bool:
 
 
 def _holds_a_shorter_one(payload: Iterable[bytes], checksum: int) -> bool:
-    """Whether the payload begins with a whole, shorter record. In this case the length in the record's header is wrong."""
+    """Whether the payload begins with an intact, shorter record. In this case the length in the record's header is wrong."""
     value = 1
     for piece in payload:
         start = 0
@@ -208,17 +233,19 @@ def _holds_a_shorter_one(payload: Iterable[bytes], checksum: int) -> bool:
             value = zlib.adler32(piece[start:at], value)
             if value == checksum:
                 return True
-            value, start = zlib.adler32(RECORD_END, value), at + 1
+            value = zlib.adler32(RECORD_END, value)
+            start = at + 1
         value = zlib.adler32(piece[start:], value)
     return False
 
 
 def expect_zeros(file: BinaryIO, path: str) -> None:
-    """Check that the rest of the file contains only zeros. Raises Damaged at the first other byte.
+    """Check that the file contains only zeros from its position to its end. Raises Damaged at the first other byte.
 
-    The preallocated rest is usually a hole in the file. Holes are skipped, not read.
+    The preallocated end of a log is usually a hole in the file. Holes are skipped, not read.
     """
-    descriptor, offset = file.fileno(), file.tell()
+    descriptor = file.fileno()
+    offset = file.tell()
     while True:
         try:
             offset = os.lseek(descriptor, offset, os.SEEK_DATA)
@@ -248,21 +275,22 @@ def is_sealed(path: str) -> bool:
 
 
 def read_snapshot(path: str, largest: int = LONGEST) -> Snapshot:
-    """Read a snapshot as a server loads it, from its first byte to its last seal.
+    """Read a snapshot as a server loads it, from its first byte to its last seal, and return its facts.
 
-    `largest` is the longest data of a znode that the server accepts, in bytes. Raises Damaged (with file and offset), TooLong,
-    OSError.
+    `max_data_bytes` is the largest data of a znode that the server accepts. Raises Damaged (with file and offset),
+    ExceedsJuteMaxBuffer, OSError.
     """
     with open(path, "rb") as plain:
         return verify_snapshot(plain, path, os.fstat(plain.fileno()).st_size, largest)
 
 
 def verify_snapshot(plain: BinaryIO, path: str, size: int, largest: int = LONGEST) -> Snapshot:
-    """The same as `read_snapshot`, for an open file of `size` bytes. Reads from the file's beginning to its end."""
-    znodes, nodes = read_znodes(plain, path), 0
+    """Do the same as `verify_snapshot_file` for an open file of `size` bytes. The file is read from its beginning to its end."""
+    path_batches = read_znodes(plain, path)
+    znode_count = 0
     while True:
         try:
-            nodes += len(next(znodes))
+            znode_count += len(next(path_batches))
         except StopIteration as end:
             content: snapshot.Content = end.value
             break
@@ -270,17 +298,17 @@ def verify_snapshot(plain: BinaryIO, path: str, size: int, largest: int = LONGES
         raise TooLong(f"{path}: a znode with {content.longest} bytes of data (at most {largest} are possible)", content.longest)
     zxid = zxid_of_name(os.path.basename(path), SNAPSHOT)
     fuzzy_end = max(zxid, content.digest[0]) if content.digest else zxid
-    return Snapshot(zxid, fuzzy_end, size, content.digest, nodes, content.longest, content.checksum, content.without_acls)
+    return Snapshot(zxid, fuzzy_end, size, content.digest, znode_count, content.longest, content.checksum, content.without_acls)
 
 
 def read_znodes(plain: BinaryIO, path: str) -> Generator[list[bytes], None, snapshot.Content]:
-    """The same as `snapshot.read`, for a file that may be compressed."""
+    """Do the same as `snapshot_parser.verify_and_yield_paths` for a file that may be compressed."""
     with unpacked(plain, path) as file:
         return (yield from snapshot.read(file, path))
 
 
 def checksum(plain: BinaryIO, path: str) -> int:
-    """The checksum of a snapshot's content, the same as `Snapshot.checksum`."""
+    """Return the checksum of a snapshot's uncompressed content, which is the same as `SnapshotInfo.checksum`."""
     value = 1
     with unpacked(plain, path) as file:
         while piece := file.read(PIECE):
@@ -290,7 +318,7 @@ def checksum(plain: BinaryIO, path: str) -> int:
 
 @contextmanager
 def unpacked(plain: BinaryIO, path: str) -> Iterator[BinaryIO]:
-    """A snapshot's uncompressed content. Raises Damaged if the compressed data is damaged."""
+    """Yield a stream of a snapshot's uncompressed content. Raises Damaged if the compressed data is damaged."""
     if not path.endswith(".gz"):
         yield io.BufferedReader(snappy.Reader(plain, path)) if path.endswith(".snappy") else plain
         return
@@ -304,7 +332,7 @@ def unpacked(plain: BinaryIO, path: str) -> Iterator[BinaryIO]:
 
 @contextmanager
 def packed(plain: BinaryIO, path: str) -> Iterator[BinaryIO]:
-    """A stream for a snapshot's content, which writes it to `plain` in the format that the snapshot's name calls for."""
+    """Yield a stream that writes a snapshot's content to `raw_file`, in the format that the suffix of `path` calls for."""
     if not path.endswith(".gz"):
         yield cast(BinaryIO, snappy.Writer(plain)) if path.endswith(".snappy") else plain
         return

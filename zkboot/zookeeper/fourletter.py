@@ -11,27 +11,31 @@ from collections.abc import Iterable, Mapping
 
 from zkboot.model import Mode
 from zkboot.world import Peer
+from zkboot.zookeeper.zoo_cfg import WHITELIST as WHITELIST  # noqa: PLC0414 MOVED
 
 Endpoint = tuple[str, int]
-WHITELIST = "4lw.commands.whitelist=srvr, mntr"  # the line of zoo.cfg that lets a server answer these words
 REFUSED = "not in the whitelist"
 NOT_SERVING = "not currently serving requests"
-REJECTED = "zk_connection_rejected"  # in `mntr`: connections refused since the server's start because there were too many
-MISMATCHES = "zk_digest_mismatches_count"  # in `mntr`: transactions after which the tree's digest was not the leader's
+# This metric counts the connections that were refused since the server's start because there were too many.
+REJECTED = "zk_connection_rejected"
+# This metric counts the transactions after which the tree's digest was not the leader's.
+MISMATCHES = "zk_digest_mismatches_count"
 APART = "127.0.0.2"  # a loopback address that no client on this machine uses
-PATIENCE = 5.0  # seconds for the next piece of an answer that has begun, and for a server to collect its figures
-LONGEST_ANSWER = 60.0  # seconds
-# A server keeps metrics for each top-level name that was ever read or written, until it restarts.
-PER_NAME, LINES_PER_NAME = b"_per_namespace", 5
-KEPT = 1 << 20  # bytes of an answer, after which such lines are left out
-LEFT_OUT = "zkboot_lines_left_out"  # added to an answer to `mntr`
+PATIENCE = 5.0  # for the next chunk of a response that has begun, and for a server to collect its metrics
+LONGEST_ANSWER = 60.0
+# A server keeps metrics for each namespace (top-level znode name) that was ever read or written, until it restarts.
+PER_NAME = b"_per_namespace"
+LINES_PER_NAME = 5
+KEPT = 1 << 20  # after this much of a response, the lines of namespaces are dropped
+LEFT_OUT = "zkboot_lines_left_out"  # zkboot adds this metric to a response to `mntr`
 
 
 class Lines:
-    """Collects an answer piece by piece. Its memory does not grow with the number of top-level names."""
+    """A buffer that collects a response chunk by chunk. Its memory does not grow with the number of namespaces."""
 
     def __init__(self) -> None:
-        self._kept, self._open = bytearray(), b""
+        self._kept = bytearray()
+        self._open = b""
         self.left_out = 0
 
     def add(self, piece: bytes) -> None:
@@ -45,9 +49,10 @@ class Lines:
 
 
 def ask(endpoints: Iterable[Endpoint], timeout: float) -> dict[Endpoint, Peer | None]:
-    """The answer of each server to `srvr`, and of a leader also to `mntr`. None for a server that does not answer `srvr` in time.
+    """Send `srvr` to each server, and also `mntr` to a leader. Returns the parsed responses.
 
-    `timeout` is in seconds. A leader whose `mntr` is late is still a leader.
+    The result is None for a server that does not answer `srvr` within `timeout` seconds. A leader whose response to `mntr` is
+    late is still a leader.
     """
     answers = send_word(b"srvr", endpoints, timeout)
     peers = {endpoint: None if answer is None else parse_srvr(answer) for endpoint, answer in answers.items()}
@@ -59,14 +64,15 @@ def ask(endpoints: Iterable[Endpoint], timeout: float) -> dict[Endpoint, Peer | 
 
 
 def monitor(serving: Iterable[Endpoint], timeout: float) -> dict[Endpoint, str | None]:
-    """The answers to `mntr` of servers that are known to serve, and so are worth a longer wait."""
+    """Send `mntr` to servers that are known to serve, and so are worth a longer wait. Returns the responses."""
     return send_word(b"mntr", serving, timeout + PATIENCE)
 
 
 def send_word(word: bytes, endpoints: Iterable[Endpoint], timeout: float) -> dict[Endpoint, str | None]:
-    """Send one word to all servers at once. Returns the answers; None for one that did not begin within `timeout` seconds.
+    """Send one word to all servers at once, and return the responses.
 
-    An answer that has begun is read to its end, unless it stalls: a server logs an error for each piece that it cannot send.
+    The result is None for a response that does not begin within `timeout` seconds. A response that has begun is read to its end,
+    unless it stalls: a server logs an error for each chunk that it cannot send.
     """
     answers: dict[Endpoint, str | None] = dict.fromkeys(endpoints)
     began = time.monotonic()
@@ -80,7 +86,10 @@ def send_word(word: bytes, endpoints: Iterable[Endpoint], timeout: float) -> dic
                 open_ones[connection.fileno()] = connection, endpoint, Lines()
                 deadlines[connection.fileno()] = began + timeout
                 poll.register(connection, select.POLLOUT)
-        while open_ones and (left := max(deadlines[one] for one in open_ones) - time.monotonic()) > 0:
+        while open_ones:
+            left = max(deadlines[descriptor] for descriptor in open_ones) - time.monotonic()
+            if left <= 0:
+                break
             for descriptor, events in poll.poll(left * 1000):
                 connection, endpoint, received = open_ones[descriptor]
                 ended = _go_on(connection, word, received, poll, events)
@@ -98,7 +107,7 @@ def send_word(word: bytes, endpoints: Iterable[Endpoint], timeout: float) -> dic
 
 
 def parse_srvr(answer: str) -> Peer:
-    """The server's answer to `srvr`. The mode is NONE for a server that runs but does not serve: it answers with a sentence."""
+    """Parse a response to `srvr`. The mode is NONE for a server that runs but does not serve: it answers with a sentence."""
     values = dict(line.split(": ", 1) for line in answer.splitlines() if ": " in line)
     try:
         return Peer(Mode(values["Mode"].strip()), int(values["Zxid"], 16), znodes=int(values.get("Node count", 0)))
@@ -107,14 +116,15 @@ def parse_srvr(answer: str) -> Peer:
 
 
 def add_mntr(peer: Peer, answer: str) -> Peer | None:
-    """Add the leader's figures to `peer`.
+    """Return `peer` with the leader's metrics from its response to `mntr`.
 
     Returns `peer` unchanged if the server refuses the word. Returns None if the server has just stopped leading.
     """
     if REFUSED in answer:
         return peer
     values = parse_mntr(answer)
-    voters, followers = number(values, "zk_quorum_size"), number(values, "zk_synced_followers")
+    voters = number(values, "zk_quorum_size")
+    followers = number(values, "zk_synced_followers")
     if voters is None or followers is None:
         # A server closes a connection without a session after 10 s, also in the middle of its answer.
         return peer._replace(late=True) if values and values.get("zk_server_state", Mode.LEADER) == Mode.LEADER else None
@@ -129,10 +139,14 @@ def add_mntr(peer: Peer, answer: str) -> Peer | None:
 
 
 def _snapshot_seconds(values: Mapping[str, str]) -> float | None:
-    """The server's slowest snapshot since its start. PrometheusMetricsProvider keeps only their sum and number."""
+    """Return how long the server's slowest snapshot since its start took.
+
+    PrometheusMetricsProvider keeps only the sum and the count of these times. With that provider the result is their mean.
+    """
     if (slowest := number(values, "zk_max_snapshottime")) is not None:
         return slowest / 1000
-    total, count = number(values, "zk_snapshottime_sum"), number(values, "zk_snapshottime_count")
+    total = number(values, "zk_snapshottime_sum")
+    count = number(values, "zk_snapshottime_count")
     return total / count / 1000 if total is not None and count else None
 
 
@@ -141,7 +155,10 @@ def parse_mntr(answer: str) -> Mapping[str, str]:
 
 
 def number(values: Mapping[str, str], name: str) -> float | None:
-    """One figure of `mntr`; None if it is missing. PrometheusMetricsProvider writes each number with a decimal point, as 2.0."""
+    """Return one metric of `mntr`; None if the metric is missing.
+
+    PrometheusMetricsProvider writes each number with a decimal point, as in 2.0.
+    """
     try:
         value = float(values[name])
     except (KeyError, ValueError):
@@ -150,7 +167,7 @@ def number(values: Mapping[str, str], name: str) -> float | None:
 
 
 def _connect(endpoint: Endpoint) -> socket.socket | None:
-    """A connection that is being opened; None if that is not possible (refused, unknown name, no file descriptor left)."""
+    """Begin to open a connection. Returns None if that fails at once (refused, unknown name, no file descriptor left)."""
     connection = None
     try:
         connection = socket.socket(socket.AF_INET6 if ":" in endpoint[0] else socket.AF_INET, socket.SOCK_STREAM)
@@ -166,7 +183,7 @@ def _connect(endpoint: Endpoint) -> socket.socket | None:
 
 
 def come_apart(connection: socket.socket, endpoint: Endpoint) -> None:
-    """Connect to a server on this machine from another address than its local clients use.
+    """If the server is on this machine, bind the socket to another source address than the server's local clients use.
 
     A server accepts `maxClientCnxns` connections from one address. It closes the next connection without reading it, and would
     look dead. If there is no other address, as with IPv6, the usual address is used.
@@ -181,9 +198,9 @@ def come_apart(connection: socket.socket, endpoint: Endpoint) -> None:
 
 
 def _go_on(connection: socket.socket, word: bytes, received: Lines, poll: select.poll, events: int) -> bool | None:
-    """Send the word when the connection is open, and receive the answer.
+    """Send the word when the connection has opened, or receive the next chunk of the response.
 
-    Returns True at the answer's end, False if the connection failed, None while more is expected.
+    Returns True at the end of the response, False if the connection failed, and None while more is expected.
     """
     try:
         if events & select.POLLOUT:

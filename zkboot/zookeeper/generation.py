@@ -1,7 +1,7 @@
-"""The two small files beside the data: `zkboot.json` and `zkboot-build.json`.
+"""Reads and writes zkboot's two small files in the data folder: `zkboot.json` and `zkboot-build.json`.
 
-`zkboot.json` says to which cluster and generation the data belongs. `zkboot-build.json` has the disk's state before a build from
-its own data.
+`zkboot.json` says to which cluster and generation the data belongs. `zkboot-build.json` has the state that the disk had before
+zkboot began to build a seed from the node's own data.
 """
 
 import json
@@ -39,16 +39,16 @@ def read_json(path: str) -> dict[str, Any] | None:
 
 
 class Generation(NamedTuple):
-    """The generation file: the cluster and generation of the data beside it, and the id of the server that serves the data.
+    """The file `zkboot.json`: the cluster and generation of the data beside it, and the id of the server that serves the data.
 
     An older zkboot ignores fields that it does not know. Fields that an older zkboot did not write are read as false.
     """
 
     identity: Identity
     server_id: int
-    seeded: bool
-    fenced: bool = False
-    over: bool = False
+    seeded: bool  # this node has built the disk as the generation's seed
+    fenced: bool = False  # the seed has passed the commit point
+    over: bool = False  # a later generation has replaced this generation
 
     @staticmethod
     def read(data_dir: str) -> "Generation | None":
@@ -57,7 +57,8 @@ class Generation(NamedTuple):
             return None
         with _as_unknown(f"{data_dir}/{GENERATION_FILE}"):
             identity = Identity(fields["cluster_id"], fields["generation"])
-            fenced, over = fields.get("fenced", False), fields.get("over", False)
+            fenced = fields.get("fenced", False)
+            over = fields.get("over", False)
             return Generation(identity, fields["server_id"], fields["seeded"], fenced, over)
 
     def write(self, data_dir: str) -> None:
@@ -70,7 +71,10 @@ class Generation(NamedTuple):
 
 
 class Build(NamedTuple):
-    """The disk's state when a build from its own data began. `target` is the generation that is being built."""
+    """The file `zkboot-build.json`: the disk's state when the build of a seed from the node's own data began.
+
+    `target` is the generation that is being built.
+    """
 
     target: Identity
     identity: Identity | None
@@ -102,7 +106,7 @@ class Build(NamedTuple):
 
     @staticmethod
     def begin(data_dir: str, target: Identity, disk: Disk) -> None:
-        """Store the disk's state. If an earlier build is unfinished, this is the state before that build."""
+        """Store the disk's state. If an earlier build is unfinished, `disk` is the state before that earlier build."""
         assert disk.data is not None
         fields = {
             "schema": SCHEMA,

@@ -1,20 +1,21 @@
-"""Whether the tree that a server has loaded from its own files matches the digests in them.
+"""Checks whether the tree that a server has loaded from its own files matches the digests in these files.
 
-A leader writes the digest of its tree behind each transaction. A server compares it while it loads its logs, and serves whatever
-the result. No four-letter word tells of that comparison, so the server's logging writes a trail beside the data:
+A leader writes the digest of its tree behind each transaction. A server compares that digest with its own while it loads its
+logs, and serves whatever the result is. No four-letter word reports that comparison. So zkboot configures the server's logging to
+write a trace file beside the data:
 
     mmmm:4294967310 8120 8127mmmm:4294967322 9034 9011 9512 9489loaded
 
-An `m` is a match. A run of mismatches begins with its zxid; each then has the digest in the log and that of the tree. Without
-digests there is only `loaded`. These mismatches do not count:
+An `m` is a match. A run of mismatches begins with its zxid. Each mismatch then has the digest in the log and the digest of the
+tree. Without digests the trace has only `loaded`. These mismatches are harmless:
 
-- Those before the last match. The first transactions differ after a snapshot that a member has copied during writes.
-- A difference that the next comparison does not repeat. A leader computes the digest before it applies a write, and for some
-  writes wrongly, such as a container that go-zookeeper creates.
-- A difference that `charsets` explains.
+- The mismatches before the last match. The first transactions differ after a snapshot that a member has synced during writes.
+- A difference that the next comparison does not repeat. A leader computes the digest before it applies a write, and computes it
+  wrongly for some writes, such as a container that go-zookeeper creates.
+- A difference that `digest_charsets` explains.
 
-What remains is a suspicion that this tree differs from that of the leader who wrote the log. It is no proof, because a leader
-repeats a wrong digest for as long as writes overlap. So the server serves, and zkboot only warns.
+Any other mismatch suggests that this tree has diverged from the tree of the leader that wrote the log. It is no proof, because a
+leader repeats a wrong digest for as long as writes overlap. So the server serves, and zkboot only warns.
 """
 
 import mmap
@@ -26,9 +27,10 @@ from typing import BinaryIO
 
 from zkboot import files
 
-TRAIL, LOADED = "zkboot-load", "loaded"
-VERDICT = "zkboot-mismatch"  # on the trail: the files that it needs may be purged later
-JUDGED = 1 << 16  # bytes at the end of a trail, which hold the last 2,000 mismatches or so
+TRAIL = "zkboot-load"
+LOADED = "loaded"
+VERDICT = "zkboot-mismatch"  # caches the analysis of the trace, because the files that the analysis needs may be purged later
+JUDGED = 1 << 16  # this much at the end of a trace holds the last 2,000 mismatches or so
 END = "</configuration>"
 # The server loads its files in the thread `main`, and only that thread has `myid` in its logging context. So the filter turns the
 # debugging messages off for all other threads, and a server that serves pays nothing for them.
@@ -58,7 +60,10 @@ LOGBACK = r"""
 
 
 def with_trail(logback: str, data_dir: str, server_id: int) -> str:
-    """That configuration of logback, with what writes the trail. A scratch server has the id 0, and no `myid` in any thread."""
+    """Return the logback configuration with the appender that writes the trace file.
+
+    A scratch server has the id 0, and no `myid` in the logging context of any thread.
+    """
     before, end, after = logback.rpartition(END)
     path = f"{data_dir}/{TRAIL}".replace("&", "&amp;").replace("<", "&lt;")
     added = LOGBACK.replace("@MYID@", str(server_id)).replace("@OTHERS@", "${log.level:-INFO}" if server_id else "DEBUG")
@@ -66,24 +71,27 @@ def with_trail(logback: str, data_dir: str, server_id: int) -> str:
 
 
 def mismatch(data_dir: str, log_dir: str) -> int:
-    """The transaction from which the tree of the last load did not match; 0 if no mismatch counts. Raises OSError."""
-    if not _ends_with_mismatch(end := _trail(data_dir)):
+    """Return the zxid from which the tree did not match its digests at the last start; 0 if all mismatches are harmless.
+
+    Raises OSError.
+    """
+    trace_end = _trail(data_dir)
+    if not _ends_with_mismatch(trace_end):
         return 0
-    zxid, _, judged = (files.read_text(f"{data_dir}/{VERDICT}") or "").partition(" ")
-    if judged != end:
+    zxid, _, analyzed_trace_end = (files.read_text(f"{data_dir}/{VERDICT}") or "").partition(" ")
+    if analyzed_trace_end != trace_end:
         zxid = str(_judge(data_dir, log_dir))
         with suppress(OSError):
-            files.write(f"{data_dir}/{VERDICT}", f"{zxid} {end}")
+            files.write(f"{data_dir}/{VERDICT}", f"{zxid} {trace_end}")
     return int(zxid)
 
 
 def is_excused(data_dir: str) -> bool:
-    """Whether the load has ended with mismatches, none of which counts. The logs must be in the same folder."""
+    """Whether the load has ended with mismatches, all of which are harmless. The logs must be in `data_dir` too."""
     return _ends_with_mismatch(_trail(data_dir)) and not mismatch(data_dir, data_dir)
 
 
 def forget(data_dir: str) -> None:
-    """Remove the traces of the last load."""
     for name in (TRAIL, VERDICT):
         files.remove(f"{data_dir}/{name}")
 
@@ -93,7 +101,8 @@ def _ends_with_mismatch(trail: str) -> bool:
 
 
 def _judge(data_dir: str, log_dir: str) -> int:
-    from zkboot.zookeeper import charsets  # the quick check seldom needs it
+    """Return the zxid at which the last run of mismatches begins; 0 if that run is harmless."""
+    from zkboot.zookeeper import charsets  # the quick check seldom needs this module
 
     run = _trail(data_dir, JUDGED).rpartition("m")[2]
     compared = [(int(logged), int(logged) - int(own)) for logged, own in re.findall(r" (-?\d+) (-?\d+)", run)]
@@ -106,7 +115,7 @@ def _judge(data_dir: str, log_dir: str) -> int:
 
 
 def _first_of_last_run(data_dir: str) -> int:
-    """Return the zxid at which the last run of mismatches begins. That can be millions of transactions before the trail's end."""
+    """Return the zxid at which the last run of mismatches begins, perhaps millions of transactions before the trace's end."""
     with _open_trail(data_dir) as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as trail:
         colon = trail.rfind(b":")
         zxid = re.match(rb":(\d+)", trail[colon : colon + 32])
@@ -118,7 +127,7 @@ def _open_trail(data_dir: str) -> BinaryIO:
 
 
 def _trail(data_dir: str, most: int = 64) -> str:
-    """The last bytes of the trail; "" if there is none."""
+    """Return the last bytes of the trace file; "" if there is no such file."""
     try:
         with _open_trail(data_dir) as file:
             file.seek(max(file.seek(0, os.SEEK_END) - most, 0))

@@ -9,18 +9,20 @@ from zkboot.settings import secrets
 from zkboot.settings.keys import Settings
 from zkboot.text import readable
 from zkboot.world import Probes
-from zkboot.zookeeper.service import UNIT
+from zkboot.zookeeper.systemd_service import UNIT
 
 CONNECT_SECONDS = 2.0  # Linux sends a lost SYN again after one second
 JOURNAL_SECONDS = 10.0
-TAIL_LINES, TAIL_BYTES = 200, 32 << 10  # of the log, which are searched
-QUOTED_LINES, QUOTED_CHARACTERS = 4, 200
+TAIL_LINES = 200
+TAIL_BYTES = 32 << 10
+QUOTED_LINES = 4
+QUOTED_CHARACTERS = 200
 # The time, level and thread before a message, as packer/zookeeper/logback.xml writes them.
 HEAD = re.compile(r"\d{4}-\d\d-\d\d[ T][\d:,.]+ .*?\b(?P<level>TRACE|DEBUG|INFO|WARN|ERROR) +(\[.*?\] (- )?)?")
 
 
 class NodeProbes(Probes):
-    """See zkboot.world.Probes."""
+    """The implementation of `JoinDiagnostics` with real connections and the server's real log."""
 
     def __init__(self, settings: Settings) -> None:
         self._node = settings.node
@@ -39,7 +41,7 @@ class NodeProbes(Probes):
             return []
 
     def _read_journal(self) -> str:
-        """With `--unit`, systemd's own notices about the unit would be among the lines."""
+        """Return the server's last lines in the journal. With `--unit`, they would include systemd's notices about the unit."""
         command = ["journalctl", "--quiet", "--output=cat", f"--lines={TAIL_LINES}", f"_SYSTEMD_UNIT={UNIT}"]
         return subprocess.run(command, capture_output=True, timeout=JOURNAL_SECONDS, check=True).stdout.decode(errors="replace")
 
@@ -51,9 +53,9 @@ class NodeProbes(Probes):
 
 
 def last_errors(log: str) -> list[str]:
-    """The last different messages of a server's log, without routine messages, stack frames, times and secrets.
+    """Return the last distinct messages of a server's log, without routine messages, stack frames, times and secrets.
 
-    A line without a level counts: it is an exception, or a message of the JVM itself.
+    A line without a level counts, because it is an exception, or a message of the JVM itself.
     """
     messages: dict[str, None] = {}
     for line in log.splitlines():

@@ -1,8 +1,9 @@
-"""The pulse: a test write through one server. A server says that it serves also while a thread of it is stuck, or its disk hangs.
+"""The health probe: a write and a read through one server.
 
-The write goes to a znode that does not exist. Its refusal is a transaction, so it passes the leader and the disks, needs no
-password, and changes nothing. A read follows it. The quick check of each minute takes the pulse, so this module imports nothing
-slow, and encodes these requests itself (`zookeeper.jute`).
+A server says that it serves even while one of its threads is stuck, or its disk hangs. So the probe writes, to a znode that does
+not exist. The refusal is a transaction: it passes the leader and the disks, needs no password, and changes nothing. A read
+follows the write. The quick check of each minute runs the probe, so this module imports nothing slow, and encodes the requests
+itself (`zookeeper.jute`).
 """
 
 import socket
@@ -25,19 +26,22 @@ READ = struct.pack(f">iii{len(PATH)}s?", 2, 3, len(PATH), PATH, False)  # exists
 CLOSE = struct.pack(">ii", 3, -11)
 XID = slice(4)  # a request and its answer begin with the same number
 COUNTERS = "updatelatency", "sync_processor_queue_flush_time_ms"  # summaries in `mntr`
-LONGEST = 5.0  # seconds; after 10, a stuck server closes the connection as if it refused it
+LONGEST = 5.0  # after 10 s, a stuck server closes the connection, which looks like a refusal
 LISTENING = "0A"  # a socket's state in /proc/net/tcp
 
 
 class _Session(NamedTuple):
-    """What one test session has shown."""
+    """The result of one session of the health probe."""
 
     seconds: float | None  # until the write was answered; None if it was not answered in time
     read_skipped: bool
 
 
 def take(settings: Settings, address: str) -> Pulse | None:
-    """The pulse of a member; None if it does not say that it serves, or refuses the connection. Raises OSError."""
+    """Return the result of a member's health probe; None if the server does not say that it serves, or refuses the connection.
+
+    If the member's count of digest mismatches grows, the member is also compared with the leader. Raises OSError.
+    """
     pulse = _once(settings, address)
     if pulse is None or pulse.seconds is None or not pulse.mismatches or pulse.mode is Mode.LEADER:
         return pulse
@@ -52,15 +56,16 @@ def _differs_from_leader(settings: Settings, address: str) -> bool:
 
     Each server, also the leader, counts the transactions after which its tree does not have the digest that the leader had
     predicted. For some writes the prediction is wrong, such as a container that go-zookeeper creates. Equal trees then count
-    the same transactions. So a counter that grows proves nothing, but one that outgrows the leader's does.
+    the same transactions. So a growing counter proves nothing, but a counter that grows faster than the leader's does.
 
-    Each pulse writes before it reads the counter. So all transactions between the member's two pulses also lie between the
-    leader's two.
+    Each probe writes before it reads the counter. So all transactions between the member's two probes also lie between the
+    leader's two probes.
     """
     leader = _find_leader(settings)
     if leader is None:
         return False
-    pulses, counts = [], []
+    pulses = []
+    counts = []
     for server in (leader, address, address, leader):
         pulse = _once(settings, server)
         if pulse is None or pulse.seconds is None or pulse.mismatches is None:
@@ -97,7 +102,8 @@ def _once(settings: Settings, address: str) -> Pulse | None:
         session = _write_and_read(settings, endpoint)
     except OSError:  # too many connections, a wrong certificate or an election: that server is not stuck
         return None
-    if (peer := state()).mode is Mode.NONE:
+    peer = state()
+    if peer.mode is Mode.NONE:
         return None
     values = fourletter.parse_mntr(fourletter.monitor([endpoint], settings.timing.ask_timeout)[endpoint] or "")
 
@@ -115,15 +121,14 @@ def _once(settings: Settings, address: str) -> Pulse | None:
 
 def _write_and_read(settings: Settings, endpoint: fourletter.Endpoint) -> _Session:
     """Open a session, write, read, and close the session. Raises OSError if the server refuses the session."""
-    conf_dir, began = settings.node.conf_dir, time.monotonic()
-    seconds, read_skipped = None, False
-    deadline, context = began + min(settings.timing.client_timeout / 3, LONGEST), None
-    if (
-        settings.zookeeper.tls == "required"
-        and (held := tls_folder.read(conf_dir))
-        and held.level is Level.ALONE
-        and held.ends > time.time()
-    ):
+    conf_dir = settings.node.conf_dir
+    began = time.monotonic()
+    deadline = began + min(settings.timing.client_timeout / 3, LONGEST)
+    seconds = None
+    read_skipped = False
+    context = None
+    tls_state = tls_folder.read(conf_dir) if settings.zookeeper.tls == "required" else None
+    if tls_state and tls_state.level is Level.ALONE and tls_state.ends > time.time():
         import ssl
 
         context = ssl.create_default_context(cafile=f"{tls_folder.place(conf_dir)}/members.pem")
@@ -140,8 +145,8 @@ def _write_and_read(settings: Settings, endpoint: fourletter.Endpoint) -> _Sessi
         _ask(connection, deadline, WRITE)
         seconds = time.monotonic() - began
         with suppress(OSError):
-            # A server answers the requests of a session in their order, however slow it is. So if the first answer is that to
-            # CLOSE, the read is stuck in the server. A leader can get into that state through a malformed request.
+            # A server answers the requests of a session in their order, however slow it is. So if it answers the close request
+            # first, the read is stuck in the server. A leader can get into that state through a malformed request.
             read_skipped = _ask(connection, deadline, READ, CLOSE)[XID] == CLOSE[XID]
             _receive(connection)  # to hang up before the last answer would cause a warning in the server's log
     return _Session(seconds, read_skipped)
@@ -170,7 +175,10 @@ def _receive(connection: socket.socket) -> bytes:
 
 
 def _is_deaf(settings: Settings, address: str) -> bool:
-    """Whether this is the node's own server, and its election port is closed. To connect would cause a log message."""
+    """Whether `address` is this node's own server, and its election port is closed.
+
+    The answer comes from /proc/net, because a test connection would cause a message in the server's log.
+    """
     try:
         members = configuration.committed(settings.node.conf_dir)
     except UnknownFact:

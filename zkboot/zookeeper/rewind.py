@@ -1,8 +1,8 @@
-"""Tells the clients that history may have gone back: one more log for a seed, written before its server starts.
+"""Writes one more transaction log for a seed before its server starts, because the data may have gone back in time.
 
 The log ends all sessions, so that no client trusts a lock or a watch from the lost time. It also skips sequence numbers below
-each parent, so that none is given out twice. Its transactions are in the record's epoch, in which no server ever leads: their
-zxids are unique, and followers, backups and the stream read them like any others.
+each parent, so that no number is given out twice. Its transactions are in the cluster record's epoch, in which no server ever
+leads. So their zxids are unique, and followers, backups and the stream read them like any other transactions.
 """
 
 import os
@@ -19,30 +19,33 @@ from zkboot.zookeeper.archives import Archives
 from zkboot.zookeeper.transactions import CREATE, DELETE, HEAD, INT, MULTI
 from zkboot.zookeeper.walks import Walks
 
-SKIPPED = 100_000  # numbers for each generation: twice what 5,000 writes a second draw in the 10 s that the stream may lack
+SKIPPED = 100_000  # twice the numbers that 5,000 writes a second use in the 10 s that the stream may lack
 EPOCH_MARGIN = 65_536  # each generation begins at least this many epochs above all before it
-HIGHEST = (1 << 31) - 1 - SKIPPED  # a counter has 32 bits with a sign, and skipping must not use up the last numbers
-TOGETHER = 32 << 10  # bytes of changes in one transaction
+# A sequence counter is a signed 32-bit number, and skipping must not use up its last values.
+HIGHEST = (1 << 31) - 1 - SKIPPED
+TOGETHER = 32 << 10
 COUNTER_AND_OWNER = struct.Struct(">44xi4xq")  # behind the data of a znode in a snapshot
 
-Operation = tuple[int, bytes]  # its type and its body
+Operation = tuple[int, bytes]  # the operation's type and its body
 
 
 class Held:
-    """The sessions in a server's files, the owner of each ephemeral znode, and how many children each parent has ever had.
+    """The sessions in a server's files, the owner of each ephemeral znode, and the sequence counter of each parent.
 
-    `counters` also has those of the znodes `wanted` that exist and never had a child. Raises Damaged, UnknownFact, OSError.
+    A sequence counter is the number of children that a znode has ever had. `sequence_counters` also has those `extra_parents`
+    that exist and never had a child. The constructor raises Damaged, UnknownFact, OSError.
     """
 
     def __init__(self, reader: contents.Reader, wanted: Collection[bytes] = (), found: contents.Contents | None = None) -> None:
         found = found or reader.read()
         if found.snapshot is None or found.damage:
             raise Damaged(found.damage or f"{reader.snapshots} holds no data")
-        self.last, begin = found.zxid, found.snapshot.zxid
+        self.last = found.zxid
+        begin = found.snapshot.zxid
         self.owners: dict[bytes, int] = {}
         self.counters: dict[bytes, int] = {}  # the root's path is empty
         self._wanted = wanted
-        self._ended: set[int] = set()  # sessions whose end did not name their znodes
+        self._ended: set[int] = set()  # the transactions that closed these sessions do not name their znodes
         snapshot = dict(formats.named(reader.snapshots, formats.SNAPSHOT))[begin]
         with open(snapshot, "rb") as plain, formats.unpacked(plain, snapshot) as file:
             self._load(znodes.Walk(file, snapshot))
@@ -59,13 +62,16 @@ class Held:
         self.sessions = walk.sessions
         for path, _, data, end in walk:
             counter, owner = COUNTER_AND_OWNER.unpack_from(data, end)
-            if owner and (owner in self.sessions or znodes.kind_of(owner) == "ephemeral"):  # server 255's look like TTLs
+            # The session ids of server 255 look like a time to live, so the list of sessions is asked first.
+            if owner and (owner in self.sessions or znodes.kind_of(owner) == "ephemeral"):
                 self.owners[path] = owner
             elif counter or path in self._wanted:
                 self.counters[path] = counter
 
     def _follow(self, block: blocks.Block) -> None:
-        owners, counters, wanted = self.owners, self.counters, self._wanted
+        owners = self.owners
+        counters = self.counters
+        wanted = self._wanted
         for session, kind, path, size, counter, ephemeral in block.steps():
             if kind == CREATE:
                 parent = path.rpartition(b"/")[0]
@@ -87,9 +93,10 @@ class Held:
                     self._ended.add(session)
 
     def skip(self, epoch: int) -> dict[bytes, int]:
-        """Raise the counters for the generation of this epoch: each one in between may have begun from the same data.
+        """Raise the counters for the generation that begins with `epoch`, and return them.
 
-        They are changed in place, because a tree may have millions of parents.
+        The counters skip once for each generation in between, because each of them may have begun from the same data. They are
+        changed in place, because a tree may have millions of parents.
         """
         more = SKIPPED * max((epoch - (self.last >> 32)) // EPOCH_MARGIN, 1)
         for path in list(self.counters):
@@ -101,12 +108,14 @@ class Held:
 
 
 def write(node: Node, largest: int, epoch: int, now: float, skip: bool, found: contents.Contents | None = None) -> str:
-    """Write the log, whole or not at all. Returns a log message; "" if the log is there already, or would be empty.
+    """Write the log atomically. Returns a message for zkboot's log; "" if the transaction log exists already, or would be empty.
 
-    `largest` is the longest payload that the server loads, in bytes. `now` is seconds since 1970. Without `skip`, only the
-    sessions end. `found` are the disk's contents, if they were read already. Raises Damaged, UnknownFact, OSError.
+    `max_record_bytes` is the longest payload that the server loads. `now` is in seconds since 1970. Without
+    `skip_sequence_numbers`, only the sessions end. Pass `disk_contents` if they were read already. Raises Damaged, UnknownFact,
+    OSError.
     """
-    first, logs = (epoch << 32) + 1, formats.named(f"{node.log_dir}/version-2", formats.LOG)
+    first = (epoch << 32) + 1
+    logs = formats.named(f"{node.log_dir}/version-2", formats.LOG)
     if logs and logs[-1].zxid >= first:
         return ""
     former, unread = _given_up(node, largest, epoch) if skip else ({}, "")
@@ -125,7 +134,8 @@ def write(node: Node, largest: int, epoch: int, now: float, skip: bool, found: c
         log.write(formats.LOG_BEGIN + bytes(8))
         for zxid, (session, (kind, body)) in enumerate(_transactions(held, counters, epoch, min(largest, TOGETHER)), first):
             log.write(formats.pack_record(HEAD.pack(session, 0, zxid, int(now * 1000), kind) + body))
-    sessions, ephemerals = _some(len(held.sessions), "session"), _some(len(held.owners), "ephemeral znode")
+    sessions = _some(len(held.sessions), "session")
+    ephemerals = _some(len(held.owners), "ephemeral znode")
     said = f"history may have gone back: ended {sessions} with {ephemerals}"
     if skip:
         said += f", and skipped at least {SKIPPED:,} sequence numbers below {_some(len(counters), 'parent')}"
@@ -138,22 +148,26 @@ def write(node: Node, largest: int, epoch: int, now: float, skip: bool, found: c
 
 
 def _given_up(node: Node, largest: int, epoch: int) -> tuple[dict[bytes, int], str]:
-    """The counters that follow from the newest set-aside data of this node: a restore may leave out days of it.
+    """Return the counters that follow from this node's newest quarantined data: a restore may leave out days of that data.
 
-    Also returns why the newest data cannot be read, or "".
+    Also returns the reason why the newest data cannot be read, or "".
     """
-    archives, unread = Archives(node.data_dir, node.log_dir, node.conf_dir), ""
+    archives = Archives(node.data_dir, node.log_dir, node.conf_dir)
+    unread = ""
     for archive in sorted(archives.whole(), key=lambda archive: archive.zxid, reverse=True):
         try:
             reader = contents.Reader(*archives.folders(archive.name), largest, Walks(largest, node.run_dir))
             return Held(reader).skip(epoch), unread
-        except ZkbootError as error:  # no restore may fail for the data that it replaces
+        except ZkbootError as error:  # no restore may fail because of the data that it replaces
             unread = unread or (error.problem if archive.zxid > 0 else "")
     return {}, unread
 
 
 def _transactions(held: Held, counters: dict[bytes, int], epoch: int, limit: int) -> Iterator[tuple[int, Operation]]:
-    """Each with its session. The ephemeral znodes are deleted first: all of one session may not fit into one record."""
+    """Yield each transaction of the log with its session id.
+
+    The ephemeral znodes are deleted before their sessions end, because all paths of one session may not fit into one record.
+    """
     deleted = ([(DELETE, _string(path))] for path in sorted(held.owners))
     counted = (_counting(b"%b/zkboot-%d" % (path, epoch), counters[path]) for path in sorted(counters))
     for body in _multis(chain(deleted, counted), limit):
@@ -163,19 +177,24 @@ def _transactions(held: Held, counters: dict[bytes, int], epoch: int, limit: int
 
 
 def _counting(child: bytes, count: int) -> list[Operation]:
-    """A child comes and goes. Its `CreateTxn` has path, data, ACLs, "not ephemeral", and the parent's new counter."""
+    """Return the operations that set a parent's sequence counter: they create a child, and delete it again.
+
+    The child's `CreateTxn` has path, data, ACLs, "not ephemeral", and the parent's new counter.
+    """
     created = _string(child) + _string(b"") + acls.pack_list(znodes.ANYBODY) + b"\0" + INT.pack(count)
     return [(CREATE, created), (DELETE, _string(child))]
 
 
 def _multis(groups: Iterable[list[Operation]], limit: int) -> Iterator[bytes]:
-    """The bodies of transactions of at most `limit` bytes. The operations of a group stay in one."""
-    count, body = 0, bytearray()
+    """Yield the bodies of multi transactions of at most `max_bytes`. The operations of a group stay in one transaction."""
+    count = 0
+    body = bytearray()
     for group in groups:
         more = b"".join(INT.pack(kind) + INT.pack(len(part)) + part for kind, part in group)
         if count and HEAD.size + INT.size + len(body) + len(more) > limit:
             yield INT.pack(count) + body
-            count, body = 0, bytearray()
+            count = 0
+            body = bytearray()
         count += len(group)
         body += more
     if count:
@@ -187,4 +206,4 @@ def _string(text: bytes) -> bytes:
 
 
 def _some(number: int, noun: str) -> str:
-    return f"{number} {noun}{'s' * (number != 1)}"
+    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"

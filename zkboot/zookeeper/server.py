@@ -1,4 +1,4 @@
-"""This node's server and the ensemble: ServerApi on real servers."""
+"""Implements `ServerApi` on real servers: controls this node's server, and sends requests to the ensemble."""
 
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -15,7 +15,7 @@ T = TypeVar("T")
 
 
 class NodeServer:
-    """See zkboot.world.ServerApi."""
+    """The implementation of `ServerApi` on real servers."""
 
     def __init__(
         self,
@@ -63,20 +63,23 @@ class NodeServer:
         return self._or_former(lambda: ask(self._password), lambda former: ask(lambda: former))
 
     def compare(self, address: str, leader: str) -> Comparison:
-        # A server that copies the leader's data during writes counts mismatches until it has these writes too. So only new ones
-        # count here.
-        before, first = self.ask(frozenset({leader}))[leader], self._monitored(address)
+        # A server that syncs with the leader during writes counts digest mismatches until it has these writes too. So only new
+        # mismatches count here.
+        leader_stats = self.ask(frozenset({leader}))[leader]
+        mntr_before = self._monitored(address)
         self.view(address)
-        after = self.ask(frozenset({address}))[address]
-        leaders, own = self._monitored(leader), self._monitored(address)
-        if before is None or after is None or not first or not own or not leaders:
-            raise UnknownFact(f"{leader if before is None or not leaders else address} does not answer `srvr` and `mntr`")
+        member_stats = self.ask(frozenset({address}))[address]
+        leader_mntr = self._monitored(leader)
+        mntr_after = self._monitored(address)
+        if leader_stats is None or member_stats is None or not mntr_before or not mntr_after or not leader_mntr:
+            unresponsive = leader if leader_stats is None or not leader_mntr else address
+            raise UnknownFact(f"{unresponsive} does not answer `srvr` and `mntr`")
         probe = self.pulse(address)
         return Comparison(
-            version=own["zk_version"].partition("-")[0],
-            leaders_version=leaders["zk_version"].partition("-")[0],
-            behind=after.behind(before),
-            mismatches=mismatches(own) - mismatches(first) if probe and probe.differs else 0,
+            version=mntr_after["zk_version"].partition("-")[0],
+            leaders_version=leader_mntr["zk_version"].partition("-")[0],
+            behind=member_stats.behind(leader_stats),
+            mismatches=mismatches(mntr_after) - mismatches(mntr_before) if probe and probe.differs else 0,
         )
 
     def reconfigure(self, address: str, password: str, change: Change, done: Callable[[], None] = lambda: None) -> Configuration:
@@ -86,7 +89,8 @@ class NodeServer:
 
     def prove(self, address: str, password: str, identity: Identity, former: Identity | None = None) -> None:
         tls = self._tls.to_connect()
-        # Without a DNS name, clients need the addresses. Without a certificate, an older zkboot could not read them.
+        # The configuration is hidden only with both a DNS name and TLS. Without a DNS name, clients need the members' addresses.
+        # Without a certificate, an older zkboot could not read the hidden configuration.
         member = f"CN=member,O={self._settings.cluster}" if tls and self._settings.dns.name else ""
         membership.prove(address, self._port, self._timeout, password, identity, former, tls, member)
 
@@ -95,7 +99,10 @@ class NodeServer:
         self._or_former(lambda: ask(self._password), lambda former: ask(lambda: former))
 
     def _or_former(self, ask: Callable[[], T], again: Callable[[str], T]) -> T:
-        """If the super password is refused, ask again with the former one. A server knows only that until it restarts."""
+        """Make the request, and repeat it with the former super password if the present password is refused.
+
+        After a change of the password, a server knows only the former password until it restarts.
+        """
         try:
             return ask()
         except membership.Forbidden:
@@ -104,12 +111,12 @@ class NodeServer:
         return again(former)
 
     def _monitored(self, address: str) -> Mapping[str, str]:
-        """The server's answer to `mntr`; {} if it does not answer."""
+        """Return the server's parsed answer to `mntr`; {} if the server does not answer."""
         endpoint = (address, self._port)
         return fourletter.parse_mntr(fourletter.monitor([endpoint], self._settings.timing.ask_timeout)[endpoint] or "")
 
     def _own_mode(self, timeout: float) -> Mode | None:
-        """None if the server does not answer within `timeout` seconds."""
+        """Return the mode of this node's server; None if the server does not answer within `timeout` seconds."""
         node = self._settings.node
         server_id = configuration.own_id(node.data_dir)
         own = configuration.own_server(node.conf_dir, server_id) if server_id is not None else None

@@ -1,6 +1,6 @@
-"""Runs the server's process in one of two ways: with systemd, or started and watched by zkboot itself.
+"""Runs the server's process in one of two ways: with systemd (`systemd_service`), or started and watched by zkboot itself.
 
-Both run `java @ARGUMENTS`, with the argument file that `jvm` writes.
+Both ways run `java @ARGUMENTS`, with the argument file that `jvm` writes.
 """
 
 import fcntl
@@ -13,24 +13,24 @@ from contextlib import suppress
 from typing import NamedTuple, Protocol
 
 from zkboot import files
-from zkboot.errors import SettingsError, UnknownFact
+from zkboot.errors import UnknownFact
 from zkboot.settings.keys import Node, Settings
-from zkboot.zookeeper import jvm
+from zkboot.zookeeper import jvm, procfs
+from zkboot.zookeeper.procfs import _started as _started  # noqa: PLC0414 MOVED
+from zkboot.zookeeper.systemd_service import SINCE as SINCE  # noqa: PLC0414 MOVED
+from zkboot.zookeeper.systemd_service import SYSTEMCTL_SECONDS as SYSTEMCTL_SECONDS  # noqa: PLC0414 MOVED
+from zkboot.zookeeper.systemd_service import UNIT as UNIT  # noqa: PLC0414 MOVED
+from zkboot.zookeeper.systemd_service import Systemd as Systemd  # noqa: PLC0414 MOVED
+from zkboot.zookeeper.systemd_service import parse_show as parse_show  # noqa: PLC0414 MOVED
 
-UNIT = "zookeeper.service"
 STOP_SECONDS = 5.0  # an orderly stop takes less; the SIGKILL after it loses no data, because every transaction was synced
 KILL_SECONDS = 10.0
-SYSTEMCTL_SECONDS = 60.0
-SINCE = "InactiveExitTimestampMonotonic"  # when the unit's last start began
-NO_SYSTEMD = 'use the image (make ami), or set it to "process"'
-KILLED = ("final-sigkill", "failed", "dead")  # the states of a unit whose processes have had SIGKILL
-SHOWN = ("LoadState", "ActiveState", "MainPID", SINCE)
 
 LOG_BYTES = 64 << 20  # if the log is larger, a start begins a new log and keeps the previous one
-LAST_BYTES = 2048  # of the log: other threads may still write after the JVM has said why it ends
+LAST_BYTES = 2048  # at the end of the log: other threads may still write after the JVM has said why it ends
 
 LAUNCH_SECONDS = 5.0  # a started server has its pid file within milliseconds, on a busy machine perhaps later
-LOOK_AGAIN = 0.01  # seconds
+LOOK_AGAIN = 0.01
 
 # The subshell writes its own pid and start time (fields 1 and 22 of proc(5) stat, in clock ticks since boot) and then becomes the
 # server. So no server is ever without a pid file, even if zkboot or one of these shells is killed. Until the subshell has become
@@ -47,16 +47,16 @@ pid_file=$1; log=$2; shift 2
 
 
 class Service(Protocol):
-    """Starts, stops and observes this node's server. Each method may raise UnknownFact."""
+    """The interface that starts, stops and observes this node's server. Each method may raise UnknownFact."""
 
     def age(self) -> float | None:
-        """For how many seconds the server has been running; None if it is not running."""
+        """Return for how many seconds the server has been running; None if it is not running."""
 
     def pid(self) -> int | None:
-        """The server's process id; None if it is not running."""
+        """Return the server's process id; None if it is not running."""
 
     def moved(self) -> int:
-        """The bytes that the running server has read and written, of files and connections; 0 if that is unknown."""
+        """Return the bytes that the running server has read and written, on files and connections; 0 if the number is unknown."""
 
     def out_of_memory(self) -> bool:
         """Whether the stopped server has ended for lack of memory."""
@@ -83,10 +83,10 @@ class Running(NamedTuple):
 
 
 class Supervised:
-    """A detached process that zkboot finds by its pid file.
+    """A server without systemd: a detached process that zkboot finds by its pid file.
 
-    The process inherits a lock (`flock`) on its data folder and holds it until its end. If the folder is locked, a server uses
-    the data, whatever the pid file says. A server that an older zkboot started has only the pid file.
+    The process inherits a lock (`flock`) on its data folder and holds the lock until its end. If the folder is locked, a server
+    uses the data, whatever the pid file says. A server that an older zkboot started has only the pid file.
 
     If there is a file `zookeeper.wanted` beside the pid file, the server should be running, and its end is unexpected.
     """
@@ -107,7 +107,7 @@ class Supervised:
         return running.pid if (running := self._recorded()) else None
 
     def moved(self) -> int:
-        return _moved(pid) if (pid := self.pid()) else 0
+        return procfs.read_total_io_bytes(pid) if (pid := self.pid()) else 0
 
     def out_of_memory(self) -> bool:
         with suppress(OSError), open(f"{self._settings.node.state_dir}/zookeeper.log", "rb") as log:
@@ -117,7 +117,8 @@ class Supervised:
 
     def start(self) -> None:
         node = self._settings.node
-        java, arguments = jvm.java(self._settings), jvm.write_arguments(self._settings)
+        java = jvm.java(self._settings)
+        arguments = jvm.write_arguments(self._settings)
         with files.unknown_on_error():
             files.make_folder(node.state_dir)
             files.write(self._wanted, "")
@@ -137,7 +138,7 @@ class Supervised:
             launch = ["sh", "-euc", LAUNCH, "launch", self._pid_file, log, *as_user(user), java, f"@{arguments}"]
             lock = os.open(self._data_dir, os.O_RDONLY | os.O_DIRECTORY)
             try:
-                fcntl.flock(lock, fcntl.LOCK_SH)  # waits only for another zkboot's `_locked`
+                fcntl.flock(lock, fcntl.LOCK_SH)  # waits only for another zkboot's `_is_data_folder_locked`
                 done = subprocess.run(
                     launch,
                     stdin=subprocess.DEVNULL,
@@ -181,7 +182,10 @@ class Supervised:
         )
 
     def _running(self) -> Running | None:
-        """The server; None if it does not run. A zkboot that was killed may have left one that is just being started."""
+        """Return the server's process; None if the server does not run.
+
+        A zkboot that was killed may have left a server that is just being started. This method then waits for its pid file.
+        """
         deadline = time.monotonic() + LAUNCH_SECONDS
         while (running := self._recorded()) is None and self._locked():
             if time.monotonic() > deadline:
@@ -193,10 +197,10 @@ class Supervised:
         return running
 
     def _recorded(self) -> Running | None:
-        """The process in the pid file; None if it has ended."""
+        """Return the process that the pid file names; None if that process has ended."""
         try:
             recorded = Running(*map(int, (files.read_text(self._pid_file) or "").split()))
-        except (TypeError, ValueError):  # there is no file, or a power cut has damaged it
+        except (TypeError, ValueError):  # there is no file, or a power cut has damaged the file
             return None
         return recorded if _started(recorded.pid) == recorded.started else None
 
@@ -208,7 +212,7 @@ class Supervised:
 
 
 def owners(node: Node) -> dict[str, int]:
-    """The user id that owns each folder and file that a server writes. Raises OSError."""
+    """Return the user id that owns each folder and file that a server writes. Raises OSError."""
     below = f"{node.data_dir}/version-2", f"{node.log_dir}/version-2"
     found = {}
     for path in (node.data_dir, node.conf_dir, *below, *(f"{one}/{name}" for one in below for name in files.listing(one))):
@@ -218,122 +222,23 @@ def owners(node: Node) -> dict[str, int]:
 
 
 def user_of(node: Node) -> int:
-    """The user id for a supervised server: the owner of its files. If these have several owners, only root can use them all."""
+    """Return the user id for a server without systemd: the owner of its files.
+
+    If the files have several owners, only root can use them all.
+    """
     found = set(owners(node).values())
     return found.pop() if len(found) == 1 and os.geteuid() == 0 else os.geteuid()
 
 
 def as_user(user: int) -> list[str]:
-    """The words before a command that make it run with this user id, and with that user's groups."""
+    """Return the arguments to put before a command so that it runs with this user id, and with that user's groups."""
     if user == os.geteuid():
         return []
     try:
         account = pwd.getpwuid(user)
-        group, groups = account.pw_gid, os.getgrouplist(account.pw_name, account.pw_gid)
+        group = account.pw_gid
+        groups = os.getgrouplist(account.pw_name, account.pw_gid)
     except KeyError:
-        group, groups = user, [user]
+        group = user
+        groups = [user]
     return ["setpriv", f"--reuid={user}", f"--regid={group}", f"--groups={','.join(map(str, groups))}", "--"]
-
-
-def _moved(pid: int) -> int:
-    """For a process of another user, this needs CAP_SYS_PTRACE."""
-    with suppress(OSError), open(f"/proc/{pid}/io", encoding="ascii") as file:
-        return sum(int(line.split()[1]) for line in file if line.startswith(("rchar", "wchar")))
-    return 0
-
-
-def _started(pid: int) -> int | None:
-    """When a process started, in clock ticks since boot (proc(5)); None if there is no such process, or if it has ended."""
-    try:
-        with open(f"/proc/{pid}/stat", encoding="utf-8", errors="replace") as file:
-            fields = file.read().rpartition(")")[2].split()
-    except (FileNotFoundError, ProcessLookupError):
-        return None
-    return None if fields[0] in "ZX" else int(fields[19])
-
-
-class Systemd:
-    """The systemd unit `zookeeper.service`. Its ExecStart is `java @<run_dir>/java.arguments`.
-
-    The unit has no Restart= and no limit of starts (StartLimitIntervalSec=0): only zkboot starts it, and decides how often.
-    systemctl waits until its job has ended. If that takes too long, zkboot stops waiting. The job continues, and the next turn
-    checks again.
-    """
-
-    def __init__(self, settings: Settings) -> None:
-        self._settings = settings
-
-    def age(self) -> float | None:
-        return parse_show(self._systemctl("show", f"--property={','.join(SHOWN)}", UNIT), time.monotonic())
-
-    def pid(self) -> int | None:
-        shown = self._systemctl("show", "--property=MainPID", "--value", UNIT).strip()
-        return int(shown) if shown.isdecimal() and shown != "0" else None
-
-    def moved(self) -> int:
-        return _moved(pid) if (pid := self.pid()) else 0
-
-    def out_of_memory(self) -> bool:
-        """The JVM exits with 3 (-XX:+ExitOnOutOfMemoryError), or the kernel kills it."""
-        shown = self._systemctl("show", "--property=ExecMainStatus,Result", UNIT).split()
-        return "ExecMainStatus=3" in shown or "Result=oom-kill" in shown
-
-    def start(self) -> None:
-        """Start the unit, also from a failed state. A second call while it starts does no harm: systemd merges the jobs."""
-        self._expect_no_remains()
-        jvm.write_arguments(self._settings)
-        self._systemctl("start", UNIT)
-
-    def stop(self) -> None:
-        try:
-            self._systemctl("stop", UNIT)
-        finally:
-            self._expect_no_remains()
-
-    def _expect_no_remains(self) -> None:
-        """No signal ends a thread that waits for a disk. systemd gives up after a minute, and the process keeps its ports."""
-        lines = self._systemctl("show", "--property=SubState,TasksCurrent", UNIT).splitlines()
-        shown = dict(line.partition("=")[::2] for line in lines)
-        tasks = shown.get("TasksCurrent", "")  # "[not set]" if the unit has no cgroup
-        if shown.get("SubState") in KILLED and tasks.isdecimal() and int(tasks):
-            raise UnknownFact(
-                "the server still exists after SIGKILL, so its disk probably hangs",
-                "see the volumes' status checks in EC2; zkboot starts the server when the disk answers",
-            )
-
-    def check(self) -> None:
-        jvm.jars(self._settings)
-        jvm.expect_heap(self._settings)
-
-    def _systemctl(self, *arguments: str) -> str:
-        command = ["systemctl", *arguments]
-        try:
-            done = subprocess.run(command, capture_output=True, text=True, timeout=SYSTEMCTL_SECONDS, check=False)
-        except subprocess.TimeoutExpired as error:
-            raise UnknownFact(
-                f"{' '.join(command)} did not finish within {SYSTEMCTL_SECONDS:g} s", f"see journalctl -u {UNIT}"
-            ) from error
-        except OSError as error:
-            raise SettingsError(f"node.service: there is no systemd on this machine ({error}): {NO_SYSTEMD}") from error
-        if done.returncode:
-            said = "; ".join(done.stderr.splitlines())
-            raise UnknownFact(f"{' '.join(command)} failed: {said}", f"see journalctl -u {UNIT}")
-        return done.stdout
-
-
-def parse_show(output: str, now: float) -> float | None:
-    """The unit's age in seconds, from the output of `systemctl show`; None if it is not running.
-
-    `now` (in seconds) and the unit's timestamp (in microseconds) are from CLOCK_MONOTONIC. A unit that is starting counts as
-    running. A unit that is stopping counts as running until its server has ended, because the server may still use the data.
-    Raises SettingsError if there is no such unit, UnknownFact for any other state.
-    """
-    values = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
-    if values.get("LoadState") == "not-found":
-        raise SettingsError(f"node.service: there is no {UNIT} on this machine: {NO_SYSTEMD}")
-    state = values.get("ActiveState", "unknown")
-    if state in ("inactive", "failed") or (state == "deactivating" and values.get("MainPID") == "0"):
-        return None
-    if state in ("active", "activating", "deactivating", "reloading"):
-        return max(now - int(values[SINCE] or 0) / 1e6, 0.0)
-    raise UnknownFact(f"{UNIT} is {state}", f"see systemctl status {UNIT}")

@@ -1,13 +1,13 @@
-"""Lets the kernel end the connection between a leader and a follower if the other host is silent (`timing.silence_limit`).
+"""Lets the kernel end the connection between a leader and a follower if the other host is unresponsive (`timing.silence_limit`).
 
 ZooKeeper notices a dead host only after tickTime × syncLimit. That timeout cannot be short: a leader also drops each follower
-that needs longer to log a write, so overload would cause elections. The kernel knows better. A host whose server is slow or
-stalled still acknowledges packets, and a dead host does not.
+that needs longer to log a write, so overload would cause elections. The kernel can tell the two cases apart. A host whose server
+is slow or stalled still acknowledges packets, and a dead host does not.
 
-ZooKeeper has no setting for this. So zkboot borrows the server's sockets (pidfd_getfd(2)), and sets their options (tcp(7)).
-The options last as long as the connection. A connection without them has ZooKeeper's own timeout.
+ZooKeeper has no setting for TCP's timeouts. So zkboot duplicates the server's sockets (pidfd_getfd(2)), and sets their options
+(tcp(7)). The options last as long as the connection. A connection without them has ZooKeeper's own timeout.
 
-The leader's end needs them too. A leader that is cut off must stop serving before its successor can end a session.
+The leader's end needs the options too. A leader that is cut off must stop serving before its successor can end a session.
 
 The quick check of each minute calls this module, so it imports slow modules only if there is a new connection.
 """
@@ -24,13 +24,17 @@ from zkboot.settings.keys import Settings
 from zkboot.zookeeper import fourletter
 
 PIDFD_GETFD = 438  # the number of the system call, on x86 and on Arm
-ESTABLISHED, KEEP_ALIVE = "01", "02"  # in /proc/net/tcp: a state, and the timer that runs
+ESTABLISHED = "01"  # in the column `st` of /proc/net/tcp
+KEEP_ALIVE = "02"  # in the column `tr` of /proc/net/tcp, which shows the running timer
 FAILURE = "silence-failure"  # a file in node.run_dir
 PROBE_SECONDS = 1  # the shortest time between two keep-alive probes that Linux offers
 
 
 def watch(settings: Settings) -> None:
-    """Set the options on the server's new connections to or from the quorum port, and note a failure. Raises UnknownFact."""
+    """Set the timeouts on the server's new connections to or from the quorum port.
+
+    A failure is recorded for `read_last_failure`, and raises UnknownFact.
+    """
     note = f"{settings.node.run_dir}/{FAILURE}"
     try:
         _set_options(settings)
@@ -47,30 +51,34 @@ def watch(settings: Settings) -> None:
 
 
 def failure(settings: Settings) -> str:
-    """Why the last `watch` failed; "" if it did not. Raises OSError."""
+    """Return why the last call of `apply_to_quorum_connections` failed; "" if it succeeded. Raises OSError."""
     return files.read_text(f"{settings.node.run_dir}/{FAILURE}") or ""
 
 
 def _set_options(settings: Settings) -> None:
-    limit, port = settings.timing.silence_limit, settings.zookeeper.quorum_port
-    if not limit or not (new := _without_keep_alive(port)):
+    limit = settings.timing.silence_limit
+    if not limit:
+        return
+    new_sockets = _without_keep_alive(settings.zookeeper.quorum_port)
+    if not new_sockets:
         return
     from zkboot.zookeeper import service
 
     if (pid := service.of(settings).pid()) is None:
         return
     with suppress(ProcessLookupError, FileNotFoundError):  # the server has just ended
-        for connection in _borrowed(pid, new):
+        for connection in _borrowed(pid, new_sockets):
             if _is_ready(connection, settings):
                 _limit(connection, limit)
 
 
 def _without_keep_alive(port: int) -> set[str]:
-    """This machine's connections to or from the port that may lack the options, named as in /proc/PID/fd.
+    """Return this machine's connections to or from the port that may lack the options, named as in /proc/PID/fd.
 
     While a connection waits for an acknowledgement, it shows another timer. It then gets the same options again.
     """
-    found, ending = set(), f":{port:04X}"
+    found = set()
+    ending = f":{port:04X}"
     for table in ("tcp", "tcp6"):
         for line in (files.read_text(f"/proc/net/{table}") or "").splitlines()[1:]:
             _, local, remote, state, _, timer, _, _, _, inode, *_ = line.split()
@@ -80,19 +88,22 @@ def _without_keep_alive(port: int) -> set[str]:
 
 
 def _borrowed(pid: int, names: set[str]) -> Iterator[socket.socket]:
-    """Copies of those sockets of the process that have these names. Closing a copy does not end its connection."""
+    """Yield duplicates of the process's sockets with these names. Closing a duplicate does not end its connection."""
     import ctypes
     import errno
 
-    call, process = ctypes.CDLL(None, use_errno=True).syscall, os.pidfd_open(pid)
+    call = ctypes.CDLL(None, use_errno=True).syscall
+    process = os.pidfd_open(pid)
     try:
         for number in os.listdir(f"/proc/{pid}/fd"):
             if _name(f"/proc/{pid}/fd/{number}") not in names:
                 continue
-            if (copy := call(PIDFD_GETFD, process, int(number), 0)) < 0:
-                if (code := ctypes.get_errno()) != errno.EBADF:  # else the server has just closed it
+            copy = call(PIDFD_GETFD, process, int(number), 0)
+            if copy < 0:
+                code = ctypes.get_errno()
+                if code != errno.EBADF:  # EBADF means that the server has just closed the socket
                     raise OSError(code, os.strerror(code))
-            elif _name(f"/proc/self/fd/{copy}") not in names:  # the server has just used the number again
+            elif _name(f"/proc/self/fd/{copy}") not in names:  # the server has just reused the descriptor
                 os.close(copy)
             else:
                 with socket.socket(fileno=copy) as connection:
@@ -108,14 +119,14 @@ def _name(link: str) -> str:
 
 
 def _is_ready(connection: socket.socket, settings: Settings) -> bool:
-    """Whether the connection may get the options. At the leader's end, the other server must serve.
+    """Whether the connection may get the timeout. At the leader's end, the other server must serve first.
 
-    The kernel also ends a connection whose receiver reads nothing for so long that its buffer is full. A server that copies the
-    leader's data does that while it writes its snapshot.
+    The kernel also ends a connection whose receiver reads nothing for so long that its buffer is full. A server that syncs with
+    the leader reads nothing while it writes its snapshot.
     """
     try:
         address, port, *_ = connection.getpeername()
-    except OSError:  # it has just ended
+    except OSError:  # the connection has just ended
         return False
     if port == settings.zookeeper.quorum_port:
         return True
@@ -125,7 +136,10 @@ def _is_ready(connection: socket.socket, settings: Settings) -> bool:
 
 
 def _limit(connection: socket.socket, seconds: float) -> None:
-    """The user timeout ends a connection whose data or probes get no acknowledgement. An idle connection sends the probes."""
+    """Make the kernel end the connection if its data or keep-alive probes get no acknowledgement for `seconds`.
+
+    The keep-alive options make an idle connection send such probes.
+    """
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, round(seconds * 1000))
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, PROBE_SECONDS)
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, PROBE_SECONDS)

@@ -1,9 +1,9 @@
 """Reads snapshots that ZooKeeper has compressed with Snappy, and writes that format without compressing.
 
-Only data that is imported or adopted has them, so a slow reader is enough, and nodes need no native library for it.
+Only imported or adopted data has such snapshots. So a slow reader is enough, and nodes need no native library for Snappy.
 
-Format (snappy-java's `SnappyOutputStream`): a header of 16 bytes, then blocks, each after its length as a big-endian int.
-Snappy's `format_description.txt` describes a block. There is no checksum: the snapshot's own seal finds wrong bytes.
+The format is that of snappy-java's `SnappyOutputStream`: a header of 16 bytes, then blocks, each after its length as a big-endian
+int. Snappy's `format_description.txt` describes a block. There is no checksum: the snapshot's own seal detects wrong bytes.
 """
 
 import io
@@ -12,15 +12,15 @@ from typing import Any, BinaryIO
 from zkboot.errors import Damaged
 
 BEGIN = b"\x82SNAPPY\0"
-HEADER = 16  # bytes
-VERSIONS = b"\0\0\0\1" * 2  # the rest of the header: the format's version, and the oldest one that can read it
-BLOCK = 1 << 15  # bytes of content in a block, as ZooKeeper writes it
-LONGEST_BLOCK = 1 << 20  # bytes
-LITERAL = 61 << 2  # the tag of bytes that stand as they are, after their number less one in two bytes
+HEADER = 16
+VERSIONS = b"\0\0\0\1" * 2  # the format's version, and the oldest version that can read the file
+BLOCK = 1 << 15  # ZooKeeper writes blocks of this size
+LONGEST_BLOCK = 1 << 20
+LITERAL = 61 << 2  # this tag is followed by the literal's length minus one in two bytes, and then by the literal
 
 
 class Reader(io.RawIOBase):
-    """The uncompressed content of a file. Raises Damaged."""
+    """A stream of the uncompressed content of a Snappy file. Reading raises Damaged."""
 
     def __init__(self, file: BinaryIO, path: str) -> None:
         if not file.read(HEADER).startswith(BEGIN):
@@ -33,7 +33,10 @@ class Reader(io.RawIOBase):
         return True
 
     def readinto(self, buffer: Any) -> int:
-        while not (count := self._block.readinto(buffer)) and (length := self._file.read(4)):
+        while not (count := self._block.readinto(buffer)):
+            length = self._file.read(4)
+            if not length:
+                break
             try:
                 self._block = io.BytesIO(_expanded(self._file.read(min(int.from_bytes(length), LONGEST_BLOCK))))
             except ValueError:
@@ -42,7 +45,7 @@ class Reader(io.RawIOBase):
 
 
 class Writer:
-    """Writes content to a file as blocks that each hold one literal."""
+    """A writer of the Snappy format that does not compress: each block holds one literal."""
 
     def __init__(self, file: BinaryIO) -> None:
         self._file = file
@@ -60,8 +63,10 @@ def _varint(number: int) -> bytes:
 
 
 def _expanded(block: bytes) -> bytes:
-    """The content of one block. Raises ValueError."""
-    read, content, size = io.BytesIO(block).read, bytearray(), 0
+    """Return the uncompressed content of one block. Raises ValueError."""
+    read = io.BytesIO(block).read
+    content = bytearray()
+    size = 0
     for shift in range(0, 35, 7):
         (byte,) = read(1)
         size |= (byte & 0x7F) << shift
@@ -69,16 +74,21 @@ def _expanded(block: bytes) -> bytes:
             break
     while tag := read(1):
         number, kind = divmod(tag[0], 4)
-        if kind == 0:  # bytes as they are
+        if kind == 0:  # a literal
             content += read(1 + (number if number < 60 else int.from_bytes(read(number - 59), "little")))
             continue
         if kind == 1:
-            length, back = 4 + number % 8, number // 8 * 256 + int.from_bytes(read(1))
+            length = 4 + number % 8
+            back = number // 8 * 256 + int.from_bytes(read(1))
         else:
-            length, back = 1 + number, int.from_bytes(read(2 if kind == 2 else 4), "little")
+            length = 1 + number
+            back = int.from_bytes(read(2 if kind == 2 else 4), "little")
         if not 0 < back <= len(content):
             raise ValueError("a copy begins outside the block")
-        content += content[-back : length - back] if length < back else (content[-back:] * (length // back + 1))[:length]
+        if length < back:
+            content += content[-back : length - back]
+        else:  # the copy overlaps its own output, and so repeats the last bytes
+            content += (content[-back:] * (length // back + 1))[:length]
     if len(content) != size:
         raise ValueError("the block has another size than it says")
     return bytes(content)

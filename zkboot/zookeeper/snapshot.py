@@ -23,17 +23,18 @@ from zkboot.errors import Damaged
 from zkboot.text import readable
 
 PIECE = 1 << 20
-LONGEST = 1 << 29  # bytes: zkboot reads strings and buffers up to this length, even if this node's server accepts less
-SHOWN = 200  # bytes of a path in a message
+LONGEST = 1 << 29  # zkboot reads strings and buffers up to this length, even if this node's server accepts less
+SHOWN = 200
 
 BEGIN = b"ZKSN\x00\x00\x00\x02"
 HEADER = struct.Struct(">4siq")
 INT, LONG = struct.Struct(">i"), struct.Struct(">q")
-SESSION = 12  # bytes
-LEAST_ACL = 12  # bytes of an ACL without its texts, and of a list without its ACLs
+SESSION = 12
+LEAST_ACL = 12  # the size of an ACL without its strings, and of a list without its ACLs
 OPEN = -1  # the id that needs no list of ACLs: everybody may do everything
-NODE = 8 + 60  # bytes behind a znode's data
-BEHIND = struct.Struct(">q60xi")  # behind a znode's data: the id of its ACLs, its stat, and the length of the next znode's path
+NODE = 8 + 60  # these follow a znode's data
+# A znode's data is followed by the id of its ACL list, its stat, and the length of the next znode's path.
+BEHIND = struct.Struct(">q60xi")
 END = b"/"  # stands in place of a path after the last znode
 SEAL = struct.Struct(">qi1s")
 DIGEST = struct.Struct(">qiq")
@@ -42,13 +43,13 @@ LAST_ZXID = struct.Struct(">q")
 
 class Content(NamedTuple):
     without_acls: tuple[str, ...]  # the paths of znodes whose list of ACLs is missing in the snapshot
-    longest: int  # bytes of the longest data of a znode: no server loads data above its limit
+    longest: int  # the largest data of any znode: no server loads data above its limit
     digest: tuple[int, int, int] | None  # zxid, version and value of the tree's digest; None before ZooKeeper 3.6
     checksum: int  # Adler32 of the whole content
 
 
 def read(file: BinaryIO, name: str) -> Generator[list[bytes], None, Content]:
-    """The paths of all znodes, piece by piece. Reads `file` from its beginning to its end.
+    """Read `file` from its beginning to its end, yield the paths of all znodes in batches, and return a summary.
 
     Raises Damaged with the offset of the first error that would stop a server.
     """
@@ -65,7 +66,8 @@ def read(file: BinaryIO, name: str) -> Generator[list[bytes], None, Content]:
             pieces.skip(pieces.length())
     longest, without_acls = yield from _znodes(pieces, listed)
     pieces.expect_seal()
-    digest, left = None, pieces.left(DIGEST.size + LAST_ZXID.size + 2 * SEAL.size)
+    digest = None
+    left = pieces.left(DIGEST.size + LAST_ZXID.size + 2 * SEAL.size)
     if left >= DIGEST.size + SEAL.size:
         digest = DIGEST.unpack(pieces.take(DIGEST.size))
         pieces.expect_seal()
@@ -79,25 +81,34 @@ def read(file: BinaryIO, name: str) -> Generator[list[bytes], None, Content]:
 
 
 def _znodes(pieces: "Pieces", listed: set[int]) -> Generator[list[bytes], None, tuple[int, list[bytes]]]:
-    """The paths of all znodes, piece by piece, from the root to the end of the tree.
+    """Yield the paths of all znodes in batches, from the root to the end of the tree.
 
-    Returns the length of the longest data, and the paths of the znodes whose list of ACLs is not in `listed`. The inner loop runs
-    once for each znode, perhaps millions of times.
+    Returns the size of the largest data, and the paths of the znodes whose ACL list is not in `known_acl_ids`. The inner loop
+    runs once for each znode, perhaps millions of times.
     """
     if pieces.number() != 0:
         raise pieces.damage("the tree does not begin with its root")
-    longest, path = -1, b""
+    longest = -1
+    path = b""
     without_acls: list[bytes] = []
-    int_at, behind_at, no_path, length = INT.unpack_from, BEHIND.unpack_from, len(END), 0
+    int_at = INT.unpack_from
+    behind_at = BEHIND.unpack_from
+    no_path = len(END)
+    length = 0
     while length != no_path:
-        # One znode is read step by step, as it may reach into later pieces. The loop below takes those that are whole in a piece.
-        last, (path, size, behind) = path, pieces.znode(length)
+        # This znode is read step by step, because it may reach into later chunks. The inner loop takes the znodes that lie
+        # completely within the current chunk.
+        last = path
+        path, size, behind = pieces.znode(length)
         acls, length = BEHIND.unpack(behind)
         parent = _parent(pieces, path, last)
         if acls not in listed:
             without_acls.append(path)
-        longest, data, at, found = max(longest, size), pieces.data, pieces.at, [path]
-        with suppress(struct.error):  # raised if the rest of a znode is in the next piece
+        longest = max(longest, size)
+        data = pieces.data
+        at = pieces.at
+        found = [path]
+        with suppress(struct.error):  # raised if a znode continues in the next chunk
             while length > no_path:
                 end = at + length
                 (size,) = int_at(data, end)
@@ -107,14 +118,16 @@ def _znodes(pieces: "Pieces", listed: set[int]) -> Generator[list[bytes], None, 
                 acls, following = behind_at(data, after)
                 if size > longest:
                     longest = size
-                last, path = path, data[at:end]
+                last = path
+                path = data[at:end]
                 if path.rpartition(b"/")[0] != parent:
                     pieces.at = at
                     parent = _parent(pieces, path, last)
                 if acls not in listed:
                     without_acls.append(path)
                 found.append(path)
-                length, at = following, after + BEHIND.size
+                length = following
+                at = after + BEHIND.size
         pieces.at = at
         yield found
         if 0 <= length < no_path:
@@ -125,7 +138,7 @@ def _znodes(pieces: "Pieces", listed: set[int]) -> Generator[list[bytes], None, 
 
 
 def _parent(pieces: "Pieces", path: bytes, last: bytes) -> bytes:
-    """The parent of `path`, which follows `last`. Raises Damaged if that parent has not come before."""
+    """Return the parent of `path`, which follows `previous_path`. Raises Damaged if that parent has not come before."""
     above = path.rpartition(b"/")[0]
     if not (last + b"/").startswith(above + b"/"):
         raise pieces.damage(f"the znode {readable(path[:SHOWN].decode(errors='replace'))} without its parent")
@@ -133,29 +146,31 @@ def _parent(pieces: "Pieces", path: bytes, last: bytes) -> bytes:
 
 
 class Pieces:
-    """A stream that is read piece by piece. `data` is the part in memory; the bytes before `at` are already used."""
+    """A reader of a snapshot's content in chunks. `buffer` is the part in memory, which is consumed up to `position`."""
 
     def __init__(self, file: BinaryIO, name: str) -> None:
         self.data = b""
         self.at = 0
         self._file = file
         self._name = name
-        self._before = 0  # number of bytes before `data`
-        self._checksum = 1  # checksum of the bytes before `data`
-        self._long = (0, 0, 0)  # the last length above a piece: its offset, its value, and the offset at which its bytes end
+        self._before = 0  # the number of bytes before `buffer`
+        self._checksum = 1  # the checksum of the bytes before `buffer`
+        # The last length field that exceeded a chunk: its offset, its value, and the offset at which its bytes end.
+        self._long = (0, 0, 0)
 
     def read_on(self) -> None:
-        """Forget the used bytes, and read more. Raises Damaged if the stream has ended."""
+        """Discard the consumed bytes, and read more. Raises Damaged if the stream has ended."""
         rest = self.data[self.at :]
         more = self._file.read(max(PIECE, len(rest)))
         if not more:
             raise self.damage("the snapshot ends in the middle, or a length in it is wrong")
         self._checksum = self.checksum()
         self._before += self.at
-        self.data, self.at = rest + more, 0
+        self.data = rest + more
+        self.at = 0
 
     def left(self, most: int) -> int:
-        """The number of bytes that follow, but at most `most`."""
+        """Return the number of bytes that follow, but at most `limit`."""
         with suppress(Damaged):
             while len(self.data) - self.at < most:
                 self.read_on()
@@ -180,11 +195,11 @@ class Pieces:
         return int(INT.unpack(self.take(INT.size))[0])
 
     def length(self, each: int = 1) -> int:
-        """The length of a buffer, or the number of items of at least `each` bytes. Raises Damaged if it is impossible."""
+        """Read the length of a buffer, or a count of items of at least `item_bytes` each. Raises Damaged if it is impossible."""
         return self._possible(self.number(), each)
 
     def _possible(self, length: int, each: int = 1) -> int:
-        """Check the number that was read last."""
+        """Return the length that was read last. Raises Damaged if no snapshot can have that length."""
         end = self._before + self.at
         if not -1 <= length <= LONGEST // each:
             raise self.damage(f"the length {length} is wrong", INT.size)
@@ -193,7 +208,10 @@ class Pieces:
         return length
 
     def text(self, length: int) -> bytes:
-        """The string whose length was read last. No path or name of an ACL has a zero byte, so a wrong length shows early."""
+        """Read the string whose length was read last.
+
+        No path and no name in an ACL has a zero byte. So a wrong length is detected before that many bytes are in memory.
+        """
         self._possible(length)
         seen = 0
         while length > PIECE and seen < length:
@@ -205,19 +223,21 @@ class Pieces:
         return self.take(max(length, 0))
 
     def znode(self, length: int, wanted: Callable[[bytes], bool] | None = None) -> tuple[bytes, int, bytes]:
-        """The znode whose path's length was read last: its path, the size of its data, and the bytes of `BEHIND`.
+        """Read the znode whose path length was read last. Returns its path, the size of its data, and its trailer.
 
-        The data stands before these bytes if the path is `wanted`. Otherwise it is never in memory.
+        The trailer has the bytes of `ZNODE_TRAILER_STRUCT`. If `needs_data` accepts the path, the znode's data stands before the
+        trailer. Otherwise the data is never in memory.
         """
         if length < 0:
             raise self.damage(f"the length {length} is wrong", INT.size)
-        path, size = self.text(length), self.length()
+        path = self.text(length)
+        size = self.length()
         kept = max(size, 0) if wanted and wanted(path) else 0
         self.skip(size - kept)
         return path, size, self.take(kept + BEHIND.size)
 
     def checksum(self) -> int:
-        """The checksum of all used bytes."""
+        """Return the checksum of all consumed bytes."""
         return zlib.adler32(memoryview(self.data)[: self.at], self._checksum)
 
     def expect_seal(self) -> None:
@@ -227,7 +247,11 @@ class Pieces:
             raise self.damage("the snapshot's seal is missing or wrong")
 
     def damage(self, what: str, back: int = 0) -> Damaged:
-        """The error for the place `back` bytes before this one. It names a long length that has led here, as the likely cause."""
-        offset, (at, length, end) = self._before + self.at - back, self._long
+        """Return the error for the offset `bytes_back` bytes before the current position.
+
+        If a large length field has led to this offset, the message names that field as the likely cause.
+        """
+        offset = self._before + self.at - back
+        at, length, end = self._long
         cause = f" (check the length {length} at offset {at})" if length and at < offset <= end + 2 * NODE else ""
         return Damaged(f"{self._name}, offset {offset}: {what}{cause}")

@@ -1,6 +1,7 @@
-"""The file with the loop's notes (`zkboot.loop.memory`). They only save work and measure time, so no turn fails for them.
+"""Reads and writes the file with the node state (`zkboot.loop.node_state`).
 
-If the root disk is full or read-only, they are in `node.run_dir`, which is in memory. They count the time until a replacement.
+The node state only saves work and measures time, so no cycle fails because of this file. If the root disk is full or read-only,
+the file is in `node.run_dir`, which is in memory: its timers must go on, because they count the time until a replacement.
 """
 
 import json
@@ -11,20 +12,22 @@ from typing import Any
 from zkboot import files
 from zkboot.settings.keys import Node
 
-NAME, SPARE = "state.json", "state-unsaved.json"
+NAME = "state.json"
+SPARE = "state-unsaved.json"
 
 
 def read(node: Node) -> dict[str, Any]:
-    """The notes; {} if there are none, or if they are damaged. Then each time is measured again from now."""
+    """Return the node state; {} if the file is missing or damaged. All timers then start again from now."""
     try:
-        found = json.loads(files.read_text(f"{node.run_dir}/{SPARE}") or files.read_text(f"{node.state_dir}/{NAME}") or "{}")
+        text = files.read_text(f"{node.run_dir}/{SPARE}") or files.read_text(f"{node.state_dir}/{NAME}")
+        state = json.loads(text or "{}")
     except (OSError, ValueError):
         return {}
-    return found if isinstance(found, dict) and found.get("schema", 1) == 1 else {}
+    return state if isinstance(state, dict) and state.get("schema", 1) == 1 else {}
 
 
 def write(node: Node, state: Mapping[str, object]) -> None:
-    """Raises OSError if neither folder takes the notes."""
+    """Write the node state to `node.state_dir`, or else to `node.run_dir`. Raises OSError if neither folder can be written."""
     text = json.dumps(state, sort_keys=True, indent=1) + "\n"
     with suppress(OSError):
         files.make_folder(node.state_dir)

@@ -1,4 +1,4 @@
-"""Reads and writes a node's files for TLS, in the folder `tls/` beside zoo.cfg. The server reads them again when they change.
+"""Reads and writes a node's TLS files, in the folder `tls/` beside zoo.cfg. The server reloads the files when they change.
 
 The quick check of each minute reads how long the certificates are valid, so this module imports nothing slow. Each function may
 raise OSError.
@@ -17,19 +17,18 @@ SCHEMA = 1
 
 
 class Held(NamedTuple):
-    """The facts about the files that are known without reading a certificate."""
+    """The facts about the TLS files that are known without reading a certificate. The field names are the keys of `held.json`."""
 
-    level: Level | None  # the TLS level for which the server was last prepared; None before the first time
-    ends: float = 0.0  # seconds since 1970: when the node's certificate ends; 0 without one
+    level: Level | None  # the TLS stage for which the server was last prepared; None before the first time
+    ends: float = 0.0  # seconds since 1970: when the node's certificate expires; 0 without a certificate
     made_for: str = ""  # a hash of the CA and the names in the certificate: if it changes, a new certificate is made
     renew_by: float = math.inf  # seconds since 1970: when an operator must have renewed the CAs
 
 
 class Contents(NamedTuple):
-    """The PEM texts of the files.
+    """The PEM texts of the TLS files.
 
-    `node` is the node's key and certificate. `members` are the CAs that the server trusts for connections of members,
-    `everybody` are the CAs that it trusts for all connections.
+    The server trusts `member_cas` for connections of members, and `all_cas` for all connections.
     """
 
     node: str
@@ -42,7 +41,7 @@ def place(conf_dir: str) -> str:
 
 
 def read(conf_dir: str) -> Held | None:
-    """The facts about this node's files; None if it never had any."""
+    """Return the facts about this node's TLS files; None if the node never had such files."""
     path = f"{place(conf_dir)}/held.json"
     if (text := files.read_text(path)) is None:
         return None
@@ -55,16 +54,16 @@ def read(conf_dir: str) -> Held | None:
 
 
 def days(conf_dir: str, now: float) -> float | None:
-    """The number of days until the certificate ends or the CAs must be renewed; None if the server does not use TLS."""
+    """Return the days until the certificate expires or the CAs must be renewed; None if the server does not use TLS."""
     held = read(conf_dir)
     return round((min(held.ends, held.renew_by) - now) / 86_400, 1) if held and held.level else None
 
 
 def write(conf_dir: str, held: Held, contents: Contents | None = None) -> None:
-    """Write the files. Each file is written whole or not at all, and only if it changes, because the server watches the files.
+    """Write the TLS files. Each PEM file is written atomically, and only if it changes, because the server watches the files.
 
-    The trusted CAs are written before the node's certificate, because a new CA must be trusted before certificates
-    from it are used. `held` is written last, because it says that the other files are complete.
+    The trusted CAs are written before the node's certificate, because a new CA must be trusted before its certificates are used.
+    `held.json` is written last, because it says that the other files are complete.
     """
     folder = place(conf_dir)
     files.make_folder(folder)
@@ -78,6 +77,6 @@ def write(conf_dir: str, held: Held, contents: Contents | None = None) -> None:
                 files.write(f"{folder}/{name}", text)
             elif name == "node.pem":
                 # A server loads this file and members.pem in two threads. If both changed at once, it may still use the former
-                # certificate. A new time of the file makes it load both again.
+                # certificate. A new modification time makes the server load both files again.
                 os.utime(f"{folder}/{name}")
     files.write(f"{folder}/held.json", json.dumps({"schema": SCHEMA, **held._asdict()}, indent=1) + "\n")

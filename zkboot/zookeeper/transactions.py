@@ -1,7 +1,7 @@
-"""What a transaction in a log does to the tree.
+"""Decodes a transaction in a log into its changes of the tree.
 
-Formats: `zookeeper.jute` (`txn`) and `SerializeUtils.deserializeTxn` of 3.9. They are written in jute: numbers are big-endian, a
-string or buffer is an int length and then its bytes, a vector is an int count and then its items.
+The formats are those of `zookeeper.jute` (`txn`) and `SerializeUtils.deserializeTxn` of 3.9. They are written in jute: numbers
+are big-endian, a string or buffer is an int length and then its bytes, a vector is an int count and then its items.
 """
 
 import struct
@@ -11,12 +11,26 @@ from typing import NamedTuple
 from zkboot.errors import Damaged
 from zkboot.zookeeper import formats
 
-HEAD = struct.Struct(">qiqqi")  # session, its request's number, zxid, time in ms, type
+HEAD = struct.Struct(">qiqqi")  # session, cxid, zxid, time in ms, type
 HEADER = HEAD.size
-CREATE, DELETE, SET_DATA, SET_ACL, CHECK, MULTI, CREATE2, RECONFIG = 1, 2, 5, 7, 13, 14, 15, 16
-CREATE_CONTAINER, DELETE_CONTAINER, CREATE_TTL = 19, 20, 21
-CREATES, DELETES, SETS = (CREATE, CREATE2, CREATE_CONTAINER, CREATE_TTL), (DELETE, DELETE_CONTAINER), (SET_DATA, RECONFIG)
-CONTAINER = -(1 << 63)  # stands as the owner of a container
+
+# These types of transactions are from `ZooDefs.OpCode`.
+CREATE = 1
+DELETE = 2
+SET_DATA = 5
+SET_ACL = 7
+CHECK = 13
+MULTI = 14
+CREATE2 = 15
+RECONFIG = 16
+CREATE_CONTAINER = 19
+DELETE_CONTAINER = 20
+CREATE_TTL = 21
+CREATES = (CREATE, CREATE2, CREATE_CONTAINER, CREATE_TTL)
+DELETES = (DELETE, DELETE_CONTAINER)
+SETS = (SET_DATA, RECONFIG)
+
+CONTAINER = -(1 << 63)  # ZooKeeper stores this value as the ephemeral owner of a container
 TTL = -(1 << 56)  # the highest byte of the owner of a znode with a time to live; the other bytes are this time in ms
 
 INT, LONG = struct.Struct(">i"), struct.Struct(">q")
@@ -42,11 +56,11 @@ class Change(NamedTuple):
 
     kind: int
     path: str
-    data: bytes = b""  # of a new znode, or its new data
-    acls: tuple[Acl, ...] = ()  # of a new znode, or its new ACLs
-    version: int = 0  # of the new data or of the new ACLs; for a new znode, how many children its parent was given
-    owner: int = 0  # of a new znode: the session that an ephemeral one ends with, or CONTAINER, or its time to live
-    null: bool = False  # the data is null: clients can tell that from empty data
+    data: bytes = b""  # the data of a new znode, or a znode's new data
+    acls: tuple[Acl, ...] = ()  # the ACLs of a new znode, or a znode's new ACLs
+    version: int = 0  # the version of the new data or ACLs; for a new znode, how many children its parent has ever had
+    owner: int = 0  # for a new znode: the session of an ephemeral znode, or `CONTAINER_OWNER`, or the time to live
+    null: bool = False  # clients can tell null data from empty data
 
     @property
     def creates(self) -> bool:
@@ -82,7 +96,7 @@ def header_of(record: formats.Record) -> Header:
 
 
 def effect_of(record: formats.Record, log: str) -> Effect:
-    """Raises Damaged with the log and the offset."""
+    """Decode the changes and the digest of a transaction. Raises Damaged, which names the log and the offset."""
     try:
         header = header_of(record)
         reader = Reader(record.payload[HEADER:])
@@ -95,24 +109,35 @@ def effect_of(record: formats.Record, log: str) -> Effect:
 
 
 def is_old_close(payload: bytes) -> bool:
-    """Whether this is the end of a session without the paths that are deleted with it (closeSessionTxn.enabled=false)."""
+    """Whether the payload closes a session without naming its ephemeral znodes (closeSessionTxn.enabled=false)."""
     if INT.unpack_from(payload, formats.TYPE_AT)[0] != formats.CLOSE_SESSION:
         return False
     return len(payload) - HEADER in (0, DIGEST.size)
 
 
 def _changes(kind: int, reader: "Reader", session: int) -> Iterator[Change]:
-    """The changes of a transaction's body. Reads the body to its end."""
+    """Yield the changes of a transaction's body, and read the body to its end."""
     if kind in CREATES:
-        path, null, data, acls = reader.string(), reader.at_null(), reader.buffer(), reader.acls()
+        path = reader.string()
+        null = reader.at_null()
+        data = reader.buffer()
+        acls = reader.acls()
         ephemeral = kind in (CREATE, CREATE2) and reader.flag()
-        version = reader.number() if reader.rest() else -1  # before 3.4 there was none, and the parent's own counts
-        owner = session if ephemeral else CONTAINER if kind == CREATE_CONTAINER else 0
-        yield Change(kind, path, data, acls, version, TTL | reader.long() if kind == CREATE_TTL else owner, null)
+        # Before ZooKeeper 3.4 the transaction lacks the parent's counter, and the parent's own counter is incremented.
+        version = reader.number() if reader.rest() else -1
+        if kind == CREATE_TTL:
+            owner = TTL | reader.long()
+        elif kind == CREATE_CONTAINER:
+            owner = CONTAINER
+        else:
+            owner = session if ephemeral else 0
+        yield Change(kind, path, data, acls, version, owner, null)
     elif kind in DELETES:
         yield Change(kind, reader.string())
     elif kind in SETS:
-        path, null, data = reader.string(), reader.at_null(), reader.buffer()
+        path = reader.string()
+        null = reader.at_null()
+        data = reader.buffer()
         yield Change(kind, path, data, version=reader.number(), null=null)
     elif kind == SET_ACL:
         yield Change(kind, reader.string(), acls=reader.acls(), version=reader.number())
@@ -134,7 +159,7 @@ def _changes(kind: int, reader: "Reader", session: int) -> Iterator[Change]:
 
 
 class Reader:
-    """Reads jute from bytes. Raises struct.error or ValueError if the bytes end too early."""
+    """A reader of jute values from bytes. Its methods raise struct.error or ValueError if the bytes end too early."""
 
     def __init__(self, data: bytes) -> None:
         self._data = data
@@ -160,7 +185,6 @@ class Reader:
         return self._data[self._at - 1] != 0
 
     def at_null(self) -> bool:
-        """Whether the next buffer is null."""
         return self._data.startswith(NULL, self._at)
 
     def buffer(self) -> bytes:

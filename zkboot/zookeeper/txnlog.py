@@ -1,11 +1,12 @@
-"""Reads a transaction log to its end, even if a full disk tore the log, and mends such a log.
+"""Reads a transaction log to its end, even if a full disk has torn the log, and repairs such a log.
 
 If the disk is full, ZooKeeper writes only the part of a record that still fits. The server continues. It writes its buffer once
 more behind that part, and the head of a long record again at each attempt (`FileTxnLog.append` on a BufferedOutputStream, 3.9).
-The records that it logs afterwards are whole, but no server loads them: between whole records there are incomplete beginnings of
-the records that follow.
+The records that the server logs afterwards are intact, but no server loads them: between intact records there are incomplete
+prefixes of the records that follow.
 
-`mend` removes only such beginnings, so no data is lost. The data of clients is in the log too, and may look like records.
+`repair_torn_log` removes only such prefixes, so no data is lost. The data of clients is in the log too, and may look like
+records.
 """
 
 import os
@@ -19,32 +20,33 @@ from zkboot.errors import Damaged
 from zkboot.zookeeper import formats
 from zkboot.zookeeper.formats import Record
 
-BUFFERED = 8192  # bytes: a server collects shorter records and writes this much at once
+BUFFERED = 8192  # a server collects shorter records and writes this much at once
 IN_BUFFER = 400  # at least as many records as fit into a server's buffer
-BEHIND_A_TEAR = 16 << 20  # bytes: the longest record that is searched for behind a tear; the search needs twice this memory
+BEHIND_A_TEAR = 16 << 20  # the search for a record behind a tear needs twice this memory
 HEAD = formats.RECORD_HEADER.size
 TO_ZXID = HEAD + formats.ZXID_AT
 
 
 class Torn(Damaged):
-    """A torn log. `mend` makes it whole, unless there is other damage further behind."""
+    """The damage of a torn log. `repair_torn_log` repairs the log, unless it has other damage further behind."""
 
 
 class Tear(NamedTuple):
-    """A torn place in a log: from `offset` to `end` there are only incomplete beginnings of the records that follow."""
+    """A torn region of a log: from `offset` to `end` there are only incomplete prefixes of the records that follow."""
 
     offset: int
     end: int
 
 
 def read_log(path: str, largest: int, known: Record | None = None) -> Iterator[Record]:
-    """The whole records of a log, in order, each verified. The log ends at the first length of 0 or at an unfinished last record.
+    """Verify and yield the records of a log, in order. The log ends at the first length of 0, or at an unfinished last record.
 
-    `largest` is the longest payload in bytes that a server accepts. An empty file has no records, as in ZooKeeper 3.9.
-    If `known` is given, a record that was read before, only the records behind it are returned.
+    `max_record_bytes` is the longest payload that a server accepts. An empty file has no records, as in ZooKeeper 3.9. If
+    `resume_after` is given, which is a record that was read before, only the records behind it are yielded.
+
     Raises Damaged, with file and offset, for a missing header, a wrong checksum, an impossible length, other bytes than zeros
-    after the end, or if the `known` record is no longer there. Raises Torn. Raises TooLong if a whole record is longer than
-    `largest`.
+    after the end, or if the record `resume_after` is no longer there. Raises TornLog. Raises ExceedsJuteMaxBuffer if an intact
+    record is longer than `max_record_bytes`.
     """
     parts = _parts(path, largest, known)
     if known is not None and next(parts, None) != known:
@@ -58,16 +60,17 @@ def read_log(path: str, largest: int, known: Record | None = None) -> Iterator[R
 def is_mendable(path: str, largest: int) -> bool:
     """Whether the log is torn, and has no other damage. Raises OSError."""
     try:
-        return sum(isinstance(part, Tear) for part in _parts(path, largest)) > 0  # sum reads to the end, which may be damaged
+        # Unlike `any`, `sum` reads the log to its end, where there may be other damage.
+        return sum(isinstance(part, Tear) for part in _parts(path, largest)) > 0
     except Damaged:
         return False
 
 
 def mend(path: str, aside: str, largest: int) -> bool:
-    """Rewrite a torn log with only its whole records. Returns whether the log was torn. The log's server must be stopped.
+    """Rewrite a torn log with only its intact records. Returns whether the log was torn. The log's server must be stopped.
 
-    The new log is first written to the path `aside`. A log with any other damage stays as it is. Raises OSError, also if the disk
-    has no room for the new log.
+    The new log is first written to `temp_path`. A log with any other damage stays as it is. Raises OSError, also if the disk has
+    no room for the new log.
     """
     if not is_mendable(path, largest):
         return False
@@ -86,10 +89,12 @@ def _parts(path: str, largest: int, begin: Record | None = None) -> Iterator[Rec
         if os.fstat(file.fileno()).st_size == 0:
             return
         formats.expect_header(file, path)
-        offset, before = formats.LOG_HEADER.size, -1
+        offset = formats.LOG_HEADER.size
+        before = -1
         last = formats.zxid_of_name(os.path.basename(path), formats.LOG) - 1
         if begin is not None:
-            offset, last = begin.offset, begin.zxid - 1
+            offset = begin.offset
+            last = begin.zxid - 1
             file.seek(offset)
         recent: deque[tuple[int, int]] = deque(maxlen=IN_BUFFER)
         while True:
@@ -98,7 +103,8 @@ def _parts(path: str, largest: int, begin: Record | None = None) -> Iterator[Rec
                 for record in formats.read_records(file, path, offset, largest):
                     yield record
                     recent.append((record.zxid, record.offset))
-                    offset, last = record.end, max(last, record.zxid)
+                    offset = record.end
+                    last = max(last, record.zxid)
             except formats.TooLong:
                 raise
             except Damaged as found:
@@ -136,15 +142,17 @@ def read_again(file: BinaryIO, offset: int) -> None:
 
 
 def _goes_on(descriptor: int, torn: int, last: int, recent: dict[int, int], largest: int) -> int | None:
-    """The offset at which whole records continue behind the torn place: the next record, or an earlier record written again.
+    """Return the offset at which intact records continue behind a tear: the next record, or an earlier record written again.
 
-    None if there is anything else in between. `recent` has the offset of each recent record, by zxid.
+    Returns None if anything else is in between. `offset_by_zxid` has the offsets of the recent records.
     """
     largest = min(largest, BEHIND_A_TEAR)
     first = min((offset for offset in recent.values() if offset >= torn - 2 * BUFFERED), default=torn)
     text = os.pread(descriptor, torn - first + 2 * (BUFFERED + largest), first)
     epoch = formats.RECORD_ZXID.pack(last)[:4]
-    at, written = torn - first + TO_ZXID, len(text.rstrip(b"\0"))  # a single server's epoch is 0, as is each byte of the rest
+    at = torn - first + TO_ZXID
+    # A single server's epoch is 0, which would match everywhere in the preallocated zeros. So the search ends before them.
+    written = len(text.rstrip(b"\0"))
     while (at := text.find(epoch, at + 1, written)) >= 0:
         start = at - TO_ZXID
         zxid = _zxid(text, start, largest)
@@ -156,7 +164,7 @@ def _goes_on(descriptor: int, torn: int, last: int, recent: dict[int, int], larg
 
 
 def _zxid(text: bytes, start: int, largest: int) -> int:
-    """The zxid of the whole record that begins at `start`; -1 if no whole record begins there."""
+    """Return the zxid of the intact record that begins at `start`; -1 if no intact record begins there."""
     checksum, length = formats.RECORD_HEADER.unpack_from(text, start)
     end = start + HEAD + length
     if not formats.ZXID_AT + formats.RECORD_ZXID.size <= length <= largest or text[end : end + 1] != formats.RECORD_END:
@@ -167,8 +175,8 @@ def _zxid(text: bytes, start: int, largest: int) -> int:
 
 
 def _are_beginnings(text: bytes, following: bytes) -> bool:
-    """Whether `text` consists only of beginnings of the bytes that follow it."""
-    reached = 0  # at each place up to here, one beginning can end and the next can start
+    """Whether `data` is a concatenation of prefixes of `following`."""
+    reached = 0  # at each position up to here, one prefix can end and the next prefix can start
     for at in range(len(text)):
         if at > reached or reached == len(text):
             break
@@ -179,6 +187,5 @@ def _are_beginnings(text: bytes, following: bytes) -> bool:
 
 
 def _in_common(one: bytes, other: bytes) -> int:
-    """The length of the common beginning of both."""
     pairs = enumerate(zip(one, other, strict=False))
     return next((length for length, (a, b) in pairs if a != b), min(len(one), len(other)))

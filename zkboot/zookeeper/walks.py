@@ -1,9 +1,9 @@
-"""Verifies snapshots, and walks a large one only once: a walk takes more than a second for each million znodes.
+"""Verifies snapshots, and parses a large snapshot only once: parsing takes more than a second for each million znodes.
 
-What a walk has found is noted in `node.run_dir`, for as long as the file stays the same. A note spares the walk, but not the
+The result is cached in `node.run_dir`, for as long as the file stays the same. A cached result spares the parsing, but not the
 checksum, because a disk can damage a file without a write. So the whole file is still read before each start of the server, and
-once an hour. Only while the server runs, and so needs no snapshot, does a turn take the note's word: a new leader needs its disk
-and its cores for its own snapshot.
+once an hour. A cycle trusts the cache without reading the file only while the server runs, and so needs no snapshot: a new leader
+needs its disk and its cores for its own snapshot.
 """
 
 import json
@@ -18,19 +18,22 @@ from zkboot.errors import Damaged
 from zkboot.zookeeper import formats
 
 NOTES = "snapshots.json"
-LARGE = 4 << 20  # bytes: a smaller snapshot is walked in milliseconds, and needs no note
-KEPT = 4  # notes
-AGAIN = 3600.0  # seconds after which the quick check compares the checksum again
-TRUSTED = 2 * AGAIN  # seconds after which a turn does it, even beside a running server
+LARGE = 4 << 20  # a smaller snapshot is parsed in milliseconds, and needs no cache entry
+KEPT = 4
+AGAIN = 3600.0  # after this time the quick check compares the checksum again
+TRUSTED = 2 * AGAIN  # after this time a cycle compares it, even beside a running server
 
 
 class Note(NamedTuple):
     at: float  # when the file was last read, in seconds since boot
-    snapshot: formats.Snapshot | None  # None if it is damaged
+    snapshot: formats.Snapshot | None  # None if the snapshot is damaged
 
 
 class Walks:
-    """`largest` is the longest data of a znode that the server accepts. Without `run_dir`, nothing outlives this object."""
+    """A verifier of snapshots that caches its results.
+
+    `max_data_bytes` is the largest data of a znode that the server accepts. Without `run_dir`, no result outlives this object.
+    """
 
     def __init__(self, largest: int, run_dir: str = "", server_runs: Callable[[], bool] = lambda: False) -> None:
         self.on_trust = False  # the last answer of `verify` came without reading the file
@@ -40,7 +43,7 @@ class Walks:
         self._verified: dict[tuple[str, str], formats.Snapshot | str] = {}
 
     def verify(self, path: str) -> formats.Snapshot:
-        """The facts of a sealed snapshot. Raises Damaged, TooLong, OSError."""
+        """Return the facts of a finished snapshot. Raises Damaged, ExceedsJuteMaxBuffer, OSError."""
         key = path, _identity(path)
         trusted = None if key in self._verified else self._trusted(path)
         self.on_trust = trusted is not None
@@ -54,18 +57,21 @@ class Walks:
         return found
 
     def ahead(self, data_dir: str) -> None:
-        """Verify the newest snapshot while all is well, if it is large and was not read in the last hour. Raises OSError."""
+        """Verify the newest snapshot in advance, if it is large and was not read in the last hour. Raises OSError.
+
+        The quick check calls this method while the node is healthy, so that a cycle during a failure finds a cached result.
+        """
         snapshots = reversed(formats.named(f"{data_dir}/version-2", formats.SNAPSHOT))
         newest = next((path for _, path in snapshots if formats.is_sealed(path)), None)
         if newest is None or os.stat(newest).st_size < LARGE:
             return
         note = self._notes().get(_identity(newest))
         if note is None or not 0 <= time.monotonic() - note.at < AGAIN:
-            with suppress(formats.TooLong):  # the next full turn reports it, like damage
+            with suppress(formats.TooLong):  # the next full check reports this error, as it reports damage
                 self._read(newest, _identity(newest))
 
     def note(self, path: str, snapshot: formats.Snapshot) -> None:
-        """Note what a walk has found in the bytes that were written to this file."""
+        """Cache the result of a verification that the caller has made of the bytes that it wrote to this file."""
         self._write(path, _identity(path), snapshot)
 
     def _trusted(self, path: str) -> formats.Snapshot | None:
@@ -73,7 +79,7 @@ class Walks:
         return note.snapshot if note and 0 <= time.monotonic() - note.at < TRUSTED and self._server_runs() else None
 
     def _read(self, path: str, identity: str) -> formats.Snapshot | str:
-        """The snapshot's facts, or its damage."""
+        """Return the snapshot's facts, or the description of its damage."""
         note = self._noted(identity)
         try:
             snapshot = note.snapshot if note and note.snapshot and _checksum(path) == note.snapshot.checksum else None
@@ -87,12 +93,12 @@ class Walks:
         return snapshot
 
     def _noted(self, identity: str) -> Note | None:
-        """The note on a snapshot that is whole, and that this server can load."""
+        """Return the cache entry of the file, if the snapshot is intact and this server can load it."""
         note = self._notes().get(identity)
         return note if note and note.snapshot and note.snapshot.longest <= self._largest else None
 
     def _notes(self) -> dict[str, Note]:
-        """Notes that cannot be read only cost a walk."""
+        """Return the cache entries by fingerprint. An unreadable cache counts as empty, which only costs another parsing."""
         try:
             text = files.read_text(f"{self._run_dir}/{NOTES}") if self._run_dir else None
             return {identity: Note(float(at), _snapshot(facts)) for identity, (at, facts) in json.loads(text or "{}").items()}
@@ -109,19 +115,20 @@ class Walks:
 
 
 class BySeal(Walks):
-    """For a last report, which has no time to read a large snapshot, and no need.
+    """A verifier that checks only the seal of a large snapshot. A shutdown report has no time to read the file, and no need.
 
-    The report says how far this disk's data reaches. If the snapshot is damaged, that is too far, never too short. So a restore
-    may fail to prove that nothing was lost, but cannot prove it wrongly.
+    The report says how far this disk's data reaches. If the snapshot is damaged, the report claims too much, never too little. So
+    a restore may fail to prove that it is lossless, but cannot prove that wrongly.
     """
 
     def _trusted(self, path: str) -> formats.Snapshot | None:
-        zxid, size = formats.zxid_of_name(os.path.basename(path), formats.SNAPSHOT), os.stat(path).st_size
+        zxid = formats.zxid_of_name(os.path.basename(path), formats.SNAPSHOT)
+        size = os.stat(path).st_size
         return formats.Snapshot(zxid, zxid, size) if size >= LARGE else None
 
 
 def _identity(path: str) -> str:
-    """Every write to the file changes this. A move of its folder does not."""
+    """Return a text that changes with every write to the file, but not when the file's folder is moved."""
     status = os.stat(path)
     return f"{os.path.basename(path)} {status.st_dev} {status.st_ino} {status.st_size} {status.st_mtime_ns} {status.st_ctime_ns}"
 
@@ -132,5 +139,5 @@ def _checksum(path: str) -> int:
 
 
 def _snapshot(facts: list[object] | None) -> formats.Snapshot | None:
-    """JSON has made lists of the tuples."""
+    """Rebuild a snapshot's facts from the cache, in which JSON has turned their tuples into lists."""
     return None if facts is None else formats.Snapshot._make(tuple(fact) if isinstance(fact, list) else fact for fact in facts)

@@ -1,4 +1,4 @@
-"""The znodes of one subtree, calculated from a snapshot and the transactions after it, without a server.
+"""Computes the znodes of one subtree from a snapshot and the transactions after it, without a server.
 
 Only the subtree is kept in memory. The rules are those of `DataTree` (3.9).
 """
@@ -46,13 +46,13 @@ from zkboot.zookeeper.transactions import (
 )
 
 STAT = struct.Struct(">qqqqiiiqq")
-TTL_BITS = 40  # of an owner hold the time to live
+TTL_BITS = 40  # this many low bits of an ephemeral owner hold the time to live
 ANYBODY = (Acl(31, "world", "anyone"),)
-FORBIDDEN = re.compile("[\0-\x1f\x7f-\x9f\ud800-\uf8ff\ufff0-\uffff]")  # what ZooKeeper allows in no path
+FORBIDDEN = re.compile("[\0-\x1f\x7f-\x9f\ud800-\uf8ff\ufff0-\uffff]")  # ZooKeeper refuses these
 
 
 def path_of(text: str) -> str:
-    """The path of a znode, as an ensemble names it, from what an operator typed. Raises UsageError."""
+    """Return the canonical path of a znode from the text that an operator typed. Raises UsageError."""
     parts = text.rstrip("/").split("/")
     if not text.startswith("/") or any(part in ("", ".", "..") for part in parts[1:]) or FORBIDDEN.search(text):
         raise UsageError(f"{text!r} is no path of a znode:", "write the whole path, such as /configs/app")
@@ -64,16 +64,16 @@ def parent_of(path: str) -> str:
 
 
 class Stat(NamedTuple):
-    """As in a snapshot. Times are in ms since 1970."""
+    """A znode's stat, as a snapshot stores it. Times are in ms since 1970."""
 
     czxid: int
     mzxid: int
     ctime: int
     mtime: int
     version: int
-    created: int  # children that were ever created
+    created: int
     aversion: int
-    owner: int  # 0, or the session that an ephemeral znode ends with, or the mark of another kind of znode
+    owner: int  # 0, or the session of an ephemeral znode, or the marker of a container or of a time to live
     pzxid: int
 
 
@@ -95,11 +95,11 @@ class Znode(NamedTuple):
 
 
 def kind_of(owner: int) -> str:
-    """`persistent`, `ephemeral`, `container` or `ttl`, as far as the owner alone tells.
+    """Return `persistent`, `ephemeral`, `container` or `ttl`, as far as the ephemeral owner alone tells.
 
-    A session may begin with 0xff, as a time to live does: those of server 255, and those of ZooKeeper up to 3.4.5 since 2022.
-    In a time to live, the next two bytes are zero (`EphemeralType`). In a session of server 255 they are zero too, if the server
-    began to serve within 4.7 hours of its host's boot. Only `Znode.has_session` tells those apart.
+    A session id may begin with 0xff, as a time to live does: the sessions of server 255, and those of ZooKeeper up to 3.4.5 since
+    2022. In a time to live, the next two bytes are zero (`EphemeralType`). In a session of server 255 they are zero too, if the
+    server began to serve within 4.7 hours of its host's boot. Only `Znode.is_owned_by_session` tells these two cases apart.
     """
     if owner == 0:
         return "persistent"
@@ -114,22 +114,23 @@ def is_extended(owner: int) -> bool:
 
 
 class Depth(Enum):
-    """How much below a znode is kept."""
+    """How much of the tree below a znode is kept."""
 
-    ALONE = auto()  # nothing, nor its counter of children
+    ALONE = auto()  # nothing below the znode, not even its counter of children
     NAMES = auto()  # the paths and owners of its children
     ALL = auto()
 
 
 @lru_cache
 def _named(owner: int) -> Znode:
+    """Return a znode of which only the owner is known."""
     return Znode(b"", (), Stat(0, 0, 0, 0, 0, 0, 0, owner, 0))
 
 
 class Subtree:
-    """The znode `path` and the znodes below it. First `load` a snapshot, then `follow` the transactions after it.
+    """The znode `path` and the znodes below it. Call `load_snapshot` first, then `apply_transaction` for each later transaction.
 
-    Only transactions in which one of the `signs` occurs can change them.
+    Only transactions that contain one of the `relevant_byte_patterns` can change these znodes.
     """
 
     def __init__(self, path: str, depth: Depth = Depth.ALL) -> None:
@@ -148,7 +149,7 @@ class Subtree:
             self._add(path, znode)
 
     def follow(self, record: formats.Record, log: str) -> list[Change]:
-        """Carry out the next transaction. Returns its changes of these znodes. Raises Damaged.
+        """Apply the next transaction. Returns its changes of the subtree's znodes. Raises Damaged.
 
         A transaction that the snapshot already contains changes nothing in the end.
         """
@@ -189,9 +190,10 @@ class Subtree:
             self.znodes[path] = znode._replace(acl=change.acls, stat=znode.stat._replace(aversion=change.version))
 
     def _create(self, path: str, change: Change, zxid: int, time: int) -> None:
-        """A znode that exists keeps all but its ACLs, as in a server.
+        """Apply a `create`. A znode that exists already keeps everything but its ACLs, as in a server.
 
-        Mostly a fuzzy snapshot holds it already. But a leader whose tree lacks a znode also lets a client create it again.
+        Usually a fuzzy snapshot is the reason why the znode exists. But a leader whose tree lacks a znode also lets a client
+        create that znode again.
         """
         has_session = change.kind in (CREATE, CREATE2) and change.owner != 0
         if (existing := self.znodes.get(path)) is None:
@@ -210,14 +212,18 @@ class Subtree:
             self._owned[znode.stat.owner][path] = None
 
     def _disown(self, path: str) -> None:
-        if (znode := self.znodes.get(path)) is not None and (paths := self._owned.get(znode.stat.owner)):
+        znode = self.znodes.get(path)
+        if znode is None:
+            return
+        if paths := self._owned.get(znode.stat.owner):
             paths.pop(path, None)
             if not paths:
                 del self._owned[znode.stat.owner]
 
     def _created_below(self, path: str, zxid: int, count: int) -> None:
         parent = parent_of(path)
-        if (znode := self.znodes.get(parent)) is not None and path != "/":
+        znode = self.znodes.get(parent)
+        if znode is not None and path != "/":
             created = znode.stat.created + 1 if count < 0 else count
             if created > znode.stat.created:
                 self.znodes[parent] = znode._replace(stat=znode.stat._replace(created=created, pzxid=zxid))
@@ -231,9 +237,9 @@ class Subtree:
 
 
 class Walk:
-    """A snapshot's uncompressed content: its sessions, its lists of ACLs, and then its znodes. Raises Damaged.
+    """A scanner of a snapshot's uncompressed content: it reads the sessions and the ACL lists, and then iterates over the znodes.
 
-    Only the data of znodes with a `wanted` path may be used.
+    The data of a znode may be used only if `needs_data` accepts its path. Reading raises Damaged.
     """
 
     def __init__(self, file: BinaryIO, name: str, wanted: Callable[[bytes], bool] | None = None) -> None:
@@ -248,16 +254,20 @@ class Walk:
             self.acls[number] = tuple(_acl(pieces) for _ in range(pieces.length(LEAST_ACL)))
 
     def __iter__(self) -> Iterator[tuple[bytes, int, bytes, int]]:
-        """For each znode: its path, the size of its data, a buffer, and the offset in it at which the data ends."""
-        pieces, int_at, behind_at, no_path = self._pieces, INT.unpack_from, BEHIND.unpack_from, len(END)
+        """Yield for each znode: its path, the size of its data, a buffer, and the offset in the buffer at which the data ends."""
+        pieces = self._pieces
+        int_at = INT.unpack_from
+        behind_at = BEHIND.unpack_from
+        no_path = len(END)
         length = pieces.number()
         while length != no_path:
-            path, size, data = pieces.znode(length, self._wanted)  # it may reach into later pieces
+            path, size, data = pieces.znode(length, self._wanted)  # this znode may reach into later chunks
             behind = len(data) - BEHIND.size
             _, length = behind_at(data, behind)
             yield path, size, data, behind
-            data, at = pieces.data, pieces.at
-            with suppress(struct.error):  # raised if the rest of a znode is in the next piece
+            data = pieces.data
+            at = pieces.at
+            with suppress(struct.error):  # raised if a znode continues in the next chunk
                 while length > no_path:
                     end = at + length
                     (size,) = int_at(data, end)
@@ -272,8 +282,9 @@ class Walk:
                 raise pieces.damage("neither a znode nor the end of the tree")
 
     def read_last_zxid(self) -> int | None:
-        """The zxid with which a snapshot of 3.9 ends; None in an older one. Call it after the last znode."""
-        pieces, with_zxid = self._pieces, LAST_ZXID.size + SEAL.size
+        """Return the zxid with which a snapshot of 3.9 ends; None for an older snapshot. Call this after the last znode."""
+        pieces = self._pieces
+        with_zxid = LAST_ZXID.size + SEAL.size
         pieces.take(len(END) + SEAL.size)
         trailer = pieces.take(pieces.left(DIGEST.size + SEAL.size + with_zxid))
         has_zxid = len(trailer) in (with_zxid, DIGEST.size + SEAL.size + with_zxid)  # the digest may be switched off
@@ -281,8 +292,9 @@ class Walk:
 
 
 def last_zxid(file: BinaryIO, name: str) -> int:
-    """The last transaction of which a snapshot's uncompressed content knows. Raises Damaged."""
-    walk, highest = Walk(file, name), 0
+    """Return the highest zxid that occurs in a snapshot's uncompressed content. Raises Damaged."""
+    walk = Walk(file, name)
+    highest = 0
     for _, _, data, end in walk:
         stat = Stat(*STAT.unpack_from(data, end + LONG.size))
         highest = max(highest, stat.mzxid, stat.pzxid)
@@ -290,12 +302,16 @@ def last_zxid(file: BinaryIO, name: str) -> int:
 
 
 def in_snapshot(file: BinaryIO, name: str, wanted: Callable[[bytes], bool]) -> Iterator[tuple[str, Znode]]:
-    """The znodes with a `wanted` path in a snapshot's uncompressed content, each after its parent. See `Subtree.load`."""
+    """Yield the wanted znodes of a snapshot's uncompressed content, each after its parent.
+
+    The checksums are not verified here. Raises Damaged with the offset.
+    """
     walk = Walk(file, name, wanted)
     for path, size, data, end in walk:
         if wanted(path):
             # The list is missing if the ACLs were set while the snapshot was written: the transaction that set them follows.
-            acls, stat = walk.acls.get(LONG.unpack_from(data, end)[0], ()), Stat(*STAT.unpack_from(data, end + LONG.size))
+            acls = walk.acls.get(LONG.unpack_from(data, end)[0], ())
+            stat = Stat(*STAT.unpack_from(data, end + LONG.size))
             yield path.decode() or "/", Znode(data[end - max(size, 0) : end], acls, stat, size < 0, stat.owner in walk.sessions)
 
 

@@ -11,20 +11,21 @@ from zkboot.settings import metrics_properties, properties, sasl_properties, siz
 from zkboot.settings.keys import Node, Settings, Zookeeper
 from zkboot.settings.problems import written_as
 from zkboot.zookeeper import configuration, formats, tls_folder
-from zkboot.zookeeper.fourletter import WHITELIST
 
+WHITELIST = "4lw.commands.whitelist=srvr, mntr"  # lets a server answer the four-letter words that zkboot needs
 DIGEST = "DigestAuthenticationProvider.superDigest"
-TREE_DIGESTS, LAST_ZXID = "digest.enabled", "serializeLastProcessedZxid.enabled"
+TREE_DIGESTS = "digest.enabled"
+LAST_ZXID = "serializeLastProcessedZxid.enabled"
 OF_SNAPSHOTS = ("snapCount", *sizing.WITH_RARER_SNAPSHOTS)
 
 
 def super_digest(password: str) -> str:
-    """The digest of the super password for zoo.cfg (ZooKeeper's DigestAuthenticationProvider.generateDigest)."""
+    """Return the digest of the super password for zoo.cfg (ZooKeeper's DigestAuthenticationProvider.generateDigest)."""
     return "super:" + base64.b64encode(hashlib.sha1(f"super:{password}".encode()).digest()).decode("ascii")
 
 
 def digest_in_place(conf_dir: str) -> str | None:
-    """The super digest in the present zoo.cfg; None if there is none. Raises OSError."""
+    """Return the super digest in the present zoo.cfg; None if the file has no digest. Raises OSError."""
     text = files.read_text(configuration.zoo_cfg(conf_dir))
     return configuration.properties(text).get(DIGEST) if text is not None else None
 
@@ -35,9 +36,10 @@ def is_written(conf_dir: str) -> bool:
 
 
 def render(settings: Settings, init_limit: int, digest: str, dynamic_file: str | None, znodes: int = 0) -> str:
-    """The text of zoo.cfg. `digest` is from `super_digest`; `dynamic_file` is the path of the committed configuration.
+    """Return the text of zoo.cfg.
 
-    `znodes` is the size of the tree; 0 if it is unknown.
+    `digest` is from `compute_super_digest`. `dynamic_file` is the path of the committed configuration. `znode_count` is the size
+    of the tree, or 0 if the size is unknown.
     """
     from jinja2 import Environment, PackageLoader, StrictUndefined
 
@@ -68,35 +70,34 @@ def render(settings: Settings, init_limit: int, digest: str, dynamic_file: str |
 
 
 def expect_in_place(node: Node) -> None:
-    """Check that the server's files are in the folders that the settings name. Raises OSError, and UnknownFact with what to do.
+    """Check that the server's files are in the folders that the settings name. Raises OSError, and UnknownFact with advice.
 
-    If files were left in another folder, zkboot would read an older state or none, and ZooKeeper could not start from it.
+    If files were left in another folder, zkboot would read an older state or none, and ZooKeeper could not start from that state.
     """
-    before = configuration.properties(files.read_text(configuration.zoo_cfg(node.conf_dir)) or "")
-    data = before.get("dataDir", node.data_dir)
-    for setting, now, what, kind, places in (
-        ("data_dir", node.data_dir, "snapshots", formats.SNAPSHOT, (data,)),
-        ("data_log_dir", node.log_dir, "logs", formats.LOG, (before.get("dataLogDir", data), node.data_dir)),
+    last_start = configuration.properties(files.read_text(configuration.zoo_cfg(node.conf_dir)) or "")
+    former_data_dir = last_start.get("dataDir", node.data_dir)
+    former_log_dir = last_start.get("dataLogDir", former_data_dir)
+    for setting, new_dir, description, prefix, former_dirs in (
+        ("data_dir", node.data_dir, "snapshots", formats.SNAPSHOT, (former_data_dir,)),
+        ("data_log_dir", node.log_dir, "logs", formats.LOG, (former_log_dir, node.data_dir)),
     ):
-        for place in places:
-            if realpath(place) != realpath(now) and formats.named(f"{place}/version-2", kind):
-                moved, target = (
-                    (f"{place}/*", now) if kind == formats.SNAPSHOT else (f"{place}/version-2/log.*", f"{now}/version-2")
-                )
+        for former_dir in former_dirs:
+            if realpath(former_dir) != realpath(new_dir) and formats.named(f"{former_dir}/version-2", prefix):
+                sources = f"{former_dir}/*" if prefix == formats.SNAPSHOT else f"{former_dir}/version-2/log.*"
+                target = new_dir if prefix == formats.SNAPSHOT else f"{new_dir}/version-2"
                 raise UnknownFact(
-                    f"node.{setting} is {now}, but this server's {what} are in {place}:",
-                    f"set it to {place} again, or stop the"
-                    f" server and run: mkdir -p {target} && chown -R --reference={place} {now} && mv {moved} {target}/",
+                    f"node.{setting} is {new_dir}, but this server's {description} are in {former_dir}:",
+                    f"set it to {former_dir} again, or stop the server and run:"
+                    f" mkdir -p {target} && chown -R --reference={former_dir} {new_dir} && mv {sources} {target}/",
                 )
-    logs, now = before.get("dataLogDir", data), node.log_dir
     if (
-        logs != now
-        and not files.exists(f"{logs}/version-2")
+        former_log_dir != node.log_dir
+        and not files.exists(f"{former_log_dir}/version-2")
         and formats.named(f"{node.data_dir}/version-2", formats.SNAPSHOT)
-        and not formats.named(f"{now}/version-2", formats.LOG)
+        and not formats.named(f"{node.log_dir}/version-2", formats.LOG)
     ):
         raise UnknownFact(
-            f"node.data_log_dir is {now}, but this server's logs were in {logs}, which is missing:",
+            f"node.data_log_dir is {node.log_dir}, but this server's logs were in {former_log_dir}, which is missing:",
             "attach the volume with these logs, and set node.data_log_dir and node.log_volume as they were",
         )
 
@@ -104,7 +105,7 @@ def expect_in_place(node: Node) -> None:
 def put(conf_dir: str, text: str) -> None:
     """Write zoo.cfg. Raises OSError, but not if the present file already has the same settings: the disk may be full.
 
-    The properties that grow with the tree may differ then. Their last values are good enough.
+    That comparison ignores the properties that grow with the tree, because their last values are good enough.
     """
     path = configuration.zoo_cfg(conf_dir)
     try:
@@ -122,17 +123,18 @@ def keep(conf_dir: str) -> None:
     Raises OSError.
     """
     path = configuration.zoo_cfg(conf_dir)
-    text, kept = files.read_text(path), f"{path}.before-zkboot"
+    text = files.read_text(path)
+    kept = f"{path}.before-zkboot"
     if text is not None and not files.exists(kept):
         files.write(kept, text)
 
 
 def passed_on(zookeeper: Zookeeper) -> dict[str, str]:
-    """The lines of zoo.cfg from `[zookeeper.extra]`, and the defaults that neither `[zookeeper.extra]` nor a JVM flag replaces.
+    """Return the properties from `[zookeeper.extra]`, and zkboot's defaults that neither that section nor a JVM flag replaces.
 
-    A snapshot may end with a digest of the tree and with its last zxid. ZooKeeper cannot tell one from the other: servers can
-    read each other's snapshots only if no server writes the zxid without the digest. So if the digest is switched off, the zxid
-    is switched off, too.
+    A snapshot may end with a digest of the tree and with its last zxid. ZooKeeper cannot tell the digest from the zxid: servers
+    can read each other's snapshots only if no server writes the zxid without the digest. So if the digest is switched off, the
+    zxid is switched off too.
     """
     passed = {name: properties.text_of(value) for name, value in zookeeper.extra.items() if not written_as(name)}
     flags = dict(flag.partition("=")[::2] for flag in zookeeper.jvm_flags)
@@ -145,13 +147,13 @@ def passed_on(zookeeper: Zookeeper) -> dict[str, str]:
 
 
 def _votes(settings: Settings) -> Mapping[str, str]:
-    """The lines of zoo.cfg for the waits between two votes, unless the operator has set one of these waits."""
+    """Return the properties for the waits between two votes of an election, unless the operator has set one of these waits."""
     own = _given(settings.zookeeper) & {properties.SHORTEST_WAIT, properties.LONGEST_WAIT}
     return properties.QUICK_VOTES if settings.timing.silence_limit and not own else {}
 
 
 def _snapshots(zookeeper: Zookeeper, znodes: int) -> Mapping[str, int]:
-    """The lines of zoo.cfg that say how often snapshots are taken.
+    """Return the properties that say how often snapshots are taken.
 
     These properties fit only together. So if the operator has set one of them, the others keep ZooKeeper's usual values.
     """
@@ -162,28 +164,29 @@ def _snapshots(zookeeper: Zookeeper, znodes: int) -> Mapping[str, int]:
 
 
 def _given(zookeeper: Zookeeper) -> set[str]:
-    """The names of the properties that the operator has set, in `[zookeeper.extra]` or by a JVM flag."""
+    """Return the names of the properties that the operator has set, in `[zookeeper.extra]` or by a JVM flag."""
     return {*zookeeper.extra, *(flag.partition("=")[0].removeprefix("-Dzookeeper.") for flag in zookeeper.jvm_flags)}
 
 
 def _words(zookeeper: Zookeeper) -> str:
-    """The four-letter words that the server answers: the words that zkboot needs, and those from `[zookeeper.extra]`."""
+    """Return the four-letter words that the server answers: the words that zkboot needs, and those from `[zookeeper.extra]`."""
     own = WHITELIST.partition("=")[2].split(", ")
-    if zookeeper.tls != "required":  # a server answers these words also without a certificate, and this one shows session ids
+    if zookeeper.tls != "required":  # a server answers four-letter words without a certificate, and `cons` shows session ids
         own.append("cons")  # for `zkboot top`
     given = str(zookeeper.extra.get(properties.FOUR_LETTER_WORDS, "")).replace(" ", "").split(",")
     return ", ".join(dict.fromkeys([*own, *filter(None, given)]))
 
 
 def _sasl(settings: Settings) -> Mapping[str, str]:
-    """The lines of zoo.cfg for SASL, except those that the operator has set."""
+    """Return the properties for SASL, except those that the operator has set."""
     return {name: value for name, value in sasl_properties.lines(settings).items() if name not in _given(settings.zookeeper)}
 
 
 def _tls(settings: Settings) -> Mapping[str, str]:
-    """The lines of zoo.cfg for TLS. Raises OSError."""
+    """Return the properties for the node's TLS stage. Raises OSError."""
     held = tls_folder.read(settings.node.conf_dir)
     if held is None or held.level is None:
         return {}
-    required, sasl = settings.zookeeper.tls == "required", settings.zookeeper.sasl == "on"
+    required = settings.zookeeper.tls == "required"
+    sasl = settings.zookeeper.sasl == "on"
     return tls_properties.lines(held.level, tls_folder.place(settings.node.conf_dir), required, sasl)
