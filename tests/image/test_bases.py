@@ -96,7 +96,7 @@ class TestHardened:
         print("a member also fails", added)
         strangers = member.run("find", "/var/log", "-type", "f", "!", "-user", "root").stdout.split()
         assert {str(Path(file).parent) for file in strangers} == {"/var/log/zookeeper"}, "the manual's reason"
-        manual = (ROOT / "docs/company.md").read_text()
+        manual = (ROOT / "docs/security-review.md").read_text()
         assert [rule for rule in added if f"`{rule}`" not in manual] == []
 
     def test_a_new_member_reaches_the_others_before_its_server_starts(self, booted: FullRegion, member: FullMachine) -> None:

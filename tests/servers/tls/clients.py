@@ -37,7 +37,7 @@ def gets_in(zk: Group, options: dict[str, object], address: str = "") -> bool:
 
 
 def in_java(zk: Group, options: dict[str, object], *lines: str) -> str:
-    """Run ZooKeeper's own client with the flags that docs/clients.md names, and return its output."""
+    """Run ZooKeeper's own client with the flags that docs/client-certificates.md names, and return its output."""
     flags = ["client.secure=true", "clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty"]
     for store in ("keyStore", "trustStore"):
         flags += [f"ssl.{store}.location={options.get(store) or options['certfile']}"]

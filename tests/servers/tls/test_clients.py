@@ -88,6 +88,6 @@ def test_the_manuals_stores_for_java_work_during_a_rotation(region: Account, tmp
     for known in (old.known + new.known, new.known + old.known):  # the server's CA is the first of two, then the second
         both = parameters.Authorities(known)
         (tmp_path / "client.pem").write_text(parameters.client_file(both, time.time(), old.of(parameters.CLIENTS)[0]))
-        as_in_the_manual("clients.md", "keytool", tmp_path)
+        as_in_the_manual("client-certificates.md", "keytool", tmp_path)
         stores: dict[str, object] = {"keyStore": tmp_path / "keystore.p12", "trustStore": tmp_path / "truststore.p12"}
         assert "[zkboot, zookeeper]" in in_java(zk, stores, "ls /")

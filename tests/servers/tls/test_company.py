@@ -125,7 +125,7 @@ def test_the_operator_chooses_from_a_bundle(tmp_path: Path) -> None:
 def joined(zk: Group, folder: Path, name: str = "acme") -> dict[str, object]:
     """The options of a client whose app.key and app.crt are joined as the manual says."""
     (folder / "acme.pem").write_text(secret(zk, f"clients/{name}"))
-    as_in_the_manual("security.md", "storeutl", folder)
+    as_in_the_manual("company-ca.md", "storeutl", folder)
     file = str(shutil.copy(folder / "client.pem", folder / f"{time.time_ns()}.pem"))
     return {"use_ssl": True, "ca": file, "certfile": file, "keyfile": file}
 
@@ -138,7 +138,7 @@ def test_kazoo_and_java_get_in_with_what_companies_hand_out(tmp_path: Path, monk
         made(tmp_path, name, f"/O=Äcme/CN={name}", CA, key=key)
     for name in ("below", "only"):
         made(tmp_path, name, f"/O=Acme/CN={name}", CA, "root")
-    convert = passage("security.md", "app.p7b").splitlines()
+    convert = passage("company-ca.md", "app.p7b").splitlines()
     store = f"openssl pkcs12 -export -in own.crt -inkey own.key -certfile below.crt {KEPT}"
     jks = "keytool -importkeystore -srckeystore own.p12 -destkeystore app.jks -deststoretype JKS"
     cases = [  # the CA of --ca, the one that signs, the client's key, and how app.key and app.crt come about
@@ -165,7 +165,7 @@ def test_kazoo_and_java_get_in_with_what_companies_hand_out(tmp_path: Path, monk
                 typed(command, tmp_path)
             app = joined(zk, tmp_path, name)
             zk.wait_until(lambda app=app: gets_in(zk, app), f"kazoo gets in after {commands}", 40)
-            as_in_the_manual("clients.md", "keystore.p12", tmp_path)
+            as_in_the_manual("client-certificates.md", "keystore.p12", tmp_path)
             stores = {"keyStore": tmp_path / "keystore.p12", "trustStore": tmp_path / "truststore.p12"}
             locked_out += [(name, commands, *files) for files in (app, stores) if "zookeeper]" not in in_java(zk, files, "ls /")]
             done("client", "revoke", name, *CONFIRM)  # only the next case's CA may let it in

@@ -75,8 +75,8 @@ class Realm:
 
 def run_client(realm: Realm, address: str, *commands: str) -> str:
     """The output of ZooKeeper's own client, with the manual's flags and JAAS file."""
-    (realm.folder / "kerberos.conf").write_text(passage("clients.md", "Krb5LoginModule"))
-    flags = [*passage("clients.md", "server.principal").split(), f"-Djava.security.krb5.conf={realm.configuration}"]
+    (realm.folder / "kerberos.conf").write_text(passage("kerberos.md", "kafka.keytab"))
+    flags = [*passage("kerberos.md", "server.principal").split(), f"-Djava.security.krb5.conf={realm.configuration}"]
     java = ["java", *SMALL_JVM, *flags, "-cp", f"{zookeeper_home()}/lib/*", "org.apache.zookeeper.ZooKeeperMain"]
     lines = "\n".join([*commands, "quit\n"])
     ended = subprocess.run(
@@ -91,8 +91,8 @@ def test_a_server_starts_without_the_kdc_and_only_a_living_principal_logs_in(tmp
     realm = Realm(tmp_path)
     realm.add_principal("zookeeper/orders", "zookeeper.keytab")
     realm.add_principal("kafka", "kafka.keytab")
-    (tmp_path / "jaas.conf").write_text(passage("security.md", "isInitiator").replace("/etc/kerberos", str(tmp_path)))
-    sasl, flag = re.findall('"(.*?)"', passage("security.md", "login.config").replace("/etc/kerberos", str(tmp_path)))
+    (tmp_path / "jaas.conf").write_text(passage("kerberos.md", "isInitiator").replace("/etc/kerberos", str(tmp_path)))
+    sasl, flag = re.findall('"(.*?)"', passage("kerberos.md", "jvm_flags").replace("/etc/kerberos", str(tmp_path)))
     flags = (*SMALL_JVM, flag, f"-Djava.security.krb5.conf={realm.configuration}")
     with account() as region:
         zk = region.cluster(1, settings=merged(PATIENT, {"zookeeper": {"tls": "required", "sasl": sasl, "jvm_flags": flags}}))

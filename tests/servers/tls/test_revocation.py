@@ -32,15 +32,15 @@ pytestmark = pytest.mark.filterwarnings("ignore:(?s).*(RequireSasl|AuthFailed)Er
 
 
 class Operator(NamedTuple):
-    """An operator who follows docs/security.md."""
+    """An operator who follows docs/revoking-access.md and docs/sasl.md."""
 
     zk: Group
     agents: Agents
 
-    def type(self, marker: str, users: str = "") -> str:
+    def type(self, page: str, marker: str, users: str = "") -> str:
         """Type the manual's block that has this text. `users` is the content of users.txt. Returns what zkboot has printed."""
         printed = ""
-        for command in re.split(r" && |\n", passage("security.md", marker).strip()):
+        for command in re.split(r" && |\n", passage(page, marker).strip()):
             words = shlex.split(command.replace(f" --cluster {CLUSTER}", ""))
             if words[:3] == ["aws", "ssm", "put-parameter"]:
                 self.store(words[words.index("--name") + 1], users)
@@ -57,7 +57,7 @@ class Operator(NamedTuple):
 
     def apply(self, marker: str) -> None:
         """Do what `terraform apply` does with the manual's settings that have this text."""
-        zookeeper = dict(re.findall(r'(\w+) = "(\w+)"', passage("security.md", marker)))
+        zookeeper = dict(re.findall(r'(\w+) = "(\w+)"', passage("sasl.md", marker)))
         self.zk.new_version(merged(self.zk.plan.settings, {"zookeeper": zookeeper}))
         self.zk.refresh()
         self.zk.wait_until(lambda: self.zk.last_refresh()["Status"] == "Successful", "the refresh is over", LONG)
@@ -113,8 +113,8 @@ def test_a_password_is_changed_and_a_removed_user_is_out_or_the_restart_fails(mo
         with ensemble.client(member.address, 30, **old) as kafka:
             kafka.create("/kafka", b"topics", [make_acl("sasl", "kafka", all=True)])
 
-        operator.type("put-parameter --overwrite", "kafka=old\nkafka2=new")
-        _, _, path, entries = passage("security.md", "sasl:kafka2").split()
+        operator.type("sasl.md", "put-parameter --overwrite", "kafka=old\nkafka2=new")
+        _, _, path, entries = passage("sasl.md", "sasl:kafka2").split()
         with ensemble.client(member.address, 30, **old) as kafka:
             kafka.set_acls(path, [make_acl("sasl", entry.split(":")[1], all=True) for entry in entries.split(",")])
             assert kafka.get(path)[0] == b"topics"
@@ -128,7 +128,7 @@ def test_a_password_is_changed_and_a_removed_user_is_out_or_the_restart_fails(mo
 
         operator.store(SASL, "kafka2=new")
         expect_warning(zk, "still accepts the former users")
-        operator.type("put-parameter --overwrite", "kafka2=new")
+        operator.type("sasl.md", "put-parameter --overwrite", "kafka2=new")
         with ensemble.client(member.address, 30, **new) as kafka:
             assert kafka.get(path)[0] == b"topics"
         assert not gets_in(zk, old) and "WARNING" not in done("status") and "hush" not in member.log()
@@ -165,10 +165,10 @@ def test_a_rolling_restart_stops_at_a_member_that_cannot_read_the_users(monkeypa
 
 @pytest.mark.slow
 def test_the_manuals_order_switches_sasl_on_and_locks_no_client_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    users = passage("security.md", "solr=")
+    users = passage("sasl.md", "solr=")
     kafka = login(*users.splitlines()[0].split("="))
     with operated_cluster(monkeypatch, 1, tls="on") as operator:
-        operator.type("put-parameter --name", users)
+        operator.type("sasl.md", "put-parameter --name", users)
         assert gets_in(operator.zk, {}) and not gets_in(operator.zk, kafka), "so the clients must not change first"
         operator.apply('sasl = "on", tls = "on"')
         assert gets_in(operator.zk, {}) and gets_in(operator.zk, kafka)
@@ -189,7 +189,7 @@ def test_a_stolen_key_of_each_kind_is_locked_out(monkeypatch: pytest.MonkeyPatch
         zk.wait_until(lambda: count_accepting(zk, solr) == size, "all know the applications", LONG)
         assert all(gets_in(zk, key) for key in (billing, shared, as_member)) and accepts_as_member(zk.living[0], members_key)
 
-        assert "the keys of billing, solr stay valid" in operator.type("delete-parameter")
+        assert "the keys of billing, solr stay valid" in operator.type("revoking-access.md", "delete-parameter")
         assert "the former key of billing stays valid" in done("client", "issue", "billing")
         new_shared = fetched(zk, "client")
         thief = {"ca": new_shared["ca"]}  # a client that refused the servers' new certificates would prove nothing
@@ -204,12 +204,12 @@ def test_a_stolen_key_of_each_kind_is_locked_out(monkeypatch: pytest.MonkeyPatch
 
         with ensemble.client(zk.living[0].address, 30, **billing | thief) as open_connection:
             assert gets_answer(open_connection)
-            operator.type("revoke billing")
+            operator.type("revoking-access.md", "revoke billing")
             assert not gets_answer(open_connection)
         assert count_accepting(zk, billing | thief) == count_accepting(zk, solr | thief) == 0
         assert count_accepting(zk, fetched(zk, "clients/billing")) == size
 
-        operator.type("revoke shared")
+        operator.type("revoking-access.md", "revoke shared")
         assert count_accepting(zk, new_shared) == 0 and count_accepting(zk, fetched(zk, "clients/client")) == size
 
 

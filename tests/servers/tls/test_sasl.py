@@ -63,7 +63,7 @@ def store(region: Account, users: str) -> None:
 
 
 def login(name: str, password: str) -> dict[str, Any]:
-    options: dict[str, Any] = eval(passage("clients.md", "sasl_options"), {"KazooClient": lambda _, **more: more, "hosts": ""})
+    options: dict[str, Any] = eval(passage("sasl.md", "sasl_options"), {"KazooClient": lambda _, **more: more, "hosts": ""})
     options["sasl_options"] |= {"username": name, "password": password}
     return options
 
@@ -104,7 +104,7 @@ def test_kafka_logs_in_through_a_replacement_a_reboot_without_ssm_and_a_new_pass
         operator = lambda: ensemble.client(zk.leader().address, **login("kafka", PASSWORD))  # noqa: E731
         program = Kafka(Place(",".join(zk.hosts), Path("/etc/hosts"), folder, operator, set))
         if password:
-            (program.folder / "jaas.conf").write_text(passage("clients.md", "DigestLoginModule").replace("PASSWORD", password))
+            (program.folder / "jaas.conf").write_text(passage("sasl.md", "DigestLoginModule").replace("PASSWORD", password))
             program.flags = ("-Djava.security.auth.login.config=jaas.conf", "-Dzookeeper.fips-mode=false")
         try:
             program.start()

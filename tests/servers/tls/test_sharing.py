@@ -44,7 +44,7 @@ def set_acls_with_secrets(owner: KazooClient, path: str) -> None:
 
 
 def test_the_manuals_command_prints_the_hash_of_a_password() -> None:
-    command = ["sh", "-c", passage("clients.md", "sha1")]
+    command = ["sh", "-c", passage("acls.md", "sha1")]
     assert f"ann:{subprocess.check_output(command, input='ann:secret' + os.linesep, text=True).strip()}" == HASHED.id.id
 
 
@@ -56,11 +56,11 @@ def test_an_application_keeps_to_its_root_and_history_leads_to_it(monkeypatch: p
         zk.wait_until(lambda: zk.in_service(1), "it serves", LONG)
         done("client", "issue", "billing")
         member, billing, shared = zk.living[0], fetched(zk, "clients/billing"), fetched(zk, "client")
-        typed = passage("clients.md", "setquota").replace(" 100000 ", " 3 ").replace(" 100000000 ", " 50 ")
+        typed = passage("sharing-an-ensemble.md", "setquota").replace(" 100000 ", " 3 ").replace(" 100000000 ", " 50 ")
         as_member: dict[str, object] = {"certfile": member.root / "etc/zookeeper/tls/node.pem"}
         assert "Created /billing" in in_java(zk, as_member, *typed.replace("PASSWORD", password(zk)).splitlines())
         zk.wait_until(lambda: gets_in(zk, billing), "the server knows it", LONG)
-        in_java(zk, billing, passage("clients.md", "setAcl /billing"))
+        in_java(zk, billing, passage("sharing-an-ensemble.md", "setAcl /billing"))
         with ensemble.client(member.address, 30, **shared) as other:
             expect_no_way_around_the_root(other)
         back_up(zk, member)
