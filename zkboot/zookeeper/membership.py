@@ -10,8 +10,12 @@ from typing import Any, TypeVar
 from zkboot.errors import Stale, UnknownFact
 from zkboot.model import Change, Configuration, Identity
 from zkboot.world import View
+from zkboot.zookeeper.client_session import CONFIG_NODE as CONFIG_NODE  # noqa: PLC0414 MOVED
 from zkboot.zookeeper.client_session import IDENTITY_NODE as IDENTITY_NODE  # noqa: PLC0414 MOVED
+from zkboot.zookeeper.client_session import IDENTITY_SCHEMA as IDENTITY_SCHEMA  # noqa: PLC0414 MOVED
+from zkboot.zookeeper.client_session import NOBODYS_NODE as NOBODYS_NODE  # noqa: PLC0414 MOVED
 from zkboot.zookeeper.client_session import PLAIN_TEXT as PLAIN_TEXT  # noqa: PLC0414 MOVED
+from zkboot.zookeeper.client_session import RECONNECT as RECONNECT  # noqa: PLC0414 MOVED
 from zkboot.zookeeper.client_session import Forbidden as Forbidden  # noqa: PLC0414 MOVED
 from zkboot.zookeeper.client_session import Session as Session  # noqa: PLC0414 MOVED
 from zkboot.zookeeper.client_session import parse_identity as parse_identity  # noqa: PLC0414 MOVED

@@ -38,7 +38,7 @@ class WithoutAcls:
         self.paths = set(snapshot.without_acls)
 
     def follow(self, record: formats.Record, log: str) -> list[Change]:
-        """Take the next transaction into account. Returns its changes that create or delete one of the `paths`, or set its ACL."""
+        """Apply the next transaction. Returns its changes that create or delete one of the `paths`, or set such a path's ACL."""
         settling = []
         for change in effect_of(record, log).changes if self.paths else ():
             path = change.path.rstrip("/")
