@@ -17,8 +17,8 @@ from zkboot.cli import output
 from zkboot.cli.status import Figures, Next, Status, Stream
 from zkboot.loop.chores import CHORES
 from zkboot.loop.turn import Turn, in_lines
-from zkboot.policy import decide
-from zkboot.policy.table import ROWS, RULES, Row, When
+from zkboot.policy import decide_by_table
+from zkboot.policy.table import COMMON_RULES, ROWS, Row, RowConditions
 
 HERE = Path(__file__).resolve().parent
 NOTE = "<!-- Written by docs/generate.py: change it there, then run `make docs`. -->"
@@ -50,7 +50,7 @@ def policy() -> str:
     for start, end in pairwise([*starts, len(ROWS)]):
         lines += ["", f"## {PARTS[ROWS[start].name]}", "", *part(ROWS[start:end])]
     lines += ["", "## Rules for every row", ""]
-    lines += [f"- {link(rule.__name__, rule)}: {does}" for rule, does in RULES.items()]
+    lines += [f"- {link(rule.__name__, rule)}: {does}" for rule, does in COMMON_RULES.items()]
     lines += ["", "## Chores", "", "They follow the action. If one fails, the log message says `could not …`.", ""]
     lines += ["| chore | in which turn | what is done |", "|---|---|---|"]
     lines += [f"| {name} | {'any' if chore.always else 'a healthy one'} | {chore.does} |" for name, chore in CHORES.items()]
@@ -70,7 +70,7 @@ def part(rows: Sequence[Row]) -> list[str]:
 
 
 def conditions(row: Row) -> list[str]:
-    assert isinstance(row.when, When)
+    assert isinstance(row.when, RowConditions)
     return [condition.text for condition in row.when]
 
 
@@ -116,7 +116,7 @@ def halted() -> str:
     """The page with each example, the lines below its mark, as `zkboot plan` says it."""
 
     def said(mark: re.Match[str]) -> str:
-        return mark[1] + indent(example(in_lines(decide(observe(HALTS[mark[2]])))), "> ") + "\n"
+        return mark[1] + indent(example(in_lines(decide_by_table(observe(HALTS[mark[2]])))), "> ") + "\n"
 
     return re.sub(r"(<!-- halt: (.*) -->\n)(?:>.*\n)+", said, (HERE / "halted.md").read_text(encoding="utf-8"))
 
@@ -124,7 +124,7 @@ def halted() -> str:
 def troubleshooting() -> str:
     """The page with its example of `zkboot status`, typed on the leader while the server of member 2 is down."""
     seen = observe(Among(server="leads", voters=("silent", "serves")))
-    decision = decide(seen)
+    decision = decide_by_table(seen)
     figures = {1: Figures("3.9.7", 0, 14, 86_400 * 9), 2: Figures(), 3: Figures("3.9.7", 0, 11, 86_400 * 9)}
     due = Next(backup=3600 * 13, drill=86_400 * 4, audit=240)
     told = output.status(Status(Turn(seen, decision, decision.reason), figures, next=due, stream=Stream(4.0, "")))

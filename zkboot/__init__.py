@@ -21,7 +21,7 @@ CHANGED_IN_PLACE = {
     "zkboot.actions.writing": ("own_claim", "put_report", "report_membership"),
     "zkboot.backup.archive": ("Written",),
     "zkboot.model.facts": ("Disk",),
-    "zkboot.model.turn": ("Decision", "Observation"),
+    "zkboot.model.cycle": ("Decision", "Observation"),
     "zkboot.policy.table": ("Row",),
     "zkboot.zookeeper.membership": ("Session",),
 }

@@ -8,16 +8,16 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, Protocol
 
 from zkboot.model import (
-    Archive,
-    Change,
-    Comparison,
+    CanaryComparison,
+    ClusterIdentity,
     Configuration,
     Disk,
-    Identity,
-    Level,
     Mode,
-    Process,
-    Pulse,
+    ProbeResult,
+    QuarantineEntry,
+    Reconfiguration,
+    ServerProcess,
+    TlsStage,
 )
 
 
@@ -57,13 +57,13 @@ class View(NamedTuple):
     """What a client reads from a server: the configuration, and the identity znode (None if that znode does not exist)."""
 
     configuration: Configuration
-    identity: Identity | None
+    identity: ClusterIdentity | None
 
 
 class ServerApi(Protocol):
     """The control of this node's server process, and the requests to the ensemble's servers."""
 
-    def process(self, patient: bool = False) -> Process:
+    def process(self, patient: bool = False) -> ServerProcess:
         """Return the state of this node's server. With `wait_longer`, the server gets some more seconds to answer."""
 
     def start(self) -> None: ...
@@ -73,7 +73,7 @@ class ServerApi(Protocol):
     def ask(self, addresses: frozenset[str]) -> dict[str, Peer | None]:
         """Send `srvr` to all addresses at once. The value is None for a server that does not answer in time."""
 
-    def pulse(self, address: str) -> Pulse | None:
+    def pulse(self, address: str) -> ProbeResult | None:
         """Send a health probe through that server, which changes no znode. Return None if the server does not claim to serve."""
 
     def watch_connections(self) -> None:
@@ -82,23 +82,23 @@ class ServerApi(Protocol):
     def view(self, address: str) -> View:
         """Read the configuration and the identity znode through that server."""
 
-    def compare(self, address: str, leader: str) -> Comparison:
+    def compare(self, address: str, leader: str) -> CanaryComparison:
         """Compare the server at `address` with the leader. A client reads from the server first."""
 
-    def reconfigure(self, address: str, password: str, change: Change, done: Callable[[], None] = ...) -> Configuration:
+    def reconfigure(self, address: str, password: str, change: Reconfiguration, done: Callable[[], None] = ...) -> Configuration:
         """Change the members through that server, by compare-and-set, and return the new configuration.
 
         Raises StaleState if the version is no longer `change.version`, or if the ensemble refuses for now (the message says why).
         `on_committed` is called if the change is seen committed before the session is closed.
         """
 
-    def prove(self, address: str, password: str, identity: Identity, former: Identity | None = None) -> None:
+    def prove(self, address: str, password: str, identity: ClusterIdentity, former: ClusterIdentity | None = None) -> None:
         """Write the identity znode through that server, within a time limit. A quorum has acknowledged the write on return.
 
         The znode of another cluster is not overwritten, except that of `restored_identity`, whose backup was restored here.
         """
 
-    def confirm(self, address: str, identity: Identity) -> None:
+    def confirm(self, address: str, identity: ClusterIdentity) -> None:
         """Prove the quorum without a password: send a write that the ensemble refuses.
 
         A quorum has acknowledged the refusal when this returns. Raises StaleState if the ensemble has another identity.
@@ -114,7 +114,7 @@ class DiskApi(Protocol):
     def mend(self) -> bool:
         """Repair logs that a full disk has torn, and return whether a log was repaired. The server must be stopped."""
 
-    def archive(self) -> Archive | None:
+    def archive(self) -> QuarantineEntry | None:
         """Move the data, the generation file and the configuration into the quarantine.
 
         Return the new quarantine entry, or None if there was nothing to move. The next call completes an interrupted move.
@@ -123,23 +123,23 @@ class DiskApi(Protocol):
     def bring_back(self, name: str) -> None:
         """Move the quarantine entry `name` back to the empty disk. Nothing happens if the entry was moved back already."""
 
-    def adopt(self, identity: Identity, server_id: int, configuration: Configuration) -> None:
+    def adopt(self, identity: ClusterIdentity, server_id: int, configuration: Configuration) -> None:
         """Take over data that was made without zkboot: write the ensemble's configuration, then the generation file."""
 
-    def build_empty(self, identity: Identity, server_id: int, configuration: Configuration, epoch: int) -> None:
+    def build_empty(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
         """Build the disk of a new, empty cluster. The configuration has this node alone. The generation file is written last.
 
         If `epoch` is above 0, it is written to both epoch files. It is higher than the epoch of every leader of an earlier
         generation.
         """
 
-    def build_from_own(self, identity: Identity, server_id: int, configuration: Configuration, epoch: int) -> None:
+    def build_from_own(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
         """Build a seed's disk from this node's own data.
 
         Both epoch files get `epoch`, and a pending configuration is removed. The generation file is written last.
         """
 
-    def build_joiner(self, identity: Identity, server_id: int, configuration: Configuration) -> None:
+    def build_joiner(self, identity: ClusterIdentity, server_id: int, configuration: Configuration) -> None:
         """Build the disk of a joining server: the generation file, and a configuration of the members with this node as observer.
 
         The version of that configuration is below the members' own version.
@@ -197,11 +197,11 @@ class Clock(Protocol):
 class Tls:
     """This node's certificates and TLS settings. This base class serves a node without TLS."""
 
-    def level(self) -> Level:
+    def level(self) -> TlsStage:
         """Return the TLS stage for which this node's server was last prepared."""
-        return Level.PLAIN
+        return TlsStage.PLAIN
 
-    def prepare(self, level: Level | None) -> str:
+    def prepare(self, level: TlsStage | None) -> str:
         """Prepare the certificate and the settings for a server at that TLS stage. None means the present stage.
 
         If no new certificate can be made, the present certificate is kept, and the returned text says so. Raises UnknownFact if

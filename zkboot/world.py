@@ -7,24 +7,8 @@ unknown whether a change took effect.
 from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
-from zkboot.model import (
-    Backup,
-    Group,
-    Identity,
-    Me,
-    Origin,
-    Record,
-    Report,
-)
-from zkboot.node_protocols import NO_PROBES as NO_PROBES  # noqa: PLC0414 MOVED
-from zkboot.node_protocols import PLAIN as PLAIN  # noqa: PLC0414 MOVED
-from zkboot.node_protocols import Clock as Clock  # noqa: PLC0414 MOVED
-from zkboot.node_protocols import DiskApi as DiskApi  # noqa: PLC0414 MOVED
-from zkboot.node_protocols import Peer as Peer  # noqa: PLC0414 MOVED
-from zkboot.node_protocols import Probes as Probes  # noqa: PLC0414 MOVED
-from zkboot.node_protocols import ServerApi as ServerApi  # noqa: PLC0414 MOVED
-from zkboot.node_protocols import Tls as Tls  # noqa: PLC0414 MOVED
-from zkboot.node_protocols import View as View  # noqa: PLC0414 MOVED
+from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationOrigin, Group, LocalNode, Report
+from zkboot.node_protocols import NO_PROBES, PLAIN, Clock, DiskApi, Probes, ServerApi, Tls
 
 
 class Stored(NamedTuple):
@@ -112,7 +96,7 @@ class GroupApi(Protocol):
 class Metadata(Protocol):
     """The instance metadata service, version 2."""
 
-    def me(self) -> Me: ...
+    def me(self) -> LocalNode: ...
 
     def terminating(self) -> bool:
         """Whether the group's target state for this instance is Terminated, or a state of a warm pool."""
@@ -124,7 +108,7 @@ class BackupsApi(Protocol):
     def traces(self) -> str:
         """Describe in words what exists under this cluster's backup prefix. Return "" if nothing exists."""
 
-    def newest(self, cluster_id: str) -> Backup | None:
+    def newest(self, cluster_id: str) -> BackupSummary | None:
         """Return the newest state of the cluster that the bucket can restore. Only `download_to_quarantine` verifies the data."""
 
     def better_copy(self, cluster_id: str, zxid: int) -> str:
@@ -133,26 +117,26 @@ class BackupsApi(Protocol):
         The advice is "" unless the copy bucket has data beyond `zxid` or cannot be read.
         """
 
-    def copy_ahead(self, cluster_id: str, zxid: int) -> Backup | None:
+    def copy_ahead(self, cluster_id: str, zxid: int) -> BackupSummary | None:
         """Return the newest state in the copy bucket, if a znode was changed there after `zxid`. Raises UnknownFact."""
 
     def highest(self, cluster_id: str) -> tuple[int, int]:
         """Return the highest generation and the highest epoch that the cluster may have used, by both buckets (0 for none)."""
 
-    def reaching(self, cluster_id: str, zxid: int) -> Backup | None:
+    def reaching(self, cluster_id: str, zxid: int) -> BackupSummary | None:
         """Return the state that ends with exactly this transaction, log tails included, or None if the bucket lacks a part."""
 
-    def begin(self, identity: Identity, origin: Origin, source: str) -> None:
+    def begin(self, identity: ClusterIdentity, origin: GenerationOrigin, source: str) -> None:
         """Record in the bucket which data the generation begins from. `source` is the cluster record's field."""
 
-    def announce(self, record: Record, now: float, tell: Callable[[str], None]) -> None:
+    def announce(self, record: ClusterRecord, now: float, tell: Callable[[str], None]) -> None:
         """If the record's generation has another cluster's data, write a marker for whichever cluster does not continue the data.
 
         `now` is S3's time. Raises UnknownFact, and writes no marker, if it is unknown whether the other cluster runs. The call
         can be repeated.
         """
 
-    def send_rest(self, identity: Identity, server_id: int, zxid: int) -> None:
+    def send_rest(self, identity: ClusterIdentity, server_id: int, zxid: int) -> None:
         """Upload the part of the stopped server's log that the bucket lacks, up to `zxid`. Some entries may not be committed."""
 
     def hand_over(self, report: Report) -> None:
@@ -164,14 +148,14 @@ class BackupsApi(Protocol):
     def last(self, tell: Callable[[str], None], keep: Callable[[], None]) -> None:
         """Back up this node's disk after its server has stopped for good, and call `keep_alive` meanwhile. Raises ZkbootError."""
 
-    def backup(self, source: str) -> Backup:
+    def backup(self, source: str) -> BackupSummary:
         """Return the facts about one backup. Raises DamagedData if the backup is missing or its manifest cannot be read."""
 
     def unpack(
         self,
         source: str,
         name: str,
-        identity: Identity,
+        identity: ClusterIdentity,
         server_id: int,
         tell: Callable[[str], None],
         keep: Callable[[], None],

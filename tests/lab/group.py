@@ -10,7 +10,7 @@ from moto.autoscaling.models import FakeAutoScalingGroup, autoscaling_backends
 from tests.lab import ensemble
 from tests.lab.iam import ACCOUNT
 from tests.lab.machines import Machine
-from zkboot.policy.terms import target
+from zkboot.policy.terms import voter_count_for_capacity
 from zkboot.settings.keys import Ensemble
 
 if TYPE_CHECKING:
@@ -169,7 +169,7 @@ class Group:
         if len(modes) != size or "" in modes.values() or leaders != min(size, 1):
             return False
         members, most = self.members(), self.plan.settings.get("ensemble", {}).get("max_voters", Ensemble().max_voters)
-        if [member.role for member in members].count("participant") != (target(size, most) if size else 0):
+        if [member.role for member in members].count("participant") != (voter_count_for_capacity(size, most) if size else 0):
             return False
         zones = {machine.address: machine.zone for machine in self.living}
         if {member.address for member in members} != zones.keys():

@@ -13,9 +13,9 @@ from typing import TypeVar
 
 from tests.lab.kept import Scene
 from tests.lab.settings import small_server, zookeeper_home
-from zkboot.model import Change, Configuration, Identity, Mode, Role, Server
+from zkboot.model import ClusterIdentity, Configuration, Mode, Reconfiguration, Role, Server
+from zkboot.node_protocols import DiskApi, ServerApi
 from zkboot.settings.keys import Aws, Node, Settings, Timing, Zookeeper
-from zkboot.world import DiskApi, ServerApi
 from zkboot.zookeeper import zoo_cfg
 from zkboot.zookeeper.disk import NodeDisk
 from zkboot.zookeeper.server import NodeServer
@@ -23,7 +23,7 @@ from zkboot.zookeeper.server import NodeServer
 T = TypeVar("T")
 DEADLINE = 150.0  # seconds until a condition must be true; an idle machine needs only a few
 PASSWORD = "a-super-password"
-IDENTITY = Identity("c0ffee", 1)
+IDENTITY = ClusterIdentity("c0ffee", 1)
 _numbers = itertools.cycle(range(1, 255))  # the first servers have ended when their numbers come again
 
 
@@ -50,14 +50,14 @@ class Member:
         self.disk.prepare_start(zoo_cfg.super_digest(PASSWORD), aside)
         self.server.start()
 
-    def create(self, identity: Identity = IDENTITY) -> None:
+    def create(self, identity: ClusterIdentity = IDENTITY) -> None:
         """Create a cluster with this machine as the seed, and wait until it leads."""
         self.disk.build_empty(identity, self.number, Configuration(0, (self.line(),)), 0)
         self.disk.fence()
         self.start()
         self.wait_for(Mode.LEADER)
 
-    def follow(self, members: Configuration, identity: Identity = IDENTITY) -> None:
+    def follow(self, members: Configuration, identity: ClusterIdentity = IDENTITY) -> None:
         """Start this machine as a joining member beside `members`, and wait until it follows."""
         self.disk.build_joiner(identity, self.number, Configuration(0, (*members.servers, self.line(Role.OBSERVER))))
         self.start()
@@ -67,7 +67,7 @@ class Member:
         """Follow the leader, then join the configuration through that server."""
         now = through.server.view(through.address).configuration
         self.follow(now)
-        return through.server.reconfigure(through.address, PASSWORD, Change((self.line(role),), leaving, now.version))
+        return through.server.reconfigure(through.address, PASSWORD, Reconfiguration((self.line(role),), leaving, now.version))
 
     def wait_for(self, *modes: Mode) -> Mode:
         return self.wait(f"server {self.number} to be {' or '.join(modes)}", lambda: m if (m := self.mode()) in modes else None)

@@ -4,41 +4,41 @@ from zkboot.cli.status import Figures
 from zkboot.loop.turn import Turn
 from zkboot.model import (
     Action,
-    Change,
     Claim,
+    ClusterIdentity,
+    ClusterRecord,
+    ClusterScope,
     Configuration,
-    Data,
     Decision,
     Disk,
+    DiskData,
     DiskState,
+    GenerationState,
     Group,
-    Identity,
     Instance,
     Limits,
-    Me,
+    LocalNode,
     Mode,
     Observation,
-    Process,
     Quorum,
-    Record,
+    Reconfiguration,
     Role,
-    Scope,
     Server,
-    State,
+    ServerProcess,
 )
 
-SCOPE = Scope("123456789012", "eu-west-1", "vpc-1", "demo")
-IDENTITY = Identity("c1", 2)
+SCOPE = ClusterScope("123456789012", "eu-west-1", "vpc-1", "demo")
+IDENTITY = ClusterIdentity("c1", 2)
 SERVERS = (Server(1, "10.0.0.1"), Server(2, "10.0.0.2"), Server(3, "10.0.0.3"), Server(4, "10.0.0.4", Role.OBSERVER))
 CONFIGURATION = Configuration(0x200000010, SERVERS)
 ZONES = dict(zip(range(1, 5), ("eu-west-1a", "eu-west-1b", "eu-west-1c", "eu-west-1a"), strict=True))
 MEMBERS = {i: Claim(f"i-{i}", f"10.0.0.{i}", ZONES[i], 0.0) for i in ZONES}
-RECORD = Record(17, "n", "c1", SCOPE, 2, State.CREATED, "i-1", True, (1, 2), 65_536, MEMBERS)
+RECORD = ClusterRecord(17, "n", "c1", SCOPE, 2, GenerationState.CREATED, "i-1", True, (1, 2), 65_536, MEMBERS)
 INSTANCES = {f"i-{i}": Instance(f"i-{i}", f"10.0.0.{i}", ZONES[i], "running", "InService") for i in (1, 3, 4)}
 INSTANCES["i-2"] = Instance("i-2", "10.0.0.2", "eu-west-1b", "terminated", "")
-DATA = Data(3, 3, 0x30000003F, CONFIGURATION)
+DATA = DiskData(3, 3, 0x30000003F, CONFIGURATION)
 SERVING = Observation(
-    me=Me("i-1", "10.0.0.1", "eu-west-1a", SCOPE),
+    me=LocalNode("i-1", "10.0.0.1", "eu-west-1a", SCOPE),
     limits=Limits(),
     cluster="demo",
     terminating=False,
@@ -48,12 +48,12 @@ SERVING = Observation(
     witnesses=(),
     backup=None,
     disk=Disk(DiskState.DATA, identity=IDENTITY, server_id=1, data=DATA),
-    server=Process(True, 100.0, Mode.LEADER),
+    server=ServerProcess(True, 100.0, Mode.LEADER),
     quorum=Quorum(1, 1, CONFIGURATION, frozenset({1, 3, 4}), frozenset(), True),
     foreign=None,
     condition_ages={},
 )
-CHANGE = Change((Server(4, "10.0.0.4"),), (2,), CONFIGURATION.version)
+CHANGE = Reconfiguration((Server(4, "10.0.0.4"),), (2,), CONFIGURATION.version)
 REASON = "server 4 takes the place of server 2 (i-2 is terminated)"
 TURN = Turn(SERVING, Decision(6, Action.RECONFIGURE, REASON, CHANGE), REASON)
 FIGURES = {1: Figures("3.9.7", 0, 12, 400_000.0), 3: Figures("3.9.7", 2, 60, 90.0, refused=17), 4: Figures("3.9.7", None, 0, 3.0)}

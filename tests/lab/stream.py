@@ -15,7 +15,7 @@ from zkboot.backup.place import Place
 from zkboot.backup.repository import Repository
 from zkboot.backup.store import Listing, Upload
 from zkboot.errors import Damaged
-from zkboot.model import Identity
+from zkboot.model import ClusterIdentity
 from zkboot.restore.node_backups import NodeBackups
 from zkboot.settings.keys import Settings
 from zkboot.stream import segments
@@ -70,7 +70,7 @@ def node_backups(store: Any, settings: Settings, copy: Any = None) -> NodeBackup
     return NodeBackups(Buckets.of(settings, store, copy), settings, lambda tell: None)
 
 
-def back_up(bucket: Bucket, data: Path, identity: Identity = IDENTITY) -> Manifest:
+def back_up(bucket: Bucket, data: Path, identity: ClusterIdentity = IDENTITY) -> Manifest:
     """Make a verified backup of a server's data, while it may run."""
     began = time.time()
     taken = (
@@ -109,7 +109,12 @@ def records(data: Path, after: int = 0) -> list[formats.Record]:
 
 
 def ship(
-    bucket: Bucket, found: list[formats.Record], after: int, server_id: int = 1, identity: Identity = IDENTITY, most: int = 100
+    bucket: Bucket,
+    found: list[formats.Record],
+    after: int,
+    server_id: int = 1,
+    identity: ClusterIdentity = IDENTITY,
+    most: int = 100,
 ) -> None:
     """Put transactions into the stream, in segments of random length, as the shipper of one server does."""
     found = list(found)

@@ -5,13 +5,13 @@ They say which node may change the configuration, which changes are allowed, and
 
 from tests.policy.facts import Facts, tolerance, voters_of
 from tests.policy.invariants import invariant
-from zkboot.model import Action, Change, Decision, DiskState, Role, State, Unknown
-from zkboot.policy.terms import ALONE, NO_QUORUM
+from zkboot.model import Action, Decision, DiskState, GenerationState, Reconfiguration, Role, Unknown
+from zkboot.policy.terms import CONDITION_AWAITING_SECOND_JOINER, CONDITION_NO_QUORUM
 
 CHANGES = (Action.RECONFIGURE, Action.LEAVE)
 
 
-def change_of(d: Decision) -> Change:
+def change_of(d: Decision) -> Reconfiguration:
     assert d.change is not None, f"row {d.row} reconfigures without a change"
     return d.change
 
@@ -31,11 +31,16 @@ def a_quorum_is_never_disturbed_by_a_non_member(f: Facts, d: Decision) -> bool:
         return True
     leaves = d.action is Action.LEAVE and f.left_by_others is not None
     joins = d.action is Action.REJOIN and f.promised_later
-    waits = d.action in (Action.WAIT, Action.HALT, Action.OBEY)
-    return waits or leaves or joins or d.action in (Action.JOIN, Action.RECONFIGURE, Action.LET_GO, Action.ABANDON)
+    waits = d.action in (Action.WAIT, Action.HALT, Action.STOP_FOR_INTENT)
+    return (
+        waits
+        or leaves
+        or joins
+        or d.action in (Action.JOIN, Action.RECONFIGURE, Action.COMPLETE_TERMINATION_HOOK, Action.ABANDON_LAUNCH)
+    )
 
 
-@invariant(Action.CREATE, Action.SEED, Action.RESEED, Action.RESTORE, Action.STOP, Action.REPORT)
+@invariant(Action.CREATE, Action.BUILD_SEED, Action.RESEED, Action.RESTORE, Action.STOP, Action.REPORT)
 def nothing_is_founded_beside_a_quorum(f: Facts, d: Decision) -> bool:
     """While a quorum serves, no node creates, seeds, reseeds, restores, stops its server or corrects its report."""
     return f.quorum is None
@@ -173,7 +178,7 @@ def one_voter_becomes_three_in_one_call(f: Facts, d: Decision) -> bool:
     ready = len(f.spares) if f.member is not None else 1 + len(f.second_claimants)
     if not added or ready >= 2:
         return len(added) != 1
-    held = f.seen.condition_ages.get(ALONE)
+    held = f.seen.condition_ages.get(CONDITION_AWAITING_SECOND_JOINER)
     waited = held is not None and held.seconds > f.seen.limits.start
     return f.member is not None or waited or not f.another_may_come
 
@@ -226,7 +231,7 @@ def an_observer_never_becomes_a_voter(f: Facts, d: Decision) -> bool:
 # --- leaving
 
 
-@invariant(Action.LEAVE, Action.LET_GO)
+@invariant(Action.LEAVE, Action.COMPLETE_TERMINATION_HOOK)
 def only_a_taken_node_goes(f: Facts, d: Decision) -> bool:
     """A node leaves, or lets its termination continue, only while Auto Scaling is terminating its instance.
 
@@ -242,7 +247,7 @@ def leaving_keeps_a_majority_of_the_target(f: Facts, d: Decision) -> bool:
     voters = voters_of(f.after(change_of(d)))
     voted = f.member is not None and f.member.role is Role.PARTICIPANT
     serving = sum(f.serves_after(v) for v in voters)
-    return f.record.state is State.CREATED and (not voted or (2 * serving > len(voters) and 2 * serving > f.target))
+    return f.record.state is GenerationState.CREATED and (not voted or (2 * serving > len(voters) and 2 * serving > f.target))
 
 
 @invariant(Action.LEAVE)
@@ -251,7 +256,7 @@ def who_leaves_is_out(f: Facts, d: Decision) -> bool:
     return f.place is not None and f.place.id in change_of(d).leaving
 
 
-@invariant(Action.LET_GO)
+@invariant(Action.COMPLETE_TERMINATION_HOOK)
 def the_last_copy_is_not_let_go(f: Facts, d: Decision) -> bool:
     """The last copy of the data is not lost.
 
@@ -261,10 +266,12 @@ def the_last_copy_is_not_let_go(f: Facts, d: Decision) -> bool:
     if f.group is not None and f.group.desired == 0:
         return True
     holds = f.disk.state is not DiskState.EMPTY or f.disk.archives or (f.disk.seeded and f.disk.marked)
-    return not holds or (f.quorum is not None and f.record is not None and f.record.state is State.CREATED and f.place is None)
+    return not holds or (
+        f.quorum is not None and f.record is not None and f.record.state is GenerationState.CREATED and f.place is None
+    )
 
 
-@invariant(Action.LET_GO)
+@invariant(Action.COMPLETE_TERMINATION_HOOK)
 def what_goes_to_zero_is_backed_up_first(f: Facts, d: Decision) -> bool:
     """If the desired capacity is 0, a node with data is backed up before its termination continues.
 
@@ -277,20 +284,20 @@ def what_goes_to_zero_is_backed_up_first(f: Facts, d: Decision) -> bool:
     return d.back_up == (at_zero and held and f.seen.limits.backups)
 
 
-@invariant(Action.LET_GO)
+@invariant(Action.COMPLETE_TERMINATION_HOOK)
 def a_voter_is_not_let_go_while_others_need_it(f: Facts, d: Decision) -> bool:
     """A member's termination continues without its removal from the configuration only if the group's desired capacity is 0."""
     return f.member is None or (f.group is not None and f.group.desired == 0)
 
 
-@invariant(Action.LET_GO)
+@invariant(Action.COMPLETE_TERMINATION_HOOK)
 def an_election_is_no_reason_to_go(f: Facts, d: Decision) -> bool:
     """An election is no reason to terminate a node that holds anything.
 
     If the desired capacity is 0 and there is no quorum, its termination continues only after no quorum was seen for longer than
     the staleness window.
     """
-    held = f.seen.condition_ages.get(NO_QUORUM)
+    held = f.seen.condition_ages.get(CONDITION_NO_QUORUM)
     nothing = f.disk.state is DiskState.EMPTY and not f.disk.archives and not (f.disk.seeded and f.disk.marked)
     return f.quorum is not None or nothing or (held is not None and held.seconds > f.seen.limits.staleness)
 
@@ -302,7 +309,7 @@ def an_election_is_no_reason_to_go(f: Facts, d: Decision) -> bool:
 def created_is_a_majority_of_the_target(f: Facts, d: Decision) -> bool:
     """`created` is set only once, and only while a proved quorum serves with a majority of the target's voters."""
     assert f.quorum is not None and f.record is not None
-    return f.quorum.proved and 2 * f.serving_voters > f.target and f.record.state is not State.CREATED
+    return f.quorum.proved and 2 * f.serving_voters > f.target and f.record.state is not GenerationState.CREATED
 
 
 @invariant(Action.HEALTHY)
@@ -314,28 +321,28 @@ def healthy_is_a_member_that_serves(f: Facts, d: Decision) -> bool:
 @invariant(Action.HEALTHY)
 def healthy_is_created(f: Facts, d: Decision) -> bool:
     """If the record and the group are known, a node is healthy only in a generation that is `created`."""
-    return f.record is None or f.group is None or f.record.state is State.CREATED
+    return f.record is None or f.group is None or f.record.state is GenerationState.CREATED
 
 
-@invariant(Action.ABANDON)
+@invariant(Action.ABANDON_LAUNCH)
 def only_a_canary_without_a_vote_gives_its_launch_up(f: Facts, d: Decision) -> bool:
     """The launch of an instance is ended only if it is a canary without a vote, and the group wants a third launch template."""
     return f.canary_is_unwanted
 
 
-@invariant(Action.LET_IN)
+@invariant(Action.COMPLETE_LAUNCH_HOOK)
 def a_canary_proves_itself_first(f: Facts, d: Decision) -> bool:
     """The first instance with a new image or setting is put into service only after it was as good as the others for a while."""
     return not f.is_canary or f.canary_has_passed
 
 
-@invariant(Action.LET_IN)
+@invariant(Action.COMPLETE_LAUNCH_HOOK)
 def the_group_counts_only_who_serves_a_created_ensemble(f: Facts, d: Decision) -> bool:
     """A launched instance is put into service only if it serves as a member and the generation is created."""
-    return f.member is not None and f.serving and f.record is not None and f.record.state is State.CREATED
+    return f.member is not None and f.serving and f.record is not None and f.record.state is GenerationState.CREATED
 
 
-@invariant(Action.PROVE)
+@invariant(Action.PROVE_QUORUM)
 def the_leader_proves(f: Facts, d: Decision) -> bool:
     """Only the leader proves the quorum, and only if it is not proved yet."""
     return f.quorum is not None and not f.quorum.proved and f.member is not None and f.member.id == f.quorum.leader and f.serving

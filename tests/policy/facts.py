@@ -9,30 +9,36 @@ from itertools import combinations
 
 from tests.lab.patching import unlock
 from zkboot.model import (
-    Archive,
-    Change,
+    CanaryComparison,
     Claim,
-    Comparison,
+    ClusterIdentity,
+    ClusterRecord,
     ConditionAge,
     Configuration,
-    Data,
+    DiskData,
     DiskState,
+    GenerationState,
     Group,
-    Holds,
-    Identity,
     Instance,
     Mode,
     Observation,
+    QuarantineEntry,
     Quorum,
-    Record,
+    Reconfiguration,
     Report,
+    ReportedState,
     Role,
     Server,
-    State,
     Unknown,
 )
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.terms import AS_GOOD, SILENT, UNSEEN, absent, too_few_at
+from zkboot.policy.terms import (
+    CONDITION_CANARY_HEALTHY,
+    CONDITION_NO_QUORUM_SEEN,
+    CONDITION_SERVER_NOT_SERVING,
+    majority_lost_condition_name,
+    unlisted_condition_name,
+)
 
 
 class Facts:
@@ -42,7 +48,7 @@ class Facts:
         self.seen = seen
         self.me = seen.me.instance_id
         self.disk = seen.disk
-        self.record: Record | None = seen.record if isinstance(seen.record, Record) else None
+        self.record: ClusterRecord | None = seen.record if isinstance(seen.record, ClusterRecord) else None
         self.quorum: Quorum | None = seen.quorum if isinstance(seen.quorum, Quorum) else None
         self.group: Group | None = seen.group if isinstance(seen.group, Group) else None
         self.reports: dict[str, Report] = {} if isinstance(seen.reports, Unknown) else dict(seen.reports)
@@ -77,9 +83,9 @@ class Facts:
         return self.record is not None and self.record.seed == self.me
 
     @cached_property
-    def ours(self) -> Identity | None:
+    def ours(self) -> ClusterIdentity | None:
         """The record's cluster and generation."""
-        return Identity(self.record.cluster_id, self.record.generation) if self.record else None
+        return ClusterIdentity(self.record.cluster_id, self.record.generation) if self.record else None
 
     @cached_property
     def disk_is_ours(self) -> bool:
@@ -110,7 +116,7 @@ class Facts:
         The copy does not count if this node has fenced a generation since then, after it reported `joining`: the fence is not on
         the disk yet.
         """
-        if self.own is not None and self.own.holds is Holds.STOPPED:
+        if self.own is not None and self.own.holds is ReportedState.STOPPED:
             return True
         built = self.is_seed and self.disk_is_ours and self.disk.seeded and not self.disk.fenced
         raised = built and self.record is not None and self.record.started
@@ -135,8 +141,8 @@ class Facts:
     @cached_property
     def canary_has_passed(self) -> bool:
         """Whether this turn finds the canary as good as the leader, and so did all turns for longer than the setting says."""
-        found, held = self.seen.comparison, self.seen.condition_ages.get(AS_GOOD)
-        equal = isinstance(found, Comparison) and found.behind == 0
+        found, held = self.seen.comparison, self.seen.condition_ages.get(CONDITION_CANARY_HEALTHY)
+        equal = isinstance(found, CanaryComparison) and found.behind == 0
         return equal and held is not None and held.seconds > self.seen.limits.canary
 
     @cached_property
@@ -145,7 +151,7 @@ class Facts:
         everyone = self.group.instances.values() if self.group else ()
         known = [i.template for i in everyone if i.id == self.me or i.lifecycle == "InService"]
         votes = self.member is not None and self.member.role is Role.PARTICIPANT
-        created = self.record is not None and self.record.state is State.CREATED
+        created = self.record is not None and self.record.state is GenerationState.CREATED
         wanted = self.group is None or self.group.template in ("", *known)
         return self.is_canary and created and not votes and not wanted
 
@@ -160,7 +166,7 @@ class Facts:
     @cached_property
     def silence(self) -> float:
         """Seconds for which turn after turn found this node's server running but not serving."""
-        held = self.seen.condition_ages.get(SILENT)
+        held = self.seen.condition_ages.get(CONDITION_SERVER_NOT_SERVING)
         return min(self.seen.server.age, held.seconds if held else 0.0)
 
     @cached_property
@@ -173,7 +179,7 @@ class Facts:
 
         It does not matter whether there is none or this is unknown.
         """
-        held = self.seen.condition_ages.get(UNSEEN)
+        held = self.seen.condition_ages.get(CONDITION_NO_QUORUM_SEEN)
         return self.quorum is None and held is not None and held.seconds > self.seen.limits.start
 
     @cached_property
@@ -201,7 +207,7 @@ class Facts:
     @cached_property
     def waited_for_in_vain(self) -> bool:
         """Whether this node told the others that it may hold data, although it holds none."""
-        told = self.own is not None and self.own.holds in (Holds.DATA, Holds.UNKNOWN)
+        told = self.own is not None and self.own.holds in (ReportedState.DATA, ReportedState.UNKNOWN)
         return told and self.disk.state in (DiskState.DAMAGED, DiskState.EMPTY)
 
     @cached_property
@@ -255,7 +261,7 @@ class Facts:
         known = self.group.instances.get(instance)
         if known is not None:
             return known.state == "terminated"
-        missing = self.seen.condition_ages.get(absent(instance))
+        missing = self.seen.condition_ages.get(unlisted_condition_name(instance))
         claims = [c.claimed for c in self.record.members.values() if c.instance_id == instance] if self.record else []
         told = [self.reports[instance].read] if instance in self.reports else []
         late = all(self.group.date > at + self.seen.limits.consistency for at in claims or told)
@@ -331,7 +337,7 @@ class Facts:
     def has_it_not(self, voter: Server, pending: Configuration) -> bool:
         """Return whether the voter has reported its disk, and no configuration there is as new as the pending one."""
         report = self.reports.get(self.holder(voter) or "")
-        told = report is not None and report.holds in (Holds.DATA, Holds.STOPPED)
+        told = report is not None and report.holds in (ReportedState.DATA, ReportedState.STOPPED)
         held = (report.data.committed, report.data.pending) if report is not None and report.data is not None else ()
         return told and all(c is None or c.version < pending.version for c in held)
 
@@ -366,7 +372,7 @@ class Facts:
     # --- the members' disks
 
     @cached_property
-    def told(self) -> dict[str, Data]:
+    def told(self) -> dict[str, DiskData]:
         """The data on the disks of the generation, by instance."""
         found = {i: r.data for i, r in self.reports.items() if i != self.me and r.data and r.identity == self.ours}
         return found | ({self.me: self.disk.data} if self.disk_is_ours and self.holds_data and self.disk.data else {})
@@ -418,7 +424,7 @@ class Facts:
 
     def says_empty(self, instance: str | None) -> bool:
         report = self.reports.get(instance) if instance else None
-        return report is not None and report.holds is Holds.STOPPED
+        return report is not None and report.holds is ReportedState.STOPPED
 
     def lost(self, server: Server) -> bool:
         holder = self.holder(server)
@@ -463,17 +469,17 @@ class Facts:
         if report is None or self.record is None:
             return False
         fresh = found is not None and report.read > found.since and report.revision == self.record.revision
-        waits_for_nobody = self.record.state is not State.CREATED and self.seed_gone
+        waits_for_nobody = self.record.state is not GenerationState.CREATED and self.seed_gone
         with_data = report.data is not None and self.matters(report.identity)
-        if report.holds is Holds.STOPPED:
+        if report.holds is ReportedState.STOPPED:
             return not (waits_for_nobody and with_data)
-        return report.holds is Holds.DATA and fresh
+        return report.holds is ReportedState.DATA and fresh
 
     @cached_property
     def last_created(self) -> int:
         return max(self.record.created, default=0) if self.record else 0
 
-    def matters(self, identity: Identity | None) -> bool:
+    def matters(self, identity: ClusterIdentity | None) -> bool:
         """Return whether data of this identity matters.
 
         It must belong to this cluster, and to no generation before the last created one.
@@ -496,23 +502,25 @@ class Facts:
         report = self.reports.get(instance)
         if report is None:
             return []
-        found = [rank(report.data)] if report.data and report.holds is Holds.DATA and self.matters(report.identity) else []
+        found = (
+            [rank(report.data)] if report.data and report.holds is ReportedState.DATA and self.matters(report.identity) else []
+        )
         return found + [(a.current_epoch, a.zxid) for a in report.archives if self.matters(a.identity)]
 
     @cached_property
-    def own_sources(self) -> tuple[Archive, ...]:
+    def own_sources(self) -> tuple[QuarantineEntry, ...]:
         return tuple(a for a in self.disk.archives if self.matters(a.identity))
 
     @cached_property
     def found_too_few(self) -> ConditionAge | None:
-        return self.seen.condition_ages.get(too_few_at(self.record.revision)) if self.record else None
+        return self.seen.condition_ages.get(majority_lost_condition_name(self.record.revision)) if self.record else None
 
     @cached_property
     def grace_over(self) -> bool:
         found = self.found_too_few
         if found is None or self.record is None:
             return False
-        all_gone = self.record.state is State.CREATED and not self.living
+        all_gone = self.record.state is GenerationState.CREATED and not self.living
         return found.seconds > self.seen.limits.staleness or self.alone_left or all_gone
 
     @cached_property
@@ -524,7 +532,7 @@ class Facts:
     def seed_gone(self) -> bool:
         assert self.record is not None
         report = self.reports.get(self.record.seed)
-        found = report is not None and report.holds is Holds.DATA
+        found = report is not None and report.holds is ReportedState.DATA
         known = report is not None and report.data is not None and report.data.committed is not None
         as_built = self.record.started and known and report is not None and report.identity == self.ours
         return self.terminated(self.record.seed) or self.says_empty(self.record.seed) or (found and not as_built) or self.given_up
@@ -535,7 +543,7 @@ class Facts:
 
         The generation is then restoring and has no backup, because its seed found the named backup damaged.
         """
-        return self.record is not None and (self.record.state, self.record.source) == (State.RESTORING, "")
+        return self.record is not None and (self.record.state, self.record.source) == (GenerationState.RESTORING, "")
 
     @cached_property
     def backup_ahead(self) -> bool:
@@ -573,7 +581,7 @@ class Facts:
         """
         return (
             self.record is not None
-            and self.record.state is not State.CREATED
+            and self.record.state is not GenerationState.CREATED
             and not self.is_seed
             and not self.seed_gone
             and self.seed_is_only_voter
@@ -608,7 +616,7 @@ class Facts:
             and not self.going(c.instance_id)
             and c.instance_id not in self.never_vote
             and c.instance_id in self.reports
-            and self.reports[c.instance_id].holds is Holds.JOINING
+            and self.reports[c.instance_id].holds is ReportedState.JOINING
         ]
 
     @cached_property
@@ -626,7 +634,7 @@ class Facts:
         assert self.quorum is not None
         return sum(v.id in self.quorum.serving for v in self.quorum.configuration.voters)
 
-    def after(self, change: Change) -> tuple[Server, ...]:
+    def after(self, change: Reconfiguration) -> tuple[Server, ...]:
         """Return the servers after the change. ZooKeeper applies `leaving` first, then `joining`."""
         assert self.quorum is not None
         kept = {s.id: s for s in self.quorum.configuration.servers if s.id not in change.leaving}
@@ -643,7 +651,7 @@ class Facts:
         A voter or a new server in step counts; an observer does not.
         """
         assert self.quorum is not None
-        now = self.quorum.configuration.server(server.id)
+        now = self.quorum.configuration.find_server(server.id)
         return self.serves_after(server) and (now is None or now.role is Role.PARTICIPANT)
 
     @cached_property
@@ -679,7 +687,7 @@ class Facts:
         return found | ({"disk": self.disk.why} if self.disk.state is DiskState.UNKNOWN else {})
 
 
-def rank(data: Data) -> tuple[int, int]:
+def rank(data: DiskData) -> tuple[int, int]:
     return data.current_epoch, data.zxid
 
 

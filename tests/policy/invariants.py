@@ -10,8 +10,17 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from tests.policy.facts import Facts, rank
-from zkboot.model import Action, Decision, DiskState, Holds, Identity, Role, State, Symptom, Unknown
-from zkboot.policy.terms import ACCEPTED, NO_QUORUM, SILENT, STUCK, TOO_FEW, UNSEEN, UNWELL, too_few_at
+from zkboot.model import Action, ClusterIdentity, Decision, DiskState, GenerationState, ReportedState, Role, Symptom, Unknown
+from zkboot.policy.terms import (
+    CONDITION_NO_QUORUM,
+    CONDITION_NO_QUORUM_SEEN,
+    CONDITION_ONLY_FAILING_MEMBER,
+    CONDITION_PREFIX_MAJORITY_LOST,
+    CONDITION_SERVER_NOT_SERVING,
+    CONDITION_SERVER_STUCK,
+    SOURCE_ACCEPTED_DATA_LOSS,
+    majority_lost_condition_name,
+)
 
 Holding = Callable[[Facts, Decision], bool]
 
@@ -24,7 +33,7 @@ class Invariant(NamedTuple):
 
 ALL: list[tuple[Invariant, frozenset[Action]]] = []
 # Repairs and rolling restarts have their own.
-EVERY = frozenset(Action) - {Action.MEND, Action.ARCHIVE, Action.STOP_STUCK, Action.REPLACE, Action.ROLL}
+EVERY = frozenset(Action) - {Action.REPAIR_LOG, Action.QUARANTINE, Action.STOP_STUCK, Action.REPLACE, Action.ROLLING_RESTART}
 STARTS = (Action.START, Action.RESTART)
 PASSIVE = (Action.WAIT, Action.HALT, Action.HEALTHY)
 NEW_GENERATION = (Action.RESEED, Action.RESTORE)
@@ -63,34 +72,38 @@ def by_action() -> dict[Action, list[Invariant]]:
 def a_torn_log_is_mended_first(f: Facts, d: Decision) -> bool:
     """A stopped server's torn log is mended before anything else is done, unless its created generation serves without it."""
     record = f.record
-    own = not record or (record.state is State.CREATED and f.disk.identity == Identity(record.cluster_id, record.generation))
-    return (d.action is Action.MEND) == (f.disk.torn and not f.running and not (f.quorum and own))
+    own = not record or (
+        record.state is GenerationState.CREATED and f.disk.identity == ClusterIdentity(record.cluster_id, record.generation)
+    )
+    return (d.action is Action.REPAIR_LOG) == (f.disk.has_torn_log and not f.running and not (f.quorum and own))
 
 
 @invariant(*Action)
 def nobody_waits_for_a_damaged_disk(f: Facts, d: Decision) -> bool:
     """Without a quorum, a stopped server's damaged disk is archived if its report says `data`. No other disk is."""
     known = f.seen.quorum is None and not f.unknown.keys() & {"record", "reports"} and not (f.record and f.record.intent)
-    may = known and f.disk.state is DiskState.DAMAGED and not f.disk.torn and not f.running
-    return may if d.action is Action.ARCHIVE else not (may and f.me in f.reports and f.reports[f.me].holds is Holds.DATA)
+    may = known and f.disk.state is DiskState.DAMAGED and not f.disk.has_torn_log and not f.running
+    return (
+        may if d.action is Action.QUARANTINE else not (may and f.me in f.reports and f.reports[f.me].holds is ReportedState.DATA)
+    )
 
 
 @invariant(*Action)
 def only_the_server_with_the_fault_is_stopped(f: Facts, d: Decision) -> bool:
     """A stuck server is stopped after a while; never one that is overloaded, differs as a follower, or waits for its leader."""
-    symptom, held = f.seen.vitals.symptom, f.seen.condition_ages.get(STUCK)
+    symptom, held = f.seen.health.symptom, f.seen.condition_ages.get(CONDITION_SERVER_STUCK)
     if held is None or held.seconds < f.seen.limits.staleness:
         return d.action is not Action.STOP_STUCK
-    faults = [Symptom.DEAF, Symptom.UNFLUSHED, Symptom.SKIPS_READS, Symptom.OUTVOTED]
+    faults = [Symptom.ELECTION_PORT_CLOSED, Symptom.LOG_NOT_FLUSHED, Symptom.READS_UNANSWERED, Symptom.DIVERGED_FROM_MAJORITY]
     faults += [Symptom.STALLED] * (f.seen.server.mode == "leader")
-    faults += [Symptom.STALLED, Symptom.MUTE] * any(f.seen.vitals.others.values())
+    faults += [Symptom.STALLED, Symptom.WRITES_UNANSWERED] * any(f.seen.health.peer_probe_succeeded.values())
     return (d.action is Action.STOP_STUCK) == (symptom in faults)
 
 
 @invariant(*Action)
 def a_member_is_replaced_only_if_all_else_is_well(f: Facts, d: Decision) -> bool:
     """A member that stays down asks for its replacement if all others serve and are in service, and none has asked lately."""
-    held = f.seen.condition_ages.get(UNWELL)
+    held = f.seen.condition_ages.get(CONDITION_ONLY_FAILING_MEMBER)
     if held is None or held.seconds < f.seen.limits.replace_after or f.serving or not (f.quorum and f.group and f.record):
         return d.action is not Action.REPLACE
     well = len(f.quorum.serving) == len(f.quorum.configuration.voters) - 1
@@ -103,21 +116,21 @@ def a_member_is_replaced_only_if_all_else_is_well(f: Facts, d: Decision) -> bool
 
 DECIDING: dict[Action, tuple[str, ...]] = {
     Action.CREATE: ("quorum", "record", "reports", "group", "terminating", "backup", "disk"),
-    Action.SEED: ("quorum", "record", "reports", "group", "disk"),
+    Action.BUILD_SEED: ("quorum", "record", "reports", "group", "disk"),
     Action.RESEED: ("quorum", "record", "reports", "group", "backup", "disk"),
     Action.RESTORE: ("quorum", "record", "reports", "group", "backup", "disk"),
     Action.JOIN: ("quorum", "record", "reports", "group", "disk"),
     Action.REJOIN: ("quorum", "record", "disk"),
     Action.STOP: ("record", "reports", "disk"),
     Action.LEAVE: ("quorum", "record", "group", "terminating"),
-    Action.LET_GO: ("quorum", "terminating"),
-    Action.LET_IN: ("quorum", "record", "group"),
-    Action.ABANDON: ("quorum", "record", "group"),
+    Action.COMPLETE_TERMINATION_HOOK: ("quorum", "terminating"),
+    Action.COMPLETE_LAUNCH_HOOK: ("quorum", "record", "group"),
+    Action.ABANDON_LAUNCH: ("quorum", "record", "group"),
     Action.SET_CREATED: ("quorum", "record", "group"),
-    Action.PROVE: ("quorum", "record"),
+    Action.PROVE_QUORUM: ("quorum", "record"),
     Action.RECONFIGURE: ("quorum", "record", "group"),
     Action.ADOPT: ("quorum", "record"),
-    Action.WITHDRAW: ("quorum", "record", "reports", "disk"),
+    Action.WITHDRAW_PROMISE: ("quorum", "record", "reports", "disk"),
     Action.REPORT: ("quorum", "record", "reports", "disk"),
     Action.START: ("disk",),
     Action.RESTART: (),
@@ -144,7 +157,7 @@ def nothing_is_created_over_anything(f: Facts, d: Decision) -> bool:
     """A cluster is never created while any data, archive, backup, witness, quorum or foreign leader exists."""
     disk, reports = f.disk, f.reports.values()
     told = any(
-        r.data or r.identity or r.archives or r.holds is Holds.DATA
+        r.data or r.identity or r.archives or r.holds is ReportedState.DATA
         for r in reports
         if f.record is None or not f.terminated(r.instance_id)
     )
@@ -172,7 +185,7 @@ def a_first_creation_has_all_registered(f: Facts, d: Decision) -> bool:
 @invariant(Action.CREATE)
 def a_creation_is_repeated_only_while_creating(f: Facts, d: Decision) -> bool:
     """A creation is repeated only while the record still says `creating`."""
-    return f.record is None or f.record.state is State.CREATING
+    return f.record is None or f.record.state is GenerationState.CREATING
 
 
 @invariant(Action.CREATE, Action.RESTORE, Action.RESEED)
@@ -187,7 +200,7 @@ def an_observer_begins_a_generation_only_with_its_data(f: Facts, d: Decision) ->
 # --- each generation has one seed, which starts only after its fence
 
 
-@invariant(Action.SEED)
+@invariant(Action.BUILD_SEED)
 def only_the_named_seed_builds_and_once(f: Facts, d: Decision) -> bool:
     """Only the node that the record names as the seed builds a seed's disk.
 
@@ -197,12 +210,12 @@ def only_the_named_seed_builds_and_once(f: Facts, d: Decision) -> bool:
         f.record is not None
         and f.is_seed
         and not f.record.started
-        and f.record.state is not State.CREATED
+        and f.record.state is not GenerationState.CREATED
         and f.seen.quorum is None
     )
 
 
-@invariant(Action.SEED)
+@invariant(Action.BUILD_SEED)
 def a_seed_is_built_from_what_it_was_to_be_built_from(f: Facts, d: Decision) -> bool:
     """A seed's disk is built only from the right source.
 
@@ -210,9 +223,9 @@ def a_seed_is_built_from_what_it_was_to_be_built_from(f: Facts, d: Decision) -> 
     restore needs the backup that the record names.
     """
     assert f.record is not None
-    if f.record.state is State.CREATING:
-        return f.record.source == ACCEPTED or f.disk.state is DiskState.EMPTY
-    if f.record.state is State.RESTORING:
+    if f.record.state is GenerationState.CREATING:
+        return f.record.source == SOURCE_ACCEPTED_DATA_LOSS or f.disk.state is DiskState.EMPTY
+    if f.record.state is GenerationState.RESTORING:
         return bool(f.record.source)
     return f.holds_data or bool(f.own_sources)
 
@@ -391,7 +404,11 @@ def a_server_is_stopped_only_on_what_it_could_not_start_from(f: Facts, d: Decisi
         return False
     if f.disk.state in (DiskState.DAMAGED, DiskState.EMPTY):
         return f.hung
-    return f.running and not f.disk_is_ours and (f.beside_seed or (f.record is not None and f.record.state is State.CREATED))
+    return (
+        f.running
+        and not f.disk_is_ours
+        and (f.beside_seed or (f.record is not None and f.record.state is GenerationState.CREATED))
+    )
 
 
 @invariant(Action.REPORT)
@@ -402,7 +419,7 @@ def a_report_changes_only_when_it_is_no_longer_true(f: Facts, d: Decision) -> bo
     lost its disk.
     """
     assert f.record is not None
-    held = f.seen.condition_ages.get(NO_QUORUM)
+    held = f.seen.condition_ages.get(CONDITION_NO_QUORUM)
     over = (
         held is not None
         and held.seconds > f.seen.limits.staleness
@@ -411,14 +428,14 @@ def a_report_changes_only_when_it_is_no_longer_true(f: Facts, d: Decision) -> bo
     )
     robbed = (
         f.is_seed
-        and (f.record.started or f.record.state is not State.CREATING or f.disk.state is not DiskState.EMPTY)
+        and (f.record.started or f.record.state is not GenerationState.CREATING or f.disk.state is not DiskState.EMPTY)
         and not f.fenced_creation
     )
-    says_else = f.own is None or f.own.holds is Holds.JOINING or robbed
+    says_else = f.own is None or f.own.holds is ReportedState.JOINING or robbed
     return says_else and (over or robbed)
 
 
-@invariant(Action.WITHDRAW)
+@invariant(Action.WITHDRAW_PROMISE)
 def a_promise_is_taken_back_only_over_data(f: Facts, d: Decision) -> bool:
     """A promise of an empty disk is taken back only by a stopped node.
 
@@ -489,9 +506,23 @@ def while_enough_remain_nothing_but_waiting(f: Facts, d: Decision) -> bool:
     If no quorum is seen, they only start, report, wait and stop servers that run in vain. An operator command and a termination
     also continue.
     """
-    if f.seen.quorum is not None or f.record is None or f.record.state is not State.CREATED or not f.judged or not f.enough:
+    if (
+        f.seen.quorum is not None
+        or f.record is None
+        or f.record.state is not GenerationState.CREATED
+        or not f.judged
+        or not f.enough
+    ):
         return True
-    allowed = (*STARTS, *PASSIVE, Action.STOP, Action.REPORT, Action.WITHDRAW, Action.OBEY, Action.LET_GO)
+    allowed = (
+        *STARTS,
+        *PASSIVE,
+        Action.STOP,
+        Action.REPORT,
+        Action.WITHDRAW_PROMISE,
+        Action.STOP_FOR_INTENT,
+        Action.COMPLETE_TERMINATION_HOOK,
+    )
     return d.action in allowed
 
 
@@ -535,10 +566,10 @@ def clusters_and_scopes_are_never_mixed(f: Facts, d: Decision) -> bool:
 @invariant()
 def a_persons_command_stops_all_else(f: Facts, d: Decision) -> bool:
     """While an operator command is in the record, a node obeys it or halts."""
-    return f.record is None or f.record.intent is None or d.action in (Action.OBEY, Action.HALT)
+    return f.record is None or f.record.intent is None or d.action in (Action.STOP_FOR_INTENT, Action.HALT)
 
 
-@invariant(Action.OBEY)
+@invariant(Action.STOP_FOR_INTENT)
 def only_a_standing_command_is_obeyed(f: Facts, d: Decision) -> bool:
     """A node stops and archives for an operator command only while the command is in the record."""
     return f.record is not None and f.record.intent is not None
@@ -553,24 +584,26 @@ def the_clock_of_grace_runs_only_while_too_few_remain(f: Facts, d: Decision) -> 
 
     It stays unchanged while the facts for this judgement are unknown.
     """
-    before = [name for name in f.seen.condition_ages if name.startswith(TOO_FEW)]
+    before = [name for name in f.seen.condition_ages if name.startswith(CONDITION_PREFIX_MAJORITY_LOST)]
     due = before
     if f.judged:
         assert f.record is not None
-        due = [] if f.enough else [too_few_at(f.record.revision)]
-    return [name for name in d.conditions if name.startswith(TOO_FEW)] == (due if f.seen.quorum is None else [])
+        due = [] if f.enough else [majority_lost_condition_name(f.record.revision)]
+    return [name for name in d.conditions if name.startswith(CONDITION_PREFIX_MAJORITY_LOST)] == (
+        due if f.seen.quorum is None else []
+    )
 
 
 @invariant()
 def silence_is_timed(f: Facts, d: Decision) -> bool:
     """`own server silent` is a condition exactly if the server runs and does not serve."""
-    return (SILENT in d.conditions) == (f.running and not f.serving)
+    return (CONDITION_SERVER_NOT_SERVING in d.conditions) == (f.running and not f.serving)
 
 
 @invariant()
 def the_lack_of_a_quorum_is_timed_only_while_known(f: Facts, d: Decision) -> bool:
     """`no quorum` is a condition exactly if it is known that there is no quorum."""
-    return (NO_QUORUM in d.conditions) == (f.seen.quorum is None)
+    return (CONDITION_NO_QUORUM in d.conditions) == (f.seen.quorum is None)
 
 
 @invariant()
@@ -579,7 +612,7 @@ def that_no_quorum_is_seen_is_timed(f: Facts, d: Decision) -> bool:
 
     It does not matter whether there is none or this is unknown.
     """
-    return (UNSEEN in d.conditions) == (f.quorum is None)
+    return (CONDITION_NO_QUORUM_SEEN in d.conditions) == (f.quorum is None)
 
 
 __all__ = ["ALL", "DECIDING", "EVERY", "Invariant", "breaks", "by_action", "conflicting", "invariant", "rank"]

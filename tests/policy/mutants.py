@@ -36,13 +36,24 @@ from tests.policy.space import (
     piece,
 )
 from zkboot import policy
-from zkboot.model import Action, Backup, Decision, DiskState, Holds, Mode, Observation, Record, Server, Unknown
-from zkboot.policy import decide, health, majority_lost, member, no_quorum, terminating
+from zkboot.model import (
+    Action,
+    BackupSummary,
+    ClusterRecord,
+    Decision,
+    DiskState,
+    Mode,
+    Observation,
+    ReportedState,
+    Server,
+    Unknown,
+)
+from zkboot.policy import decide_by_table, majority_lost, member, no_quorum, server_health, terminating
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.leader import are_a_burden
-from zkboot.policy.shared import not_adopted, say
-from zkboot.policy.table import BY_NUMBER, ROWS, Row
-from zkboot.policy.terms import ADOPTED, TOO_FEW, absent
+from zkboot.policy.leader_reconfiguration import should_remove_voters
+from zkboot.policy.row_helpers import find_own_unadopted_server, make_decision
+from zkboot.policy.table import ROWS, ROWS_BY_NUMBER, Row
+from zkboot.policy.terms import CONDITION_PREFIX_MAJORITY_LOST, SOURCE_ADOPTED, unlisted_condition_name
 
 STRIDE, MOST, DRAWN = 67, 45, 3_000
 AT_ONCE = 100  # decisions between two patches: a patch takes longer than a decision
@@ -117,8 +128,8 @@ ORIGINAL: dict[str, Any] = {
 }
 
 
-ORIGINAL_UNTAKEN = not_adopted
-ORIGINAL_TO_ZERO = terminating.to_zero
+ORIGINAL_UNTAKEN = find_own_unadopted_server
+ORIGINAL_TO_ZERO = terminating.terminate_last_member
 
 
 def listed(w: ClusterView, instance: str) -> str | None:
@@ -132,20 +143,25 @@ def gone_if_not_running(w: ClusterView, instance: str) -> bool:
 
 def gone_if_being_taken(w: ClusterView, instance: str) -> bool:
     return (
-        instance != w.seen.me.instance_id
+        instance != w.observation.me.instance_id
         and w.group is not None
         and ((i := w.group.instances.get(instance)) is not None and i.lifecycle.startswith("Terminating"))
     ) or bool(ORIGINAL["terminated"](w, instance))
 
 
 def gone_at_once(w: ClusterView, instance: str) -> bool:
-    missing = w.group is not None and w.group.lists_me and instance not in w.group.instances and instance != w.seen.me.instance_id
+    missing = (
+        w.group is not None
+        and w.group.lists_me
+        and instance not in w.group.instances
+        and instance != w.observation.me.instance_id
+    )
     return missing or bool(ORIGINAL["terminated"](w, instance))
 
 
 def gone_by_any_answer(w: ClusterView, instance: str) -> bool:
-    held = w.seen.condition_ages.get(absent(instance))
-    missing = w.group is not None and instance not in w.group.instances and instance != w.seen.me.instance_id
+    held = w.observation.condition_ages.get(unlisted_condition_name(instance))
+    missing = w.group is not None and instance not in w.group.instances and instance != w.observation.me.instance_id
     return (missing and held is not None and held.seconds > 14) or bool(ORIGINAL["terminated"](w, instance))
 
 
@@ -155,29 +171,36 @@ def gone_though_just_claimed(w: ClusterView, instance: str) -> bool:
 
 def speaks_without_freshness(w: ClusterView, instance: str) -> bool:
     report = w.reports.get(instance)
-    return report is not None and report.holds in (Holds.STOPPED, Holds.DATA)
+    return report is not None and report.holds in (ReportedState.STOPPED, ReportedState.DATA)
 
 
 def speaks_at_any_revision(w: ClusterView, instance: str) -> bool:
-    report, since = w.reports.get(instance), w.found_too_few
+    report, since = w.reports.get(instance), w.majority_lost_age
     fresh = report is not None and since is not None and report.read > since.since
-    return report is not None and (report.holds is Holds.STOPPED or (report.holds is Holds.DATA and fresh))
+    return report is not None and (report.holds is ReportedState.STOPPED or (report.holds is ReportedState.DATA and fresh))
 
 
 def empty_needs_freshness(w: ClusterView, instance: str) -> bool:
-    report, since = w.reports.get(instance), w.found_too_few
-    return report is not None and since is not None and report.read > since.since and report.holds in (Holds.STOPPED, Holds.DATA)
+    report, since = w.reports.get(instance), w.majority_lost_age
+    return (
+        report is not None
+        and since is not None
+        and report.read > since.since
+        and report.holds in (ReportedState.STOPPED, ReportedState.DATA)
+    )
 
 
 def found_at_any_revision(w: ClusterView) -> Any:
-    return next((held for name, held in w.seen.condition_ages.items() if name.startswith(TOO_FEW)), None)
+    return next(
+        (held for name, held in w.observation.condition_ages.items() if name.startswith(CONDITION_PREFIX_MAJORITY_LOST)), None
+    )
 
 
 def promise_ended_by_any_fence(w: ClusterView) -> bool:
-    if w.own_report is not None and w.own_report.holds is Holds.STOPPED:
+    if w.own_report is not None and w.own_report.holds is ReportedState.STOPPED:
         return True
-    fenced = w.is_seed and w.of_generation and w.record is not None and w.record.started
-    return w.seen.disk.promised and not (fenced and w.own_report is not None)
+    fenced = w.is_seed and w.disk_is_of_current_generation and w.record is not None and w.record.started
+    return w.observation.disk.promised and not (fenced and w.own_report is not None)
 
 
 def any_report_speaks(w: ClusterView, instance: str) -> bool:
@@ -186,23 +209,23 @@ def any_report_speaks(w: ClusterView, instance: str) -> bool:
 
 def voters_present(w: ClusterView) -> Any:
     """Count only the voters that are not lost, like tools that take the number of answering servers as the ensemble's size."""
-    return tuple(v for v in ORIGINAL["voters"](w) if not w.lost(v))
+    return tuple(v for v in ORIGINAL["voters"](w) if not w.voter_is_lost(v))
 
 
 def lost_if_silent(w: ClusterView, server: Any) -> bool:
-    holder = w.instance_of(server)
+    holder = w.instance_id_of(server)
     report = w.reports.get(holder) if holder else None
-    return report is None or report.holds in (Holds.STOPPED, Holds.UNKNOWN) or bool(ORIGINAL["lost"](w, server))
+    return report is None or report.holds in (ReportedState.STOPPED, ReportedState.UNKNOWN) or bool(ORIGINAL["lost"](w, server))
 
 
 def lost_if_joining(w: ClusterView, server: Any) -> bool:
-    holder = w.instance_of(server)
+    holder = w.instance_id_of(server)
     report = w.reports.get(holder) if holder else None
-    return (report is not None and report.holds is Holds.JOINING) or bool(ORIGINAL["lost"](w, server))
+    return (report is not None and report.holds is ReportedState.JOINING) or bool(ORIGINAL["lost"](w, server))
 
 
 def lost_only_if_dead(w: ClusterView, server: Any) -> bool:
-    return w.server_terminated(server)
+    return w.server_is_terminated(server)
 
 
 def spares_in_any_step(w: ClusterView) -> Any:
@@ -216,15 +239,15 @@ def spares_being_taken(w: ClusterView) -> Any:
 
 
 def unfenced(w: ClusterView) -> bool:
-    disk = w.seen.disk
-    if isinstance(w.seen.record, Unknown):
+    disk = w.observation.disk
+    if isinstance(w.observation.record, Unknown):
         return disk.identity is not None
-    return w.record is not None and w.of_generation
+    return w.record is not None and w.disk_is_of_current_generation
 
 
 def forgetful(w: ClusterView, seen: Observation) -> None:
     """Ignore the mark on the disk that its generation was replaced."""
-    w.seen = seen._replace(disk=seen.disk._replace(over=False))
+    w.observation = seen._replace(disk=seen.disk._replace(over=False))
 
 
 def everything_counts(w: ClusterView, identity: Any) -> bool:
@@ -232,38 +255,43 @@ def everything_counts(w: ClusterView, identity: Any) -> bool:
 
 
 def own_by_id_alone(w: ClusterView, configuration: Any) -> Any:
-    return configuration.server(w.own_id) if configuration is not None and w.own_id is not None else None
+    return configuration.server(w.own_server_id) if configuration is not None and w.own_server_id is not None else None
 
 
 def goes_with_archives(w: ClusterView) -> bool:
-    return w.seen.disk.state is DiskState.EMPTY and not w.seen.disk.seeded and w.own_server is None and not w.seen.server.running
+    return (
+        w.observation.disk.state is DiskState.EMPTY
+        and not w.observation.disk.seeded
+        and w.own_server_entry is None
+        and not w.observation.server.running
+    )
 
 
 def stands_with_any_majority(w: ClusterView) -> Any:
-    from zkboot.model import Change
+    from zkboot.model import Reconfiguration
 
-    assert w.quorum is not None and w.own_server is not None
-    rest = [v for v in w.quorum.configuration.voters if v.id != w.own_server.id]
-    return Change((), (w.own_server.id,), w.quorum.configuration.version) if rest else None
+    assert w.quorum is not None and w.own_server_entry is not None
+    rest = [v for v in w.quorum.configuration.voters if v.id != w.own_server_entry.id]
+    return Reconfiguration((), (w.own_server_entry.id,), w.quorum.configuration.version) if rest else None
 
 
 def here(w: ClusterView) -> Any:
     """Return the quorum's line with this node's address, if the node's disk names no cluster."""
-    nobodys = w.seen.disk.state in (DiskState.DATA, DiskState.EMPTY) and w.seen.disk.identity is None
+    nobodys = w.observation.disk.state in (DiskState.DATA, DiskState.EMPTY) and w.observation.disk.identity is None
     found = w.quorum.configuration.servers if w.quorum is not None and w.record is not None and nobodys else ()
-    return next((s for s in found if s.address == w.seen.me.address), None)
+    return next((s for s in found if s.address == w.observation.me.address), None)
 
 
 def mine_or_nobodys(w: ClusterView) -> bool:
-    return here(w) is not None and w.instance_of(here(w)) in (None, w.seen.me.instance_id)
+    return here(w) is not None and w.instance_id_of(here(w)) in (None, w.observation.me.instance_id)
 
 
 def left_here(w: ClusterView) -> bool:
-    return here(w) is not None and (here(w).id == w.seen.disk.myid or here(w).id in w.quorum.serving)  # type: ignore[union-attr]
+    return here(w) is not None and (here(w).id == w.observation.disk.myid or here(w).id in w.quorum.serving)  # type: ignore[union-attr]
 
 
 def before_zkboot_only_with_its_data(w: ClusterView) -> Any:
-    return ORIGINAL_UNTAKEN(w) if w.seen.disk.state is DiskState.DATA else None
+    return ORIGINAL_UNTAKEN(w) if w.observation.disk.state is DiskState.DATA else None
 
 
 def told_of_ours(w: ClusterView) -> bool:
@@ -283,7 +311,7 @@ def before_zkboot_whatever_was_told(w: ClusterView) -> Any:
 
 
 def before_zkboot_only_if_claimed(w: ClusterView) -> Any:
-    return w.own_server if left_here(w) and mine_or_nobodys(w) and not told_of_ours(w) else None
+    return w.own_server_entry if left_here(w) and mine_or_nobodys(w) and not told_of_ours(w) else None
 
 
 def before_zkboot_only_while_serving(w: ClusterView) -> Any:
@@ -291,7 +319,9 @@ def before_zkboot_only_while_serving(w: ClusterView) -> Any:
 
 
 def created_with_one(w: ClusterView, record: Any) -> Any:
-    return say(Action.SET_CREATED, f"1 of {w.target} voters serve: generation {record.generation} is created")
+    return make_decision(
+        Action.SET_CREATED, f"1 of {w.target_voter_count} voters serve: generation {record.generation} is created"
+    )
 
 
 def any_voter_steps_back(w: ClusterView) -> Any:
@@ -300,24 +330,24 @@ def any_voter_steps_back(w: ClusterView) -> Any:
 
 
 def ahead_of_any_generation(w: ClusterView) -> bool:
-    backup = w.seen.backup
+    backup = w.observation.backup
     if backup is None or isinstance(backup, Unknown):
         return False
-    return not w.holdings or (backup.epoch, backup.zxid) > w.holdings[0][0]
+    return not w.ranked_survivor_data or (backup.epoch, backup.zxid) > w.ranked_survivor_data[0][0]
 
 
 def restored_at_any_age(w: ClusterView) -> bool:
-    backup = w.seen.backup
-    return majority_lost.backup_is_ahead(w) and isinstance(backup, Backup) and backup.age is not None
+    backup = w.observation.backup
+    return majority_lost.backup_is_newer_than_survivors(w) and isinstance(backup, BackupSummary) and backup.age is not None
 
 
 def only_if_terminated(w: ClusterView, silent: tuple[Server, ...]) -> bool:
-    return silent == w.terminated_voters and are_a_burden(w, silent)
+    return silent == w.terminated_voters and should_remove_voters(w, silent)
 
 
 def joiner_with_a_whole_disk(w: ClusterView) -> bool:
-    running = w.seen.server.running and w.claimed_id is not None and w.of_generation
-    return running and w.seen.disk.state is not DiskState.DAMAGED
+    running = w.observation.server.running and w.claimed_server_id is not None and w.disk_is_of_current_generation
+    return running and w.observation.disk.state is not DiskState.DAMAGED
 
 
 def nothing(*_: object) -> bool:
@@ -347,23 +377,29 @@ HAND_MADE: tuple[Mutant, ...] = (
     word("an empty voter is not lost", "lost", lost_only_if_dead),
     word("the voters are the servers that are present", "voters", voters_present),
     word("a proposal that a power cut has undone counts as never committed", "lost_successor", lambda w: None),
-    word("half of the voters are enough", "too_few", lambda w: 2 * len(w.remaining) < len(w.voters)),
-    word("one voter is enough", "too_few", lambda w: not w.remaining),
-    word("two survivors wait no more than one", "sole_survivor", lambda w: w.seen.server.mode is Mode.NONE),
+    word("half of the voters are enough", "too_few", lambda w: 2 * len(w.remaining_voters) < len(w.newest_known_voters)),
+    word("one voter is enough", "too_few", lambda w: not w.remaining_voters),
+    word("two survivors wait no more than one", "sole_survivor", lambda w: w.observation.server.mode is Mode.NONE),
     word("a promise to stay stopped has no effect", "promised", nothing),
     word("any earlier fence ends a promise", "promised", promise_ended_by_any_fence),
-    word("a promise is only the report", "promised", lambda w: w.own_report is not None and w.own_report.holds is Holds.STOPPED),
-    word("a promise is only the root disk's copy of it", "promised", lambda w: w.seen.disk.promised and w.own_report is None),
+    word(
+        "a promise is only the report",
+        "promised",
+        lambda w: w.own_report is not None and w.own_report.holds is ReportedState.STOPPED,
+    ),
+    word(
+        "a promise is only the root disk's copy of it", "promised", lambda w: w.observation.disk.promised and w.own_report is None
+    ),
     word(
         "an unfenced creation starts",
         "fenced_creation",
-        lambda w: w.seen.disk.state is DiskState.EMPTY and w.seen.disk.seeded and w.seen.disk.marked,
+        lambda w: w.observation.disk.state is DiskState.EMPTY and w.observation.disk.seeded and w.observation.disk.marked,
     ),
-    word("an unmarked empty disk starts", "fenced_creation", lambda w: w.seen.disk.state is DiskState.EMPTY),
+    word("an unmarked empty disk starts", "fenced_creation", lambda w: w.observation.disk.state is DiskState.EMPTY),
     word("data of any generation counts", "counts", everything_counts),
     word("no survivor's data counts", "holdings", lambda w: ()),
     word("the survivor with the oldest data counts as the newest", "holdings", lambda w: ORIGINAL["holdings"](w)[::-1]),
-    word("any disk is of the generation", "of_generation", lambda w: w.seen.disk.identity is not None),
+    word("any disk is of the generation", "of_generation", lambda w: w.observation.disk.identity is not None),
     word("the seed never counts as lost", "seed_gone", nothing),
     word("the seed is always the only voter", "only_seed_votes", always),
     word("observers without all data are spares", "spares", spares_in_any_step),
@@ -406,9 +442,9 @@ HAND_MADE: tuple[Mutant, ...] = (
     helper(
         "a server that has accepted a later epoch joins without a proof of the quorum",
         "begin",
-        lambda w, text: say(Action.JOIN, text),
+        lambda w, text: make_decision(Action.JOIN, text),
     ),
-    helper("a server with a damaged disk counts as healthy", "serves_from_memory", member.serving_member),
+    helper("a server with a damaged disk counts as healthy", "serves_from_memory", member.decide_routine_duty),
     helper("created with one voter", "count_created", created_with_one),
     helper("a silent voter keeps its vote until it is terminated", "are_a_burden", only_if_terminated),
     helper("any voter may become a spare", "demotable", any_voter_steps_back),
@@ -419,69 +455,89 @@ HAND_MADE: tuple[Mutant, ...] = (
     helper("a backup is never ahead", "backup_is_ahead", nothing),
     helper("a backup of any generation is ahead", "backup_is_ahead", ahead_of_any_generation),
     word("a seed never gives up a damaged backup", "given_up", nothing),
-    row_is("a survivor continues although a backup is newer", 19, lambda w: bool(w.holdings)),
+    row_is("a survivor continues although a backup is newer", 19, lambda w: bool(w.ranked_survivor_data)),
     helper("no trace of an older ensemble is found", "remains", lambda w: ""),
     helper("no conflict is seen", "conflict", lambda w: ""),
     helper("nothing is unknown without a quorum", "unknown", lambda w: ""),
     helper("no fact is unknown while a quorum serves", "undecided", lambda w: ""),
     helper("joining is never over", "joining_is_over", nothing),
     helper(
-        "joining is over at once", "joining_is_over", lambda w: w.own_report is not None and w.own_report.holds is Holds.JOINING
+        "joining is over at once",
+        "joining_is_over",
+        lambda w: w.own_report is not None and w.own_report.holds is ReportedState.JOINING,
     ),
     helper("a promise is never over", "promise_is_over", nothing),
     helper("a server keeps running although its data may not be used", "runs_in_vain", nothing),
-    helper("a terminating member leaves only if it was adopted", "place", lambda w: w.own_server),
+    helper("a terminating member leaves only if it was adopted", "place", lambda w: w.own_server_entry),
     helper("a seed builds its disk from any data", "buildable", always),
     helper("the launch hook is never completed", "launching", nothing),
     helper("a canary is not compared", "still_compared", lambda w: None),
     helper("a canary may be worse than the others", "shortcoming", lambda found: ""),
     helper("terminated voters are always removed at once", "tolerance", lambda serving, voters: -voters),
-    helper("a server counts as hung by its age alone", "not_serving_for", lambda w: w.seen.server.age),
+    helper("a server counts as hung by its age alone", "not_serving_for", lambda w: w.observation.server.age),
     helper("no condition is timed", "conditions", lambda w: ()),
     row_is(
         "a node without data does not wait for the disks of living members",
         18,
-        lambda w: majority_lost.too_early(w) and (w.seen.disk.data is not None or bool(majority_lost.without_valid_report(w))),
+        lambda w: (
+            majority_lost.is_too_early_to_recover(w)
+            and (w.observation.disk.data is not None or bool(majority_lost.instances_without_valid_report(w)))
+        ),
     ),
     helper("a leader leaves before another terminating voter", "before_leaving", lambda w: None),
-    row_is("a lost majority is replaced without waiting", 18, lambda w: bool(majority_lost.without_valid_report(w))),
+    row_is("a lost majority is replaced without waiting", 18, lambda w: bool(majority_lost.instances_without_valid_report(w))),
     row_is(
         "a lost majority is replaced without all reports",
         18,
-        lambda w: w.found_too_few is None or w.found_too_few.seconds <= w.seen.limits.staleness,
+        lambda w: w.majority_lost_age is None or w.majority_lost_age.seconds <= w.observation.limits.staleness,
     ),
     row_is("no age limit for a backup", 20, restored_at_any_age),
     row_is(
         "row 9 without a look at the promise",
         9,
-        lambda w: w.seen.quorum is None and no_quorum.votes(w) and no_quorum.record_lets(w) and not w.seen.server.running,
+        lambda w: (
+            w.observation.quorum is None
+            and no_quorum.node_is_voter(w)
+            and no_quorum.record_allows_start(w)
+            and not w.observation.server.running
+        ),
     ),
     helper(
         "an unknown quorum is not waited for",
         "stuck",
-        lambda w, stuck=no_quorum.stuck: stuck(w) or isinstance(w.seen.quorum, Unknown),
+        lambda w, stuck=no_quorum.is_stuck_without_quorum: stuck(w) or isinstance(w.observation.quorum, Unknown),
     ),
-    row_is("an unknown quorum is waited for without end", 9, lambda w: w.seen.quorum is None and BY_NUMBER[9].when(w)),
+    row_is(
+        "an unknown quorum is waited for without end", 9, lambda w: w.observation.quorum is None and ROWS_BY_NUMBER[9].when(w)
+    ),
     helper("a leader that cannot commit is never restarted", "leads_in_vain", nothing),
-    helper("any leader without a quorum is restarted", "leads_in_vain", lambda w: w.serves),
+    helper("any leader without a quorum is restarted", "leads_in_vain", lambda w: w.is_serving),
     row_is(
         "row 9 for a moment without a word",
         9,
         lambda w: (
             w.quorum is None
-            and not w.promised
-            and w.seen.disk.state is DiskState.DATA
-            and no_quorum.votes(w)
-            and no_quorum.record_lets(w)
-            and (not w.seen.server.running or no_quorum.stuck(w))
+            and not w.promised_to_stay_stopped
+            and w.observation.disk.state is DiskState.DATA
+            and no_quorum.node_is_voter(w)
+            and no_quorum.record_allows_start(w)
+            and (not w.observation.server.running or no_quorum.is_stuck_without_quorum(w))
         ),
     ),
-    helper("a member restarts while another one is down", "unsettled", lambda w: not health.is_calm(w)),
+    helper("a member restarts while another one is down", "unsettled", lambda w: not server_health.group_is_stable(w)),
     helper("a member restarts whatever its disk holds", "unfit", nothing),
-    helper("two members restart at once", "ahead", lambda w: w.leads and len(w.to_restart) > 1),
-    helper("the leader restarts first", "ahead", lambda w: w.record.restart.current in w.to_restart - {w.seen.me.instance_id}),
-    helper("a restart takes all steps of TLS at once", "next_level", lambda w: w.seen.tls_wish),
-    word("a member switches TLS alone", "behind_in_tls", lambda w: {w.seen.me.instance_id} if w.wishes_other_tls else set()),
+    helper("two members restart at once", "ahead", lambda w: w.is_leader and len(w.instances_due_for_restart) > 1),
+    helper(
+        "the leader restarts first",
+        "ahead",
+        lambda w: w.record.restart.current in w.instances_due_for_restart - {w.observation.me.instance_id},
+    ),
+    helper("a restart takes all steps of TLS at once", "next_level", lambda w: w.observation.desired_tls_stage),
+    word(
+        "a member switches TLS alone",
+        "behind_in_tls",
+        lambda w: {w.observation.me.instance_id} if w.needs_tls_stage_change else set(),
+    ),
     row_is("row 13 does not count the instances", 13, nothing),
 )
 # No later row handles the situations of these rows. Without these rows there is no decision, and this missing decision is what
@@ -505,7 +561,7 @@ def subsample() -> list[Tried]:
     chosen = []
     for s in candidates():
         seen = observe(s)
-        decision = decide(seen)
+        decision = decide_by_table(seen)
         key = decision.row, decision.action, *Facts(seen).unknown, kind_of(decision.reason), built_by_others(seen)
         strata[key] += 1
         if strata[key] <= MOST or (isinstance(s, Among) and s.levels):  # a restart that waits has no reason of its own
@@ -514,7 +570,7 @@ def subsample() -> list[Tried]:
 
 
 def built_by_others(seen: Observation) -> bool:
-    return seen.disk.myid is not None or (isinstance(seen.record, Record) and seen.record.source == ADOPTED)
+    return seen.disk.myid is not None or (isinstance(seen.record, ClusterRecord) and seen.record.source == SOURCE_ADOPTED)
 
 
 def kind_of(reason: str) -> str:
@@ -544,7 +600,7 @@ def decisions(mutant: Mutant, sample: list[Tried]) -> Iterator[tuple[Tried, Deci
 
     def decided(tried: Tried) -> Decision | None:
         try:
-            return decide(tried.seen, mutant.rows)
+            return decide_by_table(tried.seen, mutant.rows)
         except (AssertionError, LookupError):
             return None
 

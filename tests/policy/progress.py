@@ -3,8 +3,8 @@
 from tests.policy.among import change_of
 from tests.policy.facts import Facts, tolerance, voters_of
 from tests.policy.invariants import conflicting, invariant
-from zkboot.model import Action, Decision, DiskState, Role, State, Unknown
-from zkboot.policy.terms import ALONE, NO_QUORUM
+from zkboot.model import Action, Decision, DiskState, GenerationState, Role, Unknown
+from zkboot.policy.terms import CONDITION_AWAITING_SECOND_JOINER, CONDITION_NO_QUORUM
 
 
 def undisturbed(f: Facts) -> bool:
@@ -17,7 +17,7 @@ def all_known(f: Facts) -> bool:
 
 
 def long_without(f: Facts) -> bool:
-    held = f.seen.condition_ages.get(NO_QUORUM)
+    held = f.seen.condition_ages.get(CONDITION_NO_QUORUM)
     return held is not None and held.seconds > f.seen.limits.staleness
 
 
@@ -56,7 +56,7 @@ def what_others_left_is_taken_in_by_a_person(f: Facts, d: Decision) -> bool:
     if f.left_by_others is None or f.seen.terminating is True or not undisturbed(f) or not known:
         return True
     serves = f.member is not None and f.serving
-    if serves and d.action in (Action.LET_IN, Action.RECONFIGURE, Action.PROVE, Action.SET_CREATED):
+    if serves and d.action in (Action.COMPLETE_LAUNCH_HOOK, Action.RECONFIGURE, Action.PROVE_QUORUM, Action.SET_CREATED):
         return True
     named = f"server {f.left_by_others.id} " in d.reason and "`zkboot adopt --through " in d.reason
     return d.action is Action.WAIT and named
@@ -113,7 +113,7 @@ def a_stopped_member_of_a_quorum_starts_or_joins_again(f: Facts, d: Decision) ->
         return True
     if not (f.holds_data and f.disk_is_ours):
         return d.action is Action.REJOIN
-    return d.action is (Action.WITHDRAW if f.promised else Action.START) or bool(f.unknown)
+    return d.action is (Action.WITHDRAW_PROMISE if f.promised else Action.START) or bool(f.unknown)
 
 
 @invariant()
@@ -133,8 +133,10 @@ def a_serving_member_is_healthy_or_at_work(f: Facts, d: Decision) -> bool:
     if d.action is Action.WAIT:
         unproved = f.quorum is not None and not f.quorum.proved
         tried = f.is_canary and not f.canary_has_passed
-        return tried or (f.record is None and unproved) or (f.record is not None and f.record.state is not State.CREATED)
-    working = (Action.PROVE, Action.SET_CREATED, Action.LET_IN, Action.RECONFIGURE, Action.ABANDON)
+        return (
+            tried or (f.record is None and unproved) or (f.record is not None and f.record.state is not GenerationState.CREATED)
+        )
+    working = (Action.PROVE_QUORUM, Action.SET_CREATED, Action.COMPLETE_LAUNCH_HOOK, Action.RECONFIGURE, Action.ABANDON_LAUNCH)
     return d.action in (Action.HEALTHY, *working)
 
 
@@ -155,7 +157,7 @@ def who_serves_from_memory_joins_again(f: Facts, d: Decision) -> bool:
         and all(v.id in f.quorum.serving and not f.server_terminated(v) for v in others)
         and 2 * len(others) > f.target
     )
-    busy = d.action not in (Action.WAIT, Action.HEALTHY) or f.record.state is not State.CREATED or not f.quorum.proved
+    busy = d.action not in (Action.WAIT, Action.HEALTHY) or f.record.state is not GenerationState.CREATED or not f.quorum.proved
     return d.action is not Action.HEALTHY and (busy or not stand or f.seen.terminating is not False)
 
 
@@ -175,7 +177,7 @@ def leads_in_peace(f: Facts) -> bool:
         return False
     mine = f.group.instances.get(f.me)
     launching = mine is not None and mine.lifecycle == "Pending:Wait"
-    ready = f.record.state is State.CREATED and f.quorum.proved and not launching
+    ready = f.record.state is GenerationState.CREATED and f.quorum.proved and not launching
     return ready and f.quorum.leader == f.member.id and f.seen.terminating is not True
 
 
@@ -234,7 +236,7 @@ def an_ensemble_of_a_majority_is_set_created(f: Facts, d: Decision) -> bool:
     ):
         return True
     assert f.quorum is not None
-    due = f.record.state is not State.CREATED and f.quorum.proved and 2 * f.serving_voters > f.target
+    due = f.record.state is not GenerationState.CREATED and f.quorum.proved and 2 * f.serving_voters > f.target
     return not due or d.action is Action.SET_CREATED
 
 
@@ -244,7 +246,7 @@ def the_leader_proves_a_new_generation(f: Facts, d: Decision) -> bool:
     due = f.member is not None and f.quorum is not None and not f.quorum.proved and f.quorum.leader == f.member.id
     return (
         not (due and f.serving and f.record is not None and f.seen.terminating is not True and undisturbed(f))
-        or d.action is Action.PROVE
+        or d.action is Action.PROVE_QUORUM
     )
 
 
@@ -258,10 +260,13 @@ def who_serves_a_created_ensemble_is_let_in(f: Facts, d: Decision) -> bool:
         and f.quorum.proved
         and f.serving
         and f.record is not None
-        and f.record.state is State.CREATED
+        and f.record.state is GenerationState.CREATED
     )
     ready = ready and (not f.is_canary or (f.canary_has_passed and not f.canary_is_unwanted))
-    return not (ready and mine is not None and mine.lifecycle == "Pending:Wait" and undisturbed(f)) or d.action is Action.LET_IN
+    return (
+        not (ready and mine is not None and mine.lifecycle == "Pending:Wait" and undisturbed(f))
+        or d.action is Action.COMPLETE_LAUNCH_HOOK
+    )
 
 
 @invariant()
@@ -283,7 +288,7 @@ def a_newcomer_comes_in(f: Facts, d: Decision) -> bool:
     if f.unknown.keys() & {"group", "reports", "disk"} or f.disk.state is DiskState.UNKNOWN or f.left_by_others is not None:
         return True
     if f.canary_is_unwanted:
-        return d.action is Action.ABANDON
+        return d.action is Action.ABANDON_LAUNCH
     ready = f.running and f.claim is not None and f.disk_is_ours
     join = Action.REJOIN if f.promised_later else Action.JOIN
     if f.me in f.never_vote and f.may_ignore_observers:
@@ -319,7 +324,7 @@ def the_last_newcomer_does_not_wait_for_ever(f: Facts, d: Decision) -> bool:
     """A new node in step enters alone after it has waited for a second one for longer than a start may take."""
     if f.quorum is None or f.member is not None or f.record is None or not f.claim or f.seen.me.address not in f.quorum.synced:
         return True
-    held = f.seen.condition_ages.get(ALONE)
+    held = f.seen.condition_ages.get(CONDITION_AWAITING_SECOND_JOINER)
     due = (
         held is not None
         and held.seconds > f.seen.limits.start
@@ -336,7 +341,7 @@ def a_taken_node_with_nothing_is_let_go(f: Facts, d: Decision) -> bool:
     """If Auto Scaling is terminating an instance that holds nothing of the cluster, termination continues."""
     nothing = f.disk.state is DiskState.EMPTY and not f.disk.seeded and not f.disk.archives and not f.running and f.place is None
     due = f.seen.terminating is True and nothing and "quorum" not in f.unknown and undisturbed(f)
-    return not due or d.action is Action.LET_GO
+    return not due or d.action is Action.COMPLETE_TERMINATION_HOOK
 
 
 @invariant()
@@ -353,10 +358,10 @@ def a_taken_member_leaves_when_it_can(f: Facts, d: Decision) -> bool:
         or f.record is None
         or f.group is None
         or not undisturbed(f)
-        or f.record.state is not State.CREATED
+        or f.record.state is not GenerationState.CREATED
     ):
         return True
-    going = d.action in (Action.LEAVE, Action.LET_GO)
+    going = d.action in (Action.LEAVE, Action.COMPLETE_TERMINATION_HOOK)
     if f.place is None or f.place.role is Role.OBSERVER or f.group.desired == 0:
         return going
     stay = [v for v in f.quorum.configuration.voters if v != f.place and v not in f.terminated_voters]

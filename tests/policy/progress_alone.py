@@ -6,7 +6,7 @@ A cluster is created or joined, and members report. If too few voters remain, a 
 from tests.policy.facts import Facts
 from tests.policy.invariants import invariant
 from tests.policy.progress import all_known, continues, long_without, undisturbed
-from zkboot.model import Action, Decision, DiskState, Holds, State
+from zkboot.model import Action, Decision, DiskState, GenerationState, ReportedState
 
 
 @invariant()
@@ -20,7 +20,7 @@ def a_lost_record_halts(f: Facts, d: Decision) -> bool:
         or f.disk.identity
         or f.disk.archives
     )
-    let_go = f.seen.terminating is True and d.action is Action.LET_GO
+    let_go = f.seen.terminating is True and d.action is Action.COMPLETE_TERMINATION_HOOK
     return not (shown or f.seen.witnesses or f.seen.backup) or d.action is Action.HALT or let_go
 
 
@@ -59,18 +59,18 @@ def a_named_seed_builds(f: Facts, d: Decision) -> bool:
         or f.record is None
         or not f.is_seed
         or f.record.started
-        or f.record.state is State.CREATED
+        or f.record.state is GenerationState.CREATED
         or not undisturbed(f)
     ):
         return True
     if not all_known(f) or f.says_empty(f.me) or f.disk.promised or f.seen.terminating is True:
         return True
-    if f.record.state is State.RESTORING:
-        return f.given_up or d.action is Action.SEED
-    source = f.disk.state is DiskState.EMPTY if f.record.state is State.CREATING else f.holds_data
-    if f.record.state is not State.CREATING and f.holds_data and not (f.disk_is_ours or f.matters(f.disk.identity)):
+    if f.record.state is GenerationState.RESTORING:
+        return f.given_up or d.action is Action.BUILD_SEED
+    source = f.disk.state is DiskState.EMPTY if f.record.state is GenerationState.CREATING else f.holds_data
+    if f.record.state is not GenerationState.CREATING and f.holds_data and not (f.disk_is_ours or f.matters(f.disk.identity)):
         return True
-    return not source or d.action is Action.SEED
+    return not source or d.action is Action.BUILD_SEED
 
 
 @invariant()
@@ -112,9 +112,9 @@ def a_server_without_a_disk_is_not_counted_on(f: Facts, d: Decision) -> bool:
     assert f.record is not None
     beneath = f.waited_for_in_vain and f.hung and f.long_unseen
     older = f.ours is not None and f.disk.identity is not None and f.disk.identity.generation < f.ours.generation
-    over = f.holds_data and older and f.record.state is State.CREATED
+    over = f.holds_data and older and f.record.state is GenerationState.CREATED
     works = f.fenced_creation or (f.is_seed and not f.record.started)
-    return not (beneath or over) or works or d.action in (Action.STOP, Action.REPORT, Action.WITHDRAW)
+    return not (beneath or over) or works or d.action in (Action.STOP, Action.REPORT, Action.WITHDRAW_PROMISE)
 
 
 @invariant()
@@ -144,11 +144,11 @@ def a_report_that_is_no_longer_true_is_replaced(f: Facts, d: Decision) -> bool:
     ):
         return True
     assert f.record is not None
-    told_empty = f.own is not None and f.own.holds is Holds.STOPPED
-    before = told_empty and f.record.state is not State.CREATED and f.seed_gone and f.matters(f.disk.identity)
+    told_empty = f.own is not None and f.own.holds is ReportedState.STOPPED
+    before = told_empty and f.record.state is not GenerationState.CREATED and f.seed_gone and f.matters(f.disk.identity)
     if f.promised and f.holds_data and (f.disk_is_ours or before):
-        return d.action is Action.WITHDRAW
-    joining = f.own is not None and f.own.holds is Holds.JOINING and not f.fenced_creation
+        return d.action is Action.WITHDRAW_PROMISE
+    joining = f.own is not None and f.own.holds is ReportedState.JOINING and not f.fenced_creation
     over = joining and long_without(f) and not f.beside_seed and not (f.is_seed and not f.record.started)
     starts = continues(f) and (not f.running or f.hung)
     return not over or starts or d.action is Action.REPORT or d.action in (Action.START, Action.RESTART)
@@ -171,9 +171,9 @@ def judged_too_few(f: Facts) -> bool:
     ):
         return False
     assert f.record is not None
-    seeding = f.record.state is not State.CREATED and f.is_seed and not f.record.started
+    seeding = f.record.state is not GenerationState.CREATED and f.is_seed and not f.record.started
     restarts = continues(f) and (not f.running or f.hung)
-    reporting = (f.own is not None and f.own.holds is Holds.JOINING) or (f.promised and f.holds_data)
+    reporting = (f.own is not None and f.own.holds is ReportedState.JOINING) or (f.promised and f.holds_data)
     return f.grace_over and all(f.has_spoken(i) for i in f.living) and not seeding and not restarts and not reporting
 
 
@@ -213,7 +213,7 @@ def a_creation_that_died_begins_again(f: Facts, d: Decision) -> bool:
         and not any(r.data or r.archives for r in f.reports.values() if not f.terminated(r.instance_id))
     )
     due = (
-        f.record.state is State.CREATING
+        f.record.state is GenerationState.CREATING
         and empty
         and f.me in [i.id for i in f.registered]
         and f.group is not None
@@ -230,4 +230,4 @@ def nothing_left_asks_a_person(f: Facts, d: Decision) -> bool:
     """
     if not judged_too_few(f) or f.survivors or f.backup_ahead or f.seen.terminating is True or f.record is None:
         return True
-    return f.record.state is State.CREATING or d.action is Action.HALT
+    return f.record.state is GenerationState.CREATING or d.action is Action.HALT

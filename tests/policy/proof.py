@@ -14,7 +14,7 @@ from tests.policy.invariants import ALL, breaks, by_action
 from tests.policy.scenery import Situation, observe, oddness, story
 from tests.policy.space import PIECES, piece
 from zkboot.model import Decision
-from zkboot.policy import decide
+from zkboot.policy import decide_by_table
 from zkboot.policy.table import Row
 
 assert among and progress and progress_alone and reasons and rolling  # these imports add their invariants to ALL
@@ -45,7 +45,7 @@ def check(situations: Iterable[Situation], rows: tuple[Row, ...] | None = None) 
         count += 1
         seen = observe(s)
         try:
-            decision = decide(seen, rows)
+            decision = decide_by_table(seen, rows)
         except Exception as e:  # the proof must also show that every situation gets a decision
             note(broken, TOTAL, Break(1, s, None, f"{type(e).__name__}: {e}"))
             continue

@@ -3,8 +3,8 @@
 from tests.policy.among import change_of
 from tests.policy.facts import Facts
 from tests.policy.invariants import conflicting, invariant
-from zkboot.model import Action, Decision, DiskState, State, Unknown
-from zkboot.policy.terms import UNSEEN
+from zkboot.model import Action, Decision, DiskState, GenerationState, Unknown
+from zkboot.policy.terms import CONDITION_NO_QUORUM_SEEN
 
 
 @invariant(*Action)
@@ -87,7 +87,7 @@ def a_lost_record_names_what_exists(f: Facts, d: Decision) -> bool:
     return not shown or any(name in d.reason for name in shown) or "this disk" in d.reason
 
 
-@invariant(Action.OBEY)
+@invariant(Action.STOP_FOR_INTENT)
 def obeying_names_the_command(f: Facts, d: Decision) -> bool:
     """If a node obeys an operator command, its sentence names the command and the instance on which it was typed."""
     intent = f.record.intent if f.record else None
@@ -106,14 +106,14 @@ def a_reconfiguration_names_the_servers(f: Facts, d: Decision) -> bool:
     return named and all((f.holder(s) or "") in d.reason for s in gone)
 
 
-@invariant(Action.LET_GO)
+@invariant(Action.COMPLETE_TERMINATION_HOOK)
 def letting_go_says_why(f: Facts, d: Decision) -> bool:
     """If termination continues, the sentence names Auto Scaling, or the desired capacity 0."""
     at_zero = f.quorum is None and f.disk.state is not DiskState.EMPTY
     return "desired capacity is 0" in d.reason or (not at_zero and "Auto Scaling" in d.reason)
 
 
-@invariant(Action.START, Action.RESTART, Action.REJOIN, Action.HEALTHY, Action.PROVE, Action.LET_IN)
+@invariant(Action.START, Action.RESTART, Action.REJOIN, Action.HEALTHY, Action.PROVE_QUORUM, Action.COMPLETE_LAUNCH_HOOK)
 def a_server_is_named(f: Facts, d: Decision) -> bool:
     """The sentence about this node's server names the server's id, if it has one."""
     begins = d.action is Action.REJOIN and f.member is None
@@ -123,7 +123,7 @@ def a_server_is_named(f: Facts, d: Decision) -> bool:
 @invariant(Action.RESTART)
 def a_restart_names_the_time(f: Facts, d: Decision) -> bool:
     """The sentence of a restart says for how long the server ran without serving, or led without committing."""
-    unseen = f.seen.condition_ages.get(UNSEEN)
+    unseen = f.seen.condition_ages.get(CONDITION_NO_QUORUM_SEEN)
     seconds = unseen.seconds if f.serving and unseen is not None else f.silence
     return f"{seconds:.0f} s" in d.reason
 
@@ -175,7 +175,7 @@ def waiting_for_the_seed_names_it(f: Facts, d: Decision) -> bool:
     return f.record.seed in d.reason and str(f.record.generation) in d.reason
 
 
-@invariant(Action.CREATE, Action.SEED, Action.SET_CREATED)
+@invariant(Action.CREATE, Action.BUILD_SEED, Action.SET_CREATED)
 def a_founding_names_its_generation(f: Facts, d: Decision) -> bool:
     """The sentence of a new generation names the generation. For the first one, it names the cluster and the instances."""
     if f.record is None:
@@ -194,6 +194,6 @@ def joining_names_whom(f: Facts, d: Decision) -> bool:
 @invariant(Action.WAIT)
 def waiting_for_created_counts(f: Facts, d: Decision) -> bool:
     """If a member waits for `created`, its sentence says how many voters serve, and how many are needed."""
-    if f.member is None or not f.serving or f.record is None or f.group is None or f.record.state is State.CREATED:
+    if f.member is None or not f.serving or f.record is None or f.group is None or f.record.state is GenerationState.CREATED:
         return True
     return f"{f.serving_voters} of {f.target}" in d.reason

@@ -11,44 +11,54 @@ from functools import cache
 from typing import NamedTuple
 
 from zkboot.model import (
-    Archive,
-    Backup,
+    BackupSummary,
+    CanaryComparison,
     Claim,
-    Comparison,
+    ClusterIdentity,
+    ClusterRecord,
+    ClusterScope,
     ConditionAge,
     Configuration,
-    Data,
     Disk,
+    DiskData,
     DiskState,
-    Foreign,
+    ForeignLeader,
+    GenerationState,
     Group,
-    Holds,
-    Identity,
     Instance,
     Intent,
-    Level,
     Limits,
-    Me,
+    LocalNode,
     Mode,
     Observation,
-    Process,
+    QuarantineEntry,
     Quorum,
-    Record,
-    Replacement,
+    ReplacementRequest,
     Report,
-    Restart,
+    ReportedState,
     Role,
-    Scope,
+    RollingRestart,
     Server,
-    State,
+    ServerHealth,
+    ServerProcess,
     Symptom,
+    TlsStage,
     Unknown,
-    Vitals,
 )
-from zkboot.policy.terms import ALONE, AS_GOOD, NO_QUORUM, SILENT, STUCK, UNSEEN, UNWELL, absent, too_few_at
+from zkboot.policy.terms import (
+    CONDITION_AWAITING_SECOND_JOINER,
+    CONDITION_CANARY_HEALTHY,
+    CONDITION_NO_QUORUM,
+    CONDITION_NO_QUORUM_SEEN,
+    CONDITION_ONLY_FAILING_MEMBER,
+    CONDITION_SERVER_NOT_SERVING,
+    CONDITION_SERVER_STUCK,
+    majority_lost_condition_name,
+    unlisted_condition_name,
+)
 
 CLUSTER, FOREIGN_CLUSTER = "cluster-of-ours", "cluster-of-others"
-SCOPE = Scope("1", "eu-west-1", "vpc-1", "keepers")
+SCOPE = ClusterScope("1", "eu-west-1", "vpc-1", "keepers")
 LIMITS = Limits(auto_restore=3600.0, backups=True, canary=60.0, replace_after=90.0)
 NOW, FOUND, REVISION, GENERATION, EPOCH = 10_000.0, 1_000.0, 7, 2, 2
 GONE = 10  # the id of a terminated seed
@@ -124,16 +134,16 @@ BACKUPS = (
 )
 
 
-CANARIES: dict[str, tuple[Comparison | None | Unknown, float | None]] = {
+CANARIES: dict[str, tuple[CanaryComparison | None | Unknown, float | None]] = {
     # what this turn finds, and for how long the canary was as good as the others before
-    "compared for the first time": (Comparison("3.9.8", "3.9.7", 0, 0), None),
-    "as good as the others for a moment": (Comparison("3.9.7", "3.9.7", 0, 0), 5.0),
-    "as good as the others for long": (Comparison("3.9.7", "3.9.7", 0, 0), 100.0),
-    "behind after long": (Comparison("3.9.7", "3.9.7", 7, 0), 100.0),
-    "beside a new leader after long": (Comparison("3.9.7", "3.9.7", None, 0), 100.0),
-    "of other data after long": (Comparison("3.9.7", "3.9.7", 0, 1), 100.0),
+    "compared for the first time": (CanaryComparison("3.9.8", "3.9.7", 0, 0), None),
+    "as good as the others for a moment": (CanaryComparison("3.9.7", "3.9.7", 0, 0), 5.0),
+    "as good as the others for long": (CanaryComparison("3.9.7", "3.9.7", 0, 0), 100.0),
+    "behind after long": (CanaryComparison("3.9.7", "3.9.7", 7, 0), 100.0),
+    "beside a new leader after long": (CanaryComparison("3.9.7", "3.9.7", None, 0), 100.0),
+    "of other data after long": (CanaryComparison("3.9.7", "3.9.7", 0, 1), 100.0),
     "unreadable after long": (Unknown("10.0.0.1:2181 gave no session within 10 s"), 100.0),
-    "no longer wanted": (Comparison("3.9.7", "3.9.7", 0, 0), 100.0),  # the group has a third launch template
+    "no longer wanted": (CanaryComparison("3.9.7", "3.9.7", 0, 0), 100.0),  # the group has a third launch template
 }
 
 
@@ -238,7 +248,7 @@ def server(server_id: int, role: Role = Role.PARTICIPANT) -> Server:
     return Server(server_id, address(server_id), role)
 
 
-ME = Me(instance_id(1), address(1), zone(1), SCOPE)
+ME = LocalNode(instance_id(1), address(1), zone(1), SCOPE)
 
 
 # --- the meaning of the situation's words
@@ -268,7 +278,9 @@ def configurations(name: str) -> tuple[Configuration | None, Configuration | Non
 
 
 @cache
-def record_of(name: str, claim: str, conflict: str, members: tuple[int, ...], fresh: tuple[int, ...]) -> Record | None | Unknown:
+def record_of(
+    name: str, claim: str, conflict: str, members: tuple[int, ...], fresh: tuple[int, ...]
+) -> ClusterRecord | None | Unknown:
     if name == "absent":
         return None
     if name == "unknown":
@@ -283,8 +295,8 @@ def record_of(name: str, claim: str, conflict: str, members: tuple[int, ...], fr
     if seed == GONE:
         holders[GONE] = instance_id(GONE)
     claims = {i: Claim(h, address(i), zone(i), NOW - (10.0 if i in fresh else 5_000.0)) for i, h in sorted(holders.items())}
-    state = State(words[0])
-    return Record(
+    state = GenerationState(words[0])
+    return ClusterRecord(
         revision=REVISION,
         nonce="n",
         cluster_id=CLUSTER,
@@ -293,11 +305,11 @@ def record_of(name: str, claim: str, conflict: str, members: tuple[int, ...], fr
         state=state,
         seed=instance_id(seed),
         started=words[-1] not in ("not started", "given up"),
-        created={State.CREATED: (1, 2), State.CREATING: ()}.get(state, (1,)),
+        created={GenerationState.CREATED: (1, 2), GenerationState.CREATING: ()}.get(state, (1,)),
         zk_epoch=0,
         members=claims,
         source="backups/x/backup-1"
-        if state is State.RESTORING and words[-1] != "given up"
+        if state is GenerationState.RESTORING and words[-1] != "given up"
         else "adopt"
         if words[-1] == "adopted"
         else "",
@@ -305,8 +317,8 @@ def record_of(name: str, claim: str, conflict: str, members: tuple[int, ...], fr
     )
 
 
-OURS, OLDER, NEWER = Identity(CLUSTER, GENERATION), Identity(CLUSTER, 1), Identity(CLUSTER, 3)
-ARCHIVE = Archive("1-20260101T000000Z", OLDER, 1, 0x1000000F0)
+OURS, OLDER, NEWER = ClusterIdentity(CLUSTER, GENERATION), ClusterIdentity(CLUSTER, 1), ClusterIdentity(CLUSTER, 3)
+ARCHIVE = QuarantineEntry("1-20260101T000000Z", OLDER, 1, 0x1000000F0)
 
 
 def proposed(epoch: int) -> Configuration:
@@ -317,7 +329,7 @@ def proposed(epoch: int) -> Configuration:
 def disk_of(name: str, configuration: str, promised: bool, archive: bool, kept: int) -> Disk:
     committed, pending = configurations(configuration)
     archives = (ARCHIVE,) if archive else ()
-    data = Data(EPOCH, EPOCH, 0x200000010, committed, pending)
+    data = DiskData(EPOCH, EPOCH, 0x200000010, committed, pending)
     empty = Disk(DiskState.EMPTY, promised=promised, archives=archives)
     full = Disk(DiskState.DATA, identity=OURS, server_id=kept, data=data, promised=promised, archives=archives)
     older = full._replace(identity=OLDER, data=data._replace(current_epoch=1, zxid=0x1000000FF))
@@ -331,7 +343,7 @@ def disk_of(name: str, configuration: str, promised: bool, archive: bool, kept: 
         "damaged": Disk(
             DiskState.DAMAGED, "log.200000001: a checksum is wrong", OURS, kept, data=data, promised=promised, archives=archives
         ),
-        "torn": full._replace(state=DiskState.DAMAGED, why="log.200000001: torn", torn=True),
+        "torn": full._replace(state=DiskState.DAMAGED, why="log.200000001: torn", has_torn_log=True),
         "data": full,
         "data, built by me, unfenced": full._replace(seeded=True),
         "data, built by me, fenced": full._replace(seeded=True, fenced=True),
@@ -342,7 +354,7 @@ def disk_of(name: str, configuration: str, promised: bool, archive: bool, kept: 
         PROMISED: full._replace(data=data._replace(accepted_epoch=EPOCH + 1)),
         PROPOSED[0]: full._replace(data=data._replace(pending=proposed(EPOCH))),
         PROPOSED[1]: full._replace(data=data._replace(pending=proposed(EPOCH - 1))),
-        "data of another cluster": full._replace(identity=Identity(FOREIGN_CLUSTER, 1)),
+        "data of another cluster": full._replace(identity=ClusterIdentity(FOREIGN_CLUSTER, 1)),
         "data of a newer generation": full._replace(identity=NEWER),
     }[name]
 
@@ -357,25 +369,25 @@ def report_of(server_id: int, says: str, configuration: str) -> Report | None:
     if configuration == "grown, and forgot" and server_id != 1:
         committed, pending = pending, None
     zxid = {"data ahead": 0x200000020}.get(says, 0x200000010 if server_id in (1, 3) else 0x200000008)
-    data = Data(EPOCH, EPOCH, zxid, committed, pending)
-    identity: Identity | None = OURS
+    data = DiskData(EPOCH, EPOCH, zxid, committed, pending)
+    identity: ClusterIdentity | None = OURS
     if says == "data of an older generation":
         identity, data = OLDER, data._replace(current_epoch=1, zxid=0x1000000FF)
     if says == "data of nobody":
         identity, data = None, data._replace(committed=None, pending=None)
-    holds = Holds(says.split(maxsplit=1)[0].rstrip(","))
+    holds = ReportedState(says.split(maxsplit=1)[0].rstrip(","))
     return Report(
         instance_id=instance_id(server_id),
         address=address(server_id),
         holds=holds,
-        identity=identity if holds is Holds.DATA else None,
+        identity=identity if holds is ReportedState.DATA else None,
         server_id=server_id,
         revision=0 if says == EARLY else REVISION - (says == "data at an old revision"),
-        data=data.for_report if holds is Holds.DATA else None,
+        data=data.trimmed_for_report if holds is ReportedState.DATA else None,
         archives=(ARCHIVE,) if says == "empty, with an archive" else (),
         etag="e",
         read=FOUND - 100.0 if says == "data stale" else FOUND + 50.0,
-        ids=data.ids if holds is Holds.DATA else (),
+        ids=data.server_ids if holds is ReportedState.DATA else (),
         observers=True,
     )
 
@@ -406,13 +418,13 @@ def group_of(label: str, desired: int, lives: tuple[tuple[int, str], ...], never
     return Group(desired, known, label == "known", NOW, observers=frozenset(map(instance_id, never_vote)))
 
 
-BACKUP: dict[str, Backup | None | Unknown] = {
+BACKUP: dict[str, BackupSummary | None | Unknown] = {
     "none": None,
-    "behind": Backup("backup-1", OLDER, 1, 0x100000005, 100.0),
-    "ahead": Backup("backup-1", OURS, 2, 0x2000000FF, 100.0),
-    "ahead, too old": Backup("backup-1", OURS, 2, 0x2000000FF, 5_412.0),
-    "ahead, made without a quorum": Backup("backup-1", OURS, 2, 0x2000000FF, None),
-    "ahead, of an older generation": Backup("backup-1", OLDER, 2, 0x2000000FF, 100.0),
+    "behind": BackupSummary("backup-1", OLDER, 1, 0x100000005, 100.0),
+    "ahead": BackupSummary("backup-1", OURS, 2, 0x2000000FF, 100.0),
+    "ahead, too old": BackupSummary("backup-1", OURS, 2, 0x2000000FF, 5_412.0),
+    "ahead, made without a quorum": BackupSummary("backup-1", OURS, 2, 0x2000000FF, None),
+    "ahead, of an older generation": BackupSummary("backup-1", OLDER, 2, 0x2000000FF, 100.0),
     "unknown": Unknown("S3: AccessDenied listing the backups"),
 }
 PARAMETER = "the parameter /zkboot/x/cluster-id (cluster cluster-of-ours)"
@@ -423,14 +435,14 @@ WITNESSES: dict[str, tuple[str, ...] | Unknown] = {
 }
 TAKEN: dict[str, bool | Unknown] = {"no": False, "yes": True, "unknown": Unknown("the metadata service does not answer")}
 PROCESSES = {
-    "stopped": Process(),
-    "young": Process(True, 10.0, Mode.NONE),
-    "old": Process(True, 1_000.0, Mode.NONE),
-    "old, silent a moment": Process(True, 1_000.0, Mode.NONE),
-    "follows": Process(True, 10.0, Mode.FOLLOWER),
-    "leads": Process(True, 10.0, Mode.LEADER),
-    ANOTHERS[0]: Process(),
-    ANOTHERS[1]: Process(True, 1_000.0, Mode.NONE),
+    "stopped": ServerProcess(),
+    "young": ServerProcess(True, 10.0, Mode.NONE),
+    "old": ServerProcess(True, 1_000.0, Mode.NONE),
+    "old, silent a moment": ServerProcess(True, 1_000.0, Mode.NONE),
+    "follows": ServerProcess(True, 10.0, Mode.FOLLOWER),
+    "leads": ServerProcess(True, 10.0, Mode.LEADER),
+    ANOTHERS[0]: ServerProcess(),
+    ANOTHERS[1]: ServerProcess(True, 1_000.0, Mode.NONE),
 }
 
 
@@ -439,7 +451,9 @@ def silence_of(server: str) -> dict[str, ConditionAge]:
     process = PROCESSES[server]
     if not process.running or process.mode is not Mode.NONE:
         return {}
-    return {SILENT: ConditionAge(PATIENCE["short"] if server == "old, silent a moment" else process.age, FOUND)}
+    return {
+        CONDITION_SERVER_NOT_SERVING: ConditionAge(PATIENCE["short"] if server == "old, silent a moment" else process.age, FOUND)
+    }
 
 
 def observe(s: Situation) -> Observation:
@@ -447,25 +461,32 @@ def observe(s: Situation) -> Observation:
 
 
 def with_restart(s: Among, seen: Observation) -> Observation:
-    if not s.levels or not isinstance(seen.record, Record):
+    if not s.levels or not isinstance(seen.record, ClusterRecord):
         return seen
-    restart = Restart(tuple(map(instance_id, s.waiting)), instance_id(s.restarting) if s.restarting else "")
+    restart = RollingRestart(tuple(map(instance_id, s.waiting)), instance_id(s.restarting) if s.restarting else "")
     members = {i: claim._replace(tls=s.levels[i != 1]) for i, claim in seen.record.members.items()}
     record = seen.record._replace(restart=restart, members=members)
     if not isinstance(seen.reports, Unknown):
-        seen = seen._replace(reports={i: r._replace(tls_wish=s.wishes[i != ME.instance_id]) for i, r in seen.reports.items()})
-    return seen._replace(record=record, tls_wish=Level(s.wishes[0] or 0))
+        seen = seen._replace(
+            reports={i: r._replace(desired_tls_stage=s.wishes[i != ME.instance_id]) for i, r in seen.reports.items()}
+        )
+    return seen._replace(record=record, desired_tls_stage=TlsStage(s.wishes[0] or 0))
 
 
 def with_vitals(s: Among, seen: Observation) -> Observation:
     if s.ailing == "no":
         return seen
-    if s.replaced != "never" and isinstance(seen.record, Record):
+    if s.replaced != "never" and isinstance(seen.record, ClusterRecord):
         seen = seen._replace(
-            record=seen.record._replace(replacement=Replacement("i-77", -100_000.0 * (s.replaced == "long ago")))
+            record=seen.record._replace(replacement=ReplacementRequest("i-77", -100_000.0 * (s.replaced == "long ago")))
         )
-    ages = {**seen.condition_ages, **dict.fromkeys((STUCK, UNWELL), ConditionAge(PATIENCE[s.ailing], FOUND))}
-    return seen._replace(vitals=Vitals(s.symptom, {2: s.others_write}, tries=0 if s.symptom else 3), condition_ages=ages)
+    ages = {
+        **seen.condition_ages,
+        **dict.fromkeys((CONDITION_SERVER_STUCK, CONDITION_ONLY_FAILING_MEMBER), ConditionAge(PATIENCE[s.ailing], FOUND)),
+    }
+    return seen._replace(
+        health=ServerHealth(s.symptom, {2: s.others_write}, start_attempts=0 if s.symptom else 3), condition_ages=ages
+    )
 
 
 def observe_alone(s: Alone) -> Observation:
@@ -479,14 +500,18 @@ def observe_alone(s: Alone) -> Observation:
         for r in (report_of(i, says, s.configuration) for i, says in ((1, s.own), (2, s.other[1]), (3, s.third[1])))
         if r
     }
-    held = {name: ConditionAge(PATIENCE[s.no_quorum], FOUND) for name in (NO_QUORUM, UNSEEN)} | silence_of(s.server)
+    held = {
+        name: ConditionAge(PATIENCE[s.no_quorum], FOUND) for name in (CONDITION_NO_QUORUM, CONDITION_NO_QUORUM_SEEN)
+    } | silence_of(s.server)
     if s.too_few == "long, before a raise":
-        held[too_few_at(REVISION - 1)] = ConditionAge(PATIENCE["long"], FOUND)
+        held[majority_lost_condition_name(REVISION - 1)] = ConditionAge(PATIENCE["long"], FOUND)
     elif s.too_few != "no":
-        held[too_few_at(REVISION)] = ConditionAge(PATIENCE[s.too_few], FOUND)
+        held[majority_lost_condition_name(REVISION)] = ConditionAge(PATIENCE[s.too_few], FOUND)
     for i, life in lives:
         if life.startswith("not listed"):
-            held[absent(instance_id(i))] = ConditionAge(PATIENCE["short" if life == "not listed once" else "long"], FOUND)
+            held[unlisted_condition_name(instance_id(i))] = ConditionAge(
+                PATIENCE["short" if life == "not listed once" else "long"], FOUND
+            )
     fresh = tuple(i for i, life in lives if life == "not listed, just claimed")
     return Observation(
         me=ME,
@@ -498,12 +523,12 @@ def observe_alone(s: Alone) -> Observation:
         reports=Unknown("S3: 503 listing the reports") if s.reports == "unknown" else reports,
         group=group_of(s.group, s.desired, tuple(lives), s.never_vote),
         witnesses=WITNESSES[s.witnesses],
-        parameter=PARAMETER if s.witnesses == "one" else "",
+        ssm_marker=PARAMETER if s.witnesses == "one" else "",
         backup=BACKUP[s.backup],
         disk=disk_of(s.disk, s.configuration, s.promise, s.archive, 1),
         server=PROCESSES[s.server],
         quorum=None if s.quorum == "none" else Unknown("10.0.0.2 leads, its configuration could not be read"),
-        foreign=Foreign(address(9), FOREIGN_CLUSTER) if s.conflict == "foreign" else None,
+        foreign=ForeignLeader(address(9), FOREIGN_CLUSTER) if s.conflict == "foreign" else None,
         condition_ages=held,
     )
 
@@ -579,8 +604,8 @@ def observe_among(s: Among) -> Observation:
             synced=frozenset(synced),
             proved=s.proved,
         ),
-        condition_ages=({ALONE: ConditionAge(PATIENCE[s.alone], FOUND)} if s.alone != "no" else {})
-        | ({AS_GOOD: ConditionAge(as_good, FOUND)} if as_good is not None else {})
+        condition_ages=({CONDITION_AWAITING_SECOND_JOINER: ConditionAge(PATIENCE[s.alone], FOUND)} if s.alone != "no" else {})
+        | ({CONDITION_CANARY_HEALTHY: ConditionAge(as_good, FOUND)} if as_good is not None else {})
         | silence_of(s.server),
         comparison=comparison,
     )

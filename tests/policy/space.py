@@ -501,7 +501,7 @@ def among_restarting(record: str) -> Iterator[Among]:
         yield from (due._replace(desired=4), due._replace(newcomer=True), due._replace(lifecycle="Pending:Wait"))
         yield from (due._replace(group="unknown"), due._replace(reports="unknown"), due._replace(terminating="unknown"))
         yield from (due._replace(disk="damaged"), due._replace(disk="unknown"))
-        yield due._replace(symptom=Symptom.DIFFERS, ailing="short")
+        yield due._replace(symptom=Symptom.DIVERGED_FROM_LEADER, ailing="short")
     for levels, wishes, waiting, restarting, server in product(
         ((2, 1), (1, 1), (1, 2), (3, 3)),
         ((3, 3), (3, 0), (3, None), (0, 0)),

@@ -7,48 +7,50 @@ import pytest
 
 from tests.policy.scenery import Alone, observe
 from tests.policy.space import PIECES, crossed, piece
-from zkboot.model import Action, ConditionAge, DiskState, Mode, Observation, Places, Symptom, Vitals
-from zkboot.policy import decide, explain, plan
+from zkboot.model import Action, ConditionAge, DiskState, Mode, Observation, ResourceNames, ServerHealth, Symptom
+from zkboot.policy import decide_by_table, explain_skipped_rows, plan_cycle
 from zkboot.policy.table import ROWS
-from zkboot.policy.terms import STUCK, WAITS
+from zkboot.policy.terms import CONDITION_SERVER_STUCK, CONDITION_WAITING
 
 
 @pytest.fixture(scope="module")
 def sample() -> list[Observation]:
     situations = (*crossed(1_000), *(s for number in range(len(PIECES)) for s in islice(piece(number), 0, 3_000, 100)))
-    return [observe(s)._replace(places=Places("launch", "termination")) for s in situations]
+    return [observe(s)._replace(resource_names=ResourceNames("launch", "termination")) for s in situations]
 
 
 def test_each_row_above_the_one_that_matched_has_a_condition_that_does_not_hold(sample: list[Observation]) -> None:
     for seen in sample:
-        above = explain(seen)
-        assert all(text for _, text in above) and ROWS[len(above)].name == plan(seen).name, seen
+        above = explain_skipped_rows(seen)
+        assert all(text for _, text in above) and ROWS[len(above)].name == plan_cycle(seen).name, seen
 
 
 def test_a_paused_node_only_reports_stops_or_ends_what_was_begun(sample: list[Observation]) -> None:
     allowed = {"wait", "halt", "healthy", "obey", "report", "withdraw", "stop", "prove", "set created", "let in", "abandon"}
     for seen in sample:
-        paused = plan(seen._replace(pause="paused"))
+        paused = plan_cycle(seen._replace(pause_notice="paused"))
         assert paused.action in allowed | ({"leave", "let go"} if seen.terminating is True else set()), seen
-        assert (paused.hook == "termination") == (seen.terminating is True and paused.action is not Action.LET_GO), seen
+        assert (paused.hook_to_extend == "termination") == (
+            seen.terminating is True and paused.action is not Action.COMPLETE_TERMINATION_HOOK
+        ), seen
 
 
 def test_a_server_that_keeps_ending_is_not_started_at_once(sample: list[Observation]) -> None:
-    stopped = (seen._replace(starts=5, since_start=1.0) for seen in sample if not seen.server.running)
-    assert not {plan(seen).action for seen in stopped} & {Action.START, Action.JOIN}
+    stopped = (seen._replace(rapid_starts=5, seconds_since_start=1.0) for seen in sample if not seen.server.running)
+    assert not {plan_cycle(seen).action for seen in stopped} & {Action.START, Action.JOIN}
 
 
 def test_a_wait_knows_whether_it_names_a_command(sample: list[Observation]) -> None:
-    waits = [decision for decision in map(decide, sample) if decision.action is Action.WAIT]
-    assert all(wait.advises == bool(re.search("`(zkboot|aws) ", wait.reason)) for wait in waits)
+    waits = [decision for decision in map(decide_by_table, sample) if decision.action is Action.WAIT]
+    assert all(wait.has_advice == bool(re.search("`(zkboot|aws) ", wait.reason)) for wait in waits)
 
 
 def test_each_wait_that_lasts_names_a_command(sample: list[Observation]) -> None:
     for seen in sample:
-        first = plan(seen)
+        first = plan_cycle(seen)
         if first.action is Action.WAIT:
-            later = plan(seen._replace(condition_ages={**seen.condition_ages, WAITS: ConditionAge(61.0, 0.0)}))
-            assert WAITS in first.conditions and re.search(r"`(zkboot|aws) [a-z]", later.reason), later
+            later = plan_cycle(seen._replace(condition_ages={**seen.condition_ages, CONDITION_WAITING: ConditionAge(61.0, 0.0)}))
+            assert CONDITION_WAITING in first.conditions and re.search(r"`(zkboot|aws) [a-z]", later.reason), later
 
 
 @pytest.mark.parametrize(
@@ -61,21 +63,21 @@ def test_each_wait_that_lasts_names_a_command(sample: list[Observation]) -> None
     ids=["an election", "a report", "a seed"],
 )
 def test_a_wait_for_a_stopped_instance_says_start_it(situation: Alone) -> None:
-    assert "i-2 is stopped: start it (`aws ec2 start-instances --instance-ids i-2`)" in plan(observe(situation)).reason
+    assert "i-2 is stopped: start it (`aws ec2 start-instances --instance-ids i-2`)" in plan_cycle(observe(situation)).reason
 
 
 def test_digests_change_no_decision(sample: list[Observation]) -> None:
     for seen in (one for one in sample if one.disk.state is DiskState.DATA and one.disk.data):
-        right, wrong = plan(seen), plan(seen._replace(disk=seen.disk._replace(mismatch=5)))
+        right, wrong = plan_cycle(seen), plan_cycle(seen._replace(disk=seen.disk._replace(mismatch=5)))
         assert (wrong.action, wrong.change) == (right.action, right.change), seen
-        assert wrong.warns or wrong.action is not Action.HEALTHY, seen
+        assert wrong.has_warning or wrong.action is not Action.HEALTHY, seen
 
 
 def test_a_stuck_leader_is_restarted_or_halts(sample: list[Observation]) -> None:
     reached = set()
     for seen in (one for one in sample if one.server.mode is Mode.LEADER and not (one.disk.data and one.disk.data.pending)):
-        ages = {**seen.condition_ages, STUCK: ConditionAge(100.0, 0.0)}
-        reached.add(plan(seen._replace(vitals=Vitals(Symptom.STALLED), condition_ages=ages)).name)
+        ages = {**seen.condition_ages, CONDITION_SERVER_STUCK: ConditionAge(100.0, 0.0)}
+        reached.add(plan_cycle(seen._replace(health=ServerHealth(Symptom.STALLED), condition_ages=ages)).name)
     assert {"stuck", "stuck_alone"} <= reached <= {"stuck", "stuck_alone", "conflict", "terminating"}
 
 

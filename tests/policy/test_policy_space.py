@@ -12,7 +12,7 @@ from tests.policy.proof import INVARIANTS, TOTAL, Result, check, prove, told
 from tests.policy.scenery import Alone, Among, observe, oddness, story
 from tests.policy.space import BESIDE_THE_SPACE, PIECES, RULES_AMONG, crossed
 from zkboot.model import Action, Mode, Unknown
-from zkboot.policy import decide
+from zkboot.policy import decide_by_table
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.table import ROWS
 
@@ -62,7 +62,7 @@ def test_every_invariant_is_a_sentence_with_its_own_name() -> None:
 
 def test_a_generation_is_over_only_by_its_own_clusters_record() -> None:
     def outlived(disk: str, record: str = "created, seed other", conflict: str = "none") -> bool:
-        return ClusterView(observe(Alone(disk=disk, record=record, conflict=conflict))).generation_replaced
+        return ClusterView(observe(Alone(disk=disk, record=record, conflict=conflict))).disk_generation_was_replaced
 
     older = "data of an older generation"
     assert outlived(older) and outlived(older, "reseeding, seed gone, not started")
@@ -75,14 +75,14 @@ def test_who_leads_beside_the_quorum_is_not_healthy() -> None:
     """A power cut undid the configuration that added the other voters. The server leads alone by the configuration before it."""
     now, long_since = (observe(Among(server=server)) for server in ("young", "old"))
     for seen, action in ((now, Action.WAIT), (long_since, Action.RESTART)):
-        decision = decide(seen._replace(server=seen.server._replace(mode=Mode.LEADER)))
+        decision = decide_by_table(seen._replace(server=seen.server._replace(mode=Mode.LEADER)))
         assert decision.action is action and "by an outdated configuration" in decision.reason
 
 
 def test_the_last_member_waits_until_its_server_has_stopped_leading() -> None:
     """Until then, the server may write what terminated voters have acknowledged."""
     last = Alone(other=("terminated", "data"), third=("terminated", "data"), too_few="short")
-    told = {server: decide(observe(last._replace(server=server))).action for server in ("young", "follows", "leads")}
+    told = {server: decide_by_table(observe(last._replace(server=server))).action for server in ("young", "follows", "leads")}
     assert told == {"young": Action.RESEED, "follows": Action.WAIT, "leads": Action.WAIT}
 
 

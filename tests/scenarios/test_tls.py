@@ -23,10 +23,10 @@ from tests.lab.survivors import written
 from tests.lab.tls import client_file, has_switched, levels, password, with_certificates
 from tests.scenarios.by_hand import adopt, stop_server
 from zkboot.errors import ZkbootError
-from zkboot.model import Level
+from zkboot.model import TlsStage
 from zkboot.tls import authority, parameters
 from zkboot.tls.parameters import MEMBERS
-from zkboot.zookeeper import membership
+from zkboot.zookeeper import client_session
 
 ETHERTYPE_IP = 0x0800
 SO_RCVBUFFORCE = 33  # socket(7); Python has no name for it
@@ -98,7 +98,10 @@ def test_clients_and_members_without_a_certificate_are_refused(region: Region) -
     with every_write_kept(zk):
         with pytest.raises(KazooException), ensemble.client(zk.leader().address) as stranger:
             stranger.get("/zookeeper/config")
-        with pytest.raises(ZkbootError, match="wants a certificate"), membership.session(zk.leader().address, 2181, 15) as plain:
+        with (
+            pytest.raises(ZkbootError, match="wants a certificate"),
+            client_session.session(zk.leader().address, 2181, 15) as plain,
+        ):
             plain.view()
         member = zk.followers()[0]
         with region.deny("ssm:*", member):
@@ -136,12 +139,12 @@ def test_a_first_start_waits_for_its_certificate(region: Region) -> None:
             hear(newcomer, "ssm:GetParameter", region)
             assert not (newcomer.root / "etc/zookeeper/tls/node.pem").exists() and not newcomer.server_pid
         zk.wait_serving(3)
-    assert levels(zk) == [Level.ALONE] * 3
+    assert levels(zk) == [TlsStage.TLS_ONLY] * 3
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("before", "level"), [("off", Level.PLAIN), ("", Level.ALONE)])
-def test_without_the_setting_an_ensemble_keeps_what_it_has(region: Region, before: str, level: Level) -> None:
+@pytest.mark.parametrize(("before", "level"), [("off", TlsStage.PLAIN), ("", TlsStage.TLS_ONLY)])
+def test_without_the_setting_an_ensemble_keeps_what_it_has(region: Region, before: str, level: TlsStage) -> None:
     """A new ensemble uses TLS, and clients that know no TLS still write. A stack of the first release stays in plain text.
 
     Neither a new image nor the loss of all machines changes that.
@@ -179,7 +182,7 @@ def test_an_operator_adopts_drills_reseeds_and_restores_with_tls(region: Region)
         zk.wait_serving(3, LONG)
         created_once(zk, generation)
         assert held <= written(zk) and (later <= written(zk)) == (command[0] == "reseed")
-    assert levels(zk) == [Level.ALONE] * 3 and not region.gateway.refused
+    assert levels(zk) == [TlsStage.TLS_ONLY] * 3 and not region.gateway.refused
 
 
 def certificates(zk: Group, address: str) -> dict[str, str]:

@@ -317,7 +317,7 @@ def test_no_request_names_more_instances_than_ec2_takes(found: Node) -> None:
 
 
 def test_the_group_knows_how_many_zones_its_subnets_span(found: Node) -> None:
-    assert found.autoscaling.describe(frozenset()).zones == 3
+    assert found.autoscaling.describe(frozenset()).zone_count == 3
 
 
 def test_an_observer_ends_the_launch_of_a_voter(found: Node) -> None:

@@ -14,7 +14,7 @@ from tests.lab.imds import Imds as Service
 from zkboot.aws import imds
 from zkboot.aws.imds import Imds
 from zkboot.errors import SettingsError, UnknownFact
-from zkboot.model import Me, Scope
+from zkboot.model import ClusterScope, LocalNode
 
 DOCUMENT = {
     "instanceId": "i-1",
@@ -62,7 +62,9 @@ def with_(service: Service, path: str, text: str) -> None:
 
 
 def test_who_this_node_is(service: Service) -> None:
-    assert Imds(service.url).me() == Me("i-1", "10.0.0.4", "eu-west-1a", Scope("123456789012", "eu-west-1", "vpc-1", "zk"))
+    assert Imds(service.url).me() == LocalNode(
+        "i-1", "10.0.0.4", "eu-west-1a", ClusterScope("123456789012", "eu-west-1", "vpc-1", "zk")
+    )
     assert Imds(service.url).region() == "eu-west-1"
 
 

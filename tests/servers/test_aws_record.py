@@ -14,24 +14,24 @@ from tests.lab.aws import BUCKET, Node, in_pages_of, node
 from tests.lab.faults import Answer, Dropped, Fault
 from tests.lab.iam import Call
 from zkboot.errors import NewerSchema, Stale, UnknownFact
-from zkboot.model import Claim, Holds, Record, Report, Scope, State
+from zkboot.model import Claim, ClusterRecord, ClusterScope, GenerationState, Report, ReportedState
 from zkboot.record import documents
 from zkboot.record import store as records
 
-NEW = Record(
+NEW = ClusterRecord(
     revision=0,
     nonce="",
     cluster_id="c0ffee",
-    scope=Scope("123456789012", "eu-west-1", "vpc-1", "zk"),
+    scope=ClusterScope("123456789012", "eu-west-1", "vpc-1", "zk"),
     generation=1,
-    state=State.CREATING,
+    state=GenerationState.CREATING,
     seed="i-1",
     started=False,
     created=(),
     zk_epoch=0,
     members={1: Claim("i-1", "10.0.0.1", "eu-west-1a", 1.0)},
 )
-REPORT = Report("i-1", "10.0.0.1", Holds.JOINING, None, None, 0, None, ())
+REPORT = Report("i-1", "10.0.0.1", ReportedState.JOINING, None, None, 0, None, ())
 RACERS = 20
 CLUSTER = "zk"
 KEY = records.record_key(CLUSTER)
@@ -54,7 +54,7 @@ def found(shared: Node) -> Iterator[Node]:
         s3.delete_object(Bucket=BUCKET, Key=key)
 
 
-def stored(found: Node) -> Record:
+def stored(found: Node) -> ClusterRecord:
     read = records.read(found.store, CLUSTER)
     assert read is not None
     return read[0]
@@ -100,7 +100,7 @@ def test_a_record_is_created_and_replaced(found: Node) -> None:
 
 def test_of_twenty_who_create_one_does(found: Node) -> None:
     results = race(lambda number: records.create(found.store, CLUSTER, NEW._replace(seed=f"i-{number}"))[0])
-    winners = [result for result in results if isinstance(result, Record)]
+    winners = [result for result in results if isinstance(result, ClusterRecord)]
     assert winners == [stored(found)]
     assert sum(isinstance(result, Stale) for result in results) == RACERS - 1
 
@@ -108,7 +108,7 @@ def test_of_twenty_who_create_one_does(found: Node) -> None:
 def test_of_twenty_who_replace_one_does(found: Node) -> None:
     first, etag = records.create(found.store, CLUSTER, NEW)
     results = race(lambda number: records.replace(found.store, CLUSTER, first._replace(seed=f"i-{number}"), etag)[0])
-    assert [result for result in results if isinstance(result, Record)] == [stored(found)]
+    assert [result for result in results if isinstance(result, ClusterRecord)] == [stored(found)]
     assert sum(isinstance(result, Stale) for result in results) == RACERS - 1
 
 
@@ -123,7 +123,7 @@ def test_one_of_twenty_wins_and_knows_it_though_answers_are_lost(found: Node) ->
     results = race(lambda number: records.create(found.store, CLUSTER, NEW._replace(seed=f"i-{number}"))[0])
     fault.end()
     assert fault.met > 0
-    assert [result for result in results if isinstance(result, Record)] == [stored(found)]
+    assert [result for result in results if isinstance(result, ClusterRecord)] == [stored(found)]
 
 
 def test_twenty_who_claim_until_they_succeed_all_do_once(found: Node) -> None:
@@ -132,7 +132,7 @@ def test_twenty_who_claim_until_they_succeed_all_do_once(found: Node) -> None:
     found.region.gateway.add(Fault(faults.conflict, (), "s3:PutObject", times=5))
     found.fault(faults.lose_answer, "s3:PutObject", times=5)
 
-    def claim(number: int) -> Record:
+    def claim(number: int) -> ClusterRecord:
         doubtful = False
         while True:
             read = records.read(found.store, CLUSTER)
@@ -150,7 +150,7 @@ def test_twenty_who_claim_until_they_succeed_all_do_once(found: Node) -> None:
                 doubtful = True
 
     results = race(claim)
-    assert all(isinstance(result, Record) for result in results)
+    assert all(isinstance(result, ClusterRecord) for result in results)
     final = stored(found)
     assert sorted(claim.instance_id for claim in final.members.values()) == sorted(f"i-{number}" for number in range(RACERS))
     assert final.revision == 1 + RACERS

@@ -10,11 +10,12 @@ from tests.lab import ensemble
 from tests.lab.servers import PASSWORD, Machine, machines
 from zkboot.backup import progress
 from zkboot.errors import Ended, Stale, UsageError, ZkbootError
-from zkboot.operator.commands import Refused
-from zkboot.restore import moment, restore_path, subtree
+from zkboot.operator.preconditions import Refused
+from zkboot.restore import restore_path, subtree
 from zkboot.restore.difference import Change, Plan
 from zkboot.restore.restore_path import Living, Past, checked
-from zkboot.zookeeper import blocks, formats, membership, transactions, txnlog
+from zkboot.stream import point_in_time
+from zkboot.zookeeper import blocks, client_session, formats, transactions, txnlog
 from zkboot.zookeeper.transactions import CONTAINER, TTL, Acl
 from zkboot.zookeeper.znodes import Stat, Subtree, Znode
 
@@ -32,7 +33,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
 
 
 def living(server: Machine, limit: int = 1 << 20) -> Living:
-    return Living(lambda: membership.session(server.address, 2181, 15, PASSWORD), limit)
+    return Living(lambda: client_session.session(server.address, 2181, 15, PASSWORD), limit)
 
 
 def client(server: Machine) -> ensemble.client:
@@ -239,5 +240,5 @@ def test_a_path_may_end_with_a_slash() -> None:
 
 
 def test_a_transaction_that_the_bucket_does_not_have_yet_is_named() -> None:
-    assert "after 0x100000005 yet" in moment.not_yet(0x100000009, 0x100000005)
-    assert not moment.not_yet(0x100000006, 0x100000005) and not moment.not_yet(None, 5)
+    assert "after 0x100000005 yet" in point_in_time.not_yet(0x100000009, 0x100000005)
+    assert not point_in_time.not_yet(0x100000006, 0x100000005) and not point_in_time.not_yet(None, 5)

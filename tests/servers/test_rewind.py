@@ -15,7 +15,7 @@ from zkboot.model import Configuration, DiskState, Mode
 from zkboot.restore import drill, subtree
 from zkboot.restore.difference import COUNTING, Change
 from zkboot.settings.keys import Backup
-from zkboot.zookeeper import membership, rewind
+from zkboot.zookeeper import client_session, rewind
 from zkboot.zookeeper.transactions import TTL
 
 pytestmark = pytest.mark.slow
@@ -52,7 +52,7 @@ def test_clients_are_told_and_numbers_go_on(tmp_path: Path, monkeypatch: pytest.
     with machines(tmp_path, 1, snap_count=20, extra={"extendedTypesEnabled": "true", **extra}) as (machine,):
         machine.create()
         settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
-        with membership.session(machine.address, 2181, 15, PASSWORD) as session:
+        with client_session.session(machine.address, 2181, 15, PASSWORD) as session:
             subtree.commit(session, [Change("/ttl", COUNTING._replace(stat=COUNTING.stat._replace(owner=TTL + 10**7)), None)])
 
         def go_back(generation: int, forget: bool) -> None:

@@ -9,8 +9,8 @@ from tests.lab.servers import Machine, machines
 from zkboot.errors import Unsupported
 from zkboot.migrate import adoptable
 from zkboot.model import Mode
-from zkboot.operator.commands import Refused
-from zkboot.zookeeper import fourletter
+from zkboot.operator.preconditions import Refused
+from zkboot.zookeeper import fourletter, zoo_cfg
 
 
 def set_up(machine: Machine, members: Sequence[Machine], more: str = "") -> None:
@@ -47,15 +47,15 @@ def test_an_ensemble_with_zookeepers_defaults_is_taken_in_once_its_servers_can_g
         own, second, third = members
         set_up(own, members)
         set_up(second, members)
-        set_up(third, members, f"{fourletter.WHITELIST}\n")
+        set_up(third, members, f"{zoo_cfg.WHITELIST}\n")
         start(second, third)
         with pytest.raises(
-            Refused, match=f"(?s)nothing was done.*server 2, 3 could not.*reconfigEnabled=true and {fourletter.WHITELIST}"
+            Refused, match=f"(?s)nothing was done.*server 2, 3 could not.*reconfigEnabled=true and {zoo_cfg.WHITELIST}"
         ):
             adoptable.check(own.settings, third.address)
         for machine in (second, third):
             machine.kill()
-            more = f"maxSessionTimeout=90000\nreconfigEnabled=true\n{fourletter.WHITELIST}, conf\n"
+            more = f"maxSessionTimeout=90000\nreconfigEnabled=true\n{zoo_cfg.WHITELIST}, conf\n"
             set_up(machine, members, more)
         start(second, third)
         with pytest.raises(Refused, match=r"Add these lines.*\n\[zookeeper\]\nmax_session_timeout = 90000\nIf Terraform"):

@@ -11,10 +11,10 @@ from tests.lab.gray import containers_as_go_makes_them, falsify
 from tests.lab.servers import Machine, machines
 from zkboot.cli import status
 from zkboot.errors import UnknownFact
-from zkboot.model import Comparison, Mode, Role
+from zkboot.model import CanaryComparison, Mode, Role
 
 
-def until(new: Machine, old: Machine, what: str, holds: Callable[[Comparison], bool]) -> None:
+def until(new: Machine, old: Machine, what: str, holds: Callable[[CanaryComparison], bool]) -> None:
     """Compare until this holds. A server that has just joined does not always answer."""
 
     def compared() -> bool:

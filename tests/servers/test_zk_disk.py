@@ -13,7 +13,7 @@ from tests.lab import processes
 from tests.lab.ensemble import client
 from tests.lab.servers import DEADLINE, IDENTITY, PASSWORD, Machine, machines, wait_for
 from zkboot.errors import UnknownFact, ZkbootError
-from zkboot.model import Change, Configuration, DiskState, Mode, Role
+from zkboot.model import Configuration, DiskState, Mode, Reconfiguration, Role
 from zkboot.upkeep import making
 from zkboot.zookeeper import configuration, fourletter
 from zkboot.zookeeper.disk import NodeDisk
@@ -63,7 +63,7 @@ def test_a_marked_disk_whose_marker_was_used_up_is_built_again(tmp_path: Path) -
         one.wait_for(Mode.LEADER)
         view = one.server.view(one.address)
         assert view.configuration == alone
-        after = one.server.reconfigure(one.address, PASSWORD, Change((one.line(),), (), alone.version))
+        after = one.server.reconfigure(one.address, PASSWORD, Reconfiguration((one.line(),), (), alone.version))
         assert after.version > alone.version
 
 
@@ -76,7 +76,7 @@ def test_a_joiner_restarts_before_it_is_let_in_and_after(tmp_path: Path) -> None
         with pytest.raises(ZkbootError, match="archive it first"):
             two.disk.build_joiner(IDENTITY._replace(generation=2), 2, Configuration(0, (*now.servers, two.line(Role.OBSERVER))))
         two.follow(now)
-        one.server.reconfigure(one.address, PASSWORD, Change((two.line(),), (), now.version))
+        one.server.reconfigure(one.address, PASSWORD, Reconfiguration((two.line(),), (), now.version))
         two.server.stop()
         assert not (two.root / "run/zookeeper.wanted").exists()
         two.start()
@@ -117,7 +117,7 @@ def test_what_zookeeper_rewrites_is_kept_and_the_static_part_follows_the_setting
         assert [os.stat(p).st_mode & 0o777 for p in (two.conf / "zoo.cfg", two.conf)] == [0o600, 0o700]
         two.server.start()
         two.wait_for(Mode.FOLLOWER, Mode.LEADER)
-        assert one.server.view(two.address).configuration.server(2) is not None
+        assert one.server.view(two.address).configuration.find_server(2) is not None
         assert fourletter.send_word(b"ruok", [(two.address, 2181)], DEADLINE) == {(two.address, 2181): "imok"}
 
 
@@ -164,7 +164,7 @@ def test_a_pending_configuration_outlives_starts_until_it_is_moved_aside(tmp_pat
         two.follow(now)
         processes.freeze([processes.pid_of(two.root / "run/zookeeper.pid")])
         with pytest.raises(UnknownFact):
-            one.server.reconfigure(one.address, PASSWORD, Change((two.line(),), (), now.version))
+            one.server.reconfigure(one.address, PASSWORD, Reconfiguration((two.line(),), (), now.version))
         two.kill()
         wait_for("the proposal on the disk", (one.conf / "zoo.cfg.dynamic.next").exists)
 

@@ -12,7 +12,7 @@ from tests.lab import ensemble
 from tests.lab.gray import FSYNC, stuck
 from tests.lab.servers import DEADLINE, Machine, machines, wait_for
 from tests.lab.stream import records
-from zkboot.model import Configuration, Identity, Mode
+from zkboot.model import ClusterIdentity, Configuration, Mode
 from zkboot.zookeeper import formats
 from zkboot.zookeeper.pulse import CONNECT
 
@@ -84,7 +84,7 @@ def test_the_surviving_leader_brings_back_the_write_that_a_follower_acknowledged
             assert not client.exists("/contested"), "ZooKeeper still has the fault"
         follower.kill()
         leader.kill()
-        leader.disk.build_from_own(Identity("c0ffee", 2), leader.number, Configuration(100 << 32, (leader.line(),)), 99)
+        leader.disk.build_from_own(ClusterIdentity("c0ffee", 2), leader.number, Configuration(100 << 32, (leader.line(),)), 99)
         leader.start()
         assert read_contested(leader) == b"first"
 

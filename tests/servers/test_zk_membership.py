@@ -18,9 +18,9 @@ from tests.lab import processes
 from tests.lab.ensemble import client
 from tests.lab.servers import DEADLINE, IDENTITY, PASSWORD, Machine, machines, wait_for
 from zkboot.errors import Stale, UnknownFact, ZkbootError
-from zkboot.model import Change, Configuration, Identity, Mode, Role, Server
-from zkboot.world import View
-from zkboot.zookeeper import membership
+from zkboot.model import ClusterIdentity, Configuration, Mode, Reconfiguration, Role, Server
+from zkboot.node_protocols import View
+from zkboot.zookeeper import client_session, membership
 from zkboot.zookeeper.server import NodeServer
 
 PATIENCE = 3  # seconds; long enough for answers on a busy machine, but a call without an answer also takes so long
@@ -48,7 +48,7 @@ def no_thread_left() -> Iterator[None]:
     wait_for("the threads of the call to end", lambda: not set(threading.enumerate()) - threads)
 
 
-def reconfigure_when_in_step(machine: Machine, change: Change, through: Machine | None = None) -> Configuration:
+def reconfigure_when_in_step(machine: Machine, change: Reconfiguration, through: Machine | None = None) -> Configuration:
     """Change the members. Try again while the change is refused or no server serves, as the next turns do."""
 
     def ask() -> Configuration | None:
@@ -91,7 +91,7 @@ def test_no_acl_hides_the_members(tmp_path: Path) -> None:
         one.create()
         one.server.prove(one.address, PASSWORD, IDENTITY)
         before = NodeServer(one.settings, password=lambda: pytest.fail("no ACL needs the password yet")).view(one.address)
-        with membership.session(one.address, 2181, DEADLINE, PASSWORD) as admin:
+        with client_session.session(one.address, 2181, DEADLINE, PASSWORD) as admin:
             for path in ("/", "/zookeeper/config", "/zkboot"):
                 admin.client.set_acls(path, [make_digest_acl("admin", "example", all=True)])
         with pytest.raises(ZkbootError, match="an ACL forbids reading /zookeeper/config"):
@@ -105,7 +105,7 @@ def test_an_ensemble_in_use_does_not_begin_to_hide_its_members(tmp_path: Path) -
     """A Curator that has taken their addresses would not learn the next ones."""
     with machines(tmp_path, 1) as (one,):
         one.create()
-        with membership.session(one.address, 2181, DEADLINE) as anybody:
+        with client_session.session(one.address, 2181, DEADLINE) as anybody:
             anybody.client.create("/in-use")
             membership.prove(one.address, 2181, DEADLINE, PASSWORD, IDENTITY, member="CN=member,O=zk")
             assert one.address.encode() in anybody.client.get("/zookeeper/config")[0]
@@ -114,7 +114,7 @@ def test_an_ensemble_in_use_does_not_begin_to_hide_its_members(tmp_path: Path) -
 def test_no_request_waits_for_a_server_that_has_stopped(tmp_path: Path) -> None:
     with machines(tmp_path, 1) as (one,):
         one.create()
-        with membership.session(one.address, 2181, DEADLINE) as opened:
+        with client_session.session(one.address, 2181, DEADLINE) as opened:
             one.server.stop()
             wait_for("the client to notice", lambda: not opened.client.connected)
             with pytest.raises(UnknownFact, match="its server has stopped"):
@@ -143,18 +143,18 @@ def test_an_ensemble_grows_changes_roles_and_shrinks(tmp_path: Path) -> None:
 
         two.follow(one.server.view(one.address).configuration)
         assert two.server.ask(frozenset({two.address}))[two.address].mode is Mode.FOLLOWER
-        assert one.server.view(two.address).configuration.server(2) is None
+        assert one.server.view(two.address).configuration.find_server(2) is None
 
         with pytest.raises(Stale, match="has changed meanwhile"):
-            one.server.reconfigure(one.address, PASSWORD, Change((two.line(),), (), created - 1))
+            one.server.reconfigure(one.address, PASSWORD, Reconfiguration((two.line(),), (), created - 1))
         with pytest.raises(Stale, match="too few of the new voters"):
             missing = tuple(Server(n, f"127.0.0.{n}") for n in (8, 9))
-            one.server.reconfigure(one.address, PASSWORD, Change(missing, (), created))
+            one.server.reconfigure(one.address, PASSWORD, Reconfiguration(missing, (), created))
         with pytest.raises(ZkbootError, match="refuses the super password"):
-            one.server.reconfigure(one.address, "wrong", Change((two.line(),), (), created))
+            one.server.reconfigure(one.address, "wrong", Reconfiguration((two.line(),), (), created))
         assert one.server.view(one.address).configuration.version == created
 
-        after = one.server.reconfigure(one.address, PASSWORD, Change((two.line(),), (), created))
+        after = one.server.reconfigure(one.address, PASSWORD, Reconfiguration((two.line(),), (), created))
         assert [s.id for s in after.voters] == [1, 2] and after.version > created
 
         after = three.join(one, role=Role.OBSERVER)
@@ -162,7 +162,7 @@ def test_an_ensemble_grows_changes_roles_and_shrinks(tmp_path: Path) -> None:
         three.wait_for(Mode.OBSERVER)
 
         two.kill()
-        promote = Change((three.line(),), (), after.version)
+        promote = Reconfiguration((three.line(),), (), after.version)
         with pytest.raises(UnknownFact):
             one.server.view(two.address)
         wait_for("one to be without a quorum", lambda: one.mode() is Mode.NONE)
@@ -172,7 +172,7 @@ def test_an_ensemble_grows_changes_roles_and_shrinks(tmp_path: Path) -> None:
         two.start()
         after = reconfigure_when_in_step(one, promote)
         assert [s.id for s in after.voters] == [1, 2, 3]
-        demoted = reconfigure_when_in_step(one, Change((three.line(Role.OBSERVER),), (), after.version))
+        demoted = reconfigure_when_in_step(one, Reconfiguration((three.line(Role.OBSERVER),), (), after.version))
         assert [s.id for s in demoted.voters] == [1, 2] and [s.id for s in demoted.observers] == [3]
 
 
@@ -182,9 +182,9 @@ def test_beside_a_single_voter_an_observer_cannot_be_promoted_until_it_has_left(
         after = two.join(one, role=Role.OBSERVER)
         two.wait_for(Mode.OBSERVER)
         with pytest.raises(Stale, match="observers do not count"):
-            one.server.reconfigure(one.address, PASSWORD, Change((two.line(),), (), after.version))
-        without = one.server.reconfigure(one.address, PASSWORD, Change((), (2,), after.version))
-        both = reconfigure_when_in_step(one, Change((two.line(),), (), without.version))
+            one.server.reconfigure(one.address, PASSWORD, Reconfiguration((two.line(),), (), after.version))
+        without = one.server.reconfigure(one.address, PASSWORD, Reconfiguration((), (2,), after.version))
+        both = reconfigure_when_in_step(one, Reconfiguration((two.line(),), (), without.version))
         assert [s.id for s in both.voters] == [1, 2]
 
 
@@ -193,11 +193,13 @@ def test_the_leaders_own_removal_and_a_role_changed_through_its_own_server_are_s
         one.create()
         two.join(one)
         after = three.join(one)
-        through_itself = two.server.reconfigure(two.address, PASSWORD, Change((two.line(Role.OBSERVER),), (), after.version))
+        through_itself = two.server.reconfigure(
+            two.address, PASSWORD, Reconfiguration((two.line(Role.OBSERVER),), (), after.version)
+        )
         assert [s.id for s in through_itself.observers] == [2]
-        back = one.server.reconfigure(one.address, PASSWORD, Change((two.line(),), (), through_itself.version))
+        back = one.server.reconfigure(one.address, PASSWORD, Reconfiguration((two.line(),), (), through_itself.version))
         assert len(back.voters) == 3
-        without = reconfigure_when_in_step(one, Change((), (1,), back.version), through=three)
+        without = reconfigure_when_in_step(one, Reconfiguration((), (1,), back.version), through=three)
         assert [s.id for s in without.voters] == [2, 3]
 
 
@@ -232,7 +234,7 @@ def test_a_leader_whose_followers_are_frozen_proves_nothing(tmp_path: Path) -> N
             for call in (
                 lambda: one.server.prove(one.address, PASSWORD, IDENTITY),
                 lambda: one.server.confirm(one.address, IDENTITY),
-                lambda: one.server.reconfigure(one.address, PASSWORD, Change((), (2,), 1)),
+                lambda: one.server.reconfigure(one.address, PASSWORD, Reconfiguration((), (2,), 1)),
             ):
                 with no_thread_left(), pytest.raises(UnknownFact):
                     call()
@@ -260,7 +262,7 @@ def test_the_identity_is_world_readable_and_the_super_users_to_write_and_never_g
         with pytest.raises(Stale, match="generation 2"):
             one.server.prove(one.address, PASSWORD, IDENTITY)
         with pytest.raises(ZkbootError, match=r"c0ffee.*another"):
-            one.server.prove(one.address, PASSWORD, Identity("another", 9))
+            one.server.prove(one.address, PASSWORD, ClusterIdentity("another", 9))
         with client(one.address, DEADLINE) as anyone:
             assert b"c0ffee" in anyone.get("/zkboot")[0]
             with pytest.raises(NoAuthError):

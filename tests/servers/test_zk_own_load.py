@@ -13,7 +13,7 @@ from tests.lab import ensemble
 from tests.lab.gray import create_container_as_go_does, falsify
 from tests.lab.servers import Machine, machines
 from tests.lab.settings import SMALL_JVM
-from zkboot.model import Configuration, Identity, Mode
+from zkboot.model import ClusterIdentity, Configuration, Mode
 from zkboot.zookeeper import own_load
 
 
@@ -21,7 +21,7 @@ def seed_again(machine: Machine, generation: int) -> None:
     """Begin a generation from this disk, with all sessions ended and numbers skipped."""
     epoch = generation << 16
     machine.disk.build_from_own(
-        Identity("c0ffee", generation), machine.number, Configuration(epoch << 32, (machine.line(),)), epoch
+        ClusterIdentity("c0ffee", generation), machine.number, Configuration(epoch << 32, (machine.line(),)), epoch
     )
     machine.disk.rewind(epoch)
     machine.start()

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab.servers import IDENTITY, PASSWORD, machines
-from zkboot.model import Change
+from zkboot.model import Reconfiguration
 from zkboot.zookeeper import configuration, pending
 
 TOOLS = ("mkfs.ext4", "mount", "umount")
@@ -51,7 +51,7 @@ def test_a_power_cut_that_takes_a_commit_back_leaves_the_proposal(tmp_path: Path
         one.server.prove(one.address, PASSWORD, IDENTITY)
         two.follow(one.server.view(one.address).configuration)
         now = one.server.view(one.address).configuration
-        grown = one.server.reconfigure(one.address, PASSWORD, Change((two.line(),), (), now.version))
+        grown = one.server.reconfigure(one.address, PASSWORD, Reconfiguration((two.line(),), (), now.version))
         shutil.copyfile(image, copy)
     with mounted(copy, one.conf) as conf:
         assert grown in (configuration.committed(str(conf)), pending.proposed(str(conf)))

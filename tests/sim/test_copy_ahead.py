@@ -7,13 +7,13 @@ import pytest
 from tests.lab.sim.backups import NodeBackups
 from tests.lab.sim.director import Director
 from zkboot.errors import UnknownFact
-from zkboot.model import Backup
+from zkboot.model import BackupSummary
 
 
-def copy_with_more(seconds: float) -> Callable[[NodeBackups, str, int], Backup | None]:
+def copy_with_more(seconds: float) -> Callable[[NodeBackups, str, int], BackupSummary | None]:
     """A copy with one more transaction, whose stream has gone on for so much longer than that of the first bucket."""
 
-    def copy_ahead(backups: NodeBackups, cluster_id: str, zxid: int) -> Backup | None:
+    def copy_ahead(backups: NodeBackups, cluster_id: str, zxid: int) -> BackupSummary | None:
         first = backups.newest(cluster_id)
         assert first is not None and first.age is not None
         return first._replace(zxid=zxid + 1, age=first.age - seconds)
@@ -21,7 +21,7 @@ def copy_with_more(seconds: float) -> Callable[[NodeBackups, str, int], Backup |
     return copy_ahead
 
 
-def unreadable_copy(backups: NodeBackups, cluster_id: str, zxid: int) -> Backup | None:
+def unreadable_copy(backups: NodeBackups, cluster_id: str, zxid: int) -> BackupSummary | None:
     raise UnknownFact("timeout")
 
 

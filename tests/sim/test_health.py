@@ -10,7 +10,7 @@ from zkboot.errors import Denied
 from zkboot.loop import pause
 from zkboot.loop.turn import plan, turn
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.health import crowded_zone, patience
+from zkboot.policy.server_health import find_quorum_critical_zone, stuck_timeout_seconds
 
 
 @pytest.fixture
@@ -33,7 +33,7 @@ def test_only_the_half_dead_are_restarted(directed: Director, nodes: list[Node],
 
 
 def test_members_that_all_have_a_symptom_restart_one_after_the_other(nodes: list[Node]) -> None:
-    assert len({patience(ClusterView(observation(node))) for node in nodes}) == 3
+    assert len({stuck_timeout_seconds(ClusterView(observation(node))) for node in nodes}) == 3
 
 
 def test_a_leader_that_misses_all_answers_takes_no_vote(nodes: list[Node]) -> None:
@@ -41,7 +41,7 @@ def test_a_leader_that_misses_all_answers_takes_no_vote(nodes: list[Node]) -> No
         node.machine.lifecycle = "Terminating:Wait"
     seen = observation(nodes[2])
     assert isinstance(seen.quorum, model.Quorum)
-    assert policy.plan(seen._replace(quorum=seen.quorum._replace(serving=frozenset({seen.quorum.leader})))).change is None
+    assert policy.plan_cycle(seen._replace(quorum=seen.quorum._replace(serving=frozenset({seen.quorum.leader})))).change is None
 
 
 def observation(node: Node) -> model.Observation:
@@ -196,7 +196,7 @@ def test_the_successor_of_one_of_two_that_hang_gives_the_command(directed: Direc
 
 def test_a_server_is_not_restarted_while_it_loads(directed: Director, nodes: list[Node], monkeypatch: pytest.MonkeyPatch) -> None:
     sim, process, until = directed.sim, Link.process, directed.sim.now + 100
-    monkeypatch.setattr(Link, "process", lambda self: process(self)._replace(moved=int(min(sim.now, until) * 5e6)))
+    monkeypatch.setattr(Link, "process", lambda self: process(self)._replace(io_bytes=int(min(sim.now, until) * 5e6)))
     sim.ensemble.end(nodes[0].address, silent=False)
     sim.ensemble.start(nodes[0].id, nodes[0].address, nodes[0].files)
     loading = server(nodes[0])
@@ -211,9 +211,9 @@ def test_a_server_is_restarted_only_if_it_does_not_even_answer_late(
 ) -> None:
     process, slow = Link.process, server(nodes[0])
 
-    def late(self: Link, patient: bool = False) -> model.Process:
+    def late(self: Link, patient: bool = False) -> model.ServerProcess:
         in_time = self.node.process() is not slow or (patient and answers)
-        return process(self) if in_time else process(self)._replace(mode=model.Mode.NONE, unanswered=True)
+        return process(self) if in_time else process(self)._replace(mode=model.Mode.NONE, unresponsive=True)
 
     monkeypatch.setattr(Link, "process", late)
     directed.run(3 * directed.sim.settings.timing.start_limit)
@@ -234,9 +234,12 @@ def test_a_full_heap_is_named_after_the_next_start_too(
 def test_a_majority_in_one_zone(nodes: list[Node], zones: str, subnets: int, crowded: str) -> None:
     seen = plan(nodes[0].world, nodes[0].settings).observation
     assert seen is not None
-    assert isinstance(seen.record, model.Record) and isinstance(seen.group, model.Group)
+    assert isinstance(seen.record, model.ClusterRecord) and isinstance(seen.group, model.Group)
     record = seen.record._replace(members={i: claim._replace(zone=zones[i - 1]) for i, claim in seen.record.members.items()})
-    assert crowded_zone(ClusterView(seen._replace(record=record, group=seen.group._replace(zones=subnets)))) == crowded
+    assert (
+        find_quorum_critical_zone(ClusterView(seen._replace(record=record, group=seen.group._replace(zone_count=subnets))))
+        == crowded
+    )
 
 
 @pytest.mark.parametrize("name", ["", "zk.orders.internal"])

@@ -5,7 +5,7 @@ from contextlib import suppress
 from tests.lab.sim.director import Director
 from tests.lab.sim.ensemble import Lost
 from tests.sim.shared import leader_last
-from zkboot.model import Change, Holds, Role
+from zkboot.model import Reconfiguration, ReportedState, Role
 from zkboot.operator import commands
 from zkboot.record import store as records
 
@@ -47,7 +47,8 @@ def test_a_promise_made_for_a_command_that_was_withdrawn_is_no_lost_disk(directe
     directed.run(5)
     sim.type_in(typing, "create", live=True)
     directed.wait(
-        lambda: directed.reports(holds_most, Holds.STOPPED) and directed.reports(behind, Holds.STOPPED), "both have stopped"
+        lambda: directed.reports(holds_most, ReportedState.STOPPED) and directed.reports(behind, ReportedState.STOPPED),
+        "both have stopped",
     )
     sim.power_off(holds_most)
     sim.interrupt(typing)
@@ -78,7 +79,7 @@ def test_what_a_dead_leader_had_proposed_to_nobody_replaces_no_majority(directed
     with suppress(Lost):
         joining = (line._replace(role=Role.PARTICIPANT),)
         leaving = tuple(v.id for v in old.voters if v.address == two.address)
-        sim.ensemble.reconfigure(leader, Change(joining, leaving, old.version), set(by_address))
+        sim.ensemble.reconfigure(leader, Reconfiguration(joining, leaving, old.version), set(by_address))
     sim.part(alone)
     directed.wait(lambda: (r := directed.report(alone)) is not None and r.data and r.data.pending, "it reports the proposal")
     directed.terminate(alone, proposed)

@@ -8,8 +8,8 @@ from tests.lab.sim.director import Director
 from tests.lab.sim.files import REWOUND, NodeDisk
 from tests.lab.sim.node import Node
 from zkboot.loop.turn import plan
-from zkboot.model import Backup, Configuration, Holds
-from zkboot.policy import losses
+from zkboot.model import BackupSummary, Configuration, ReportedState
+from zkboot.policy import data_loss
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.record.store import report_key
 
@@ -37,7 +37,9 @@ def test_a_seed_ends_the_sessions_once_although_its_power_is_cut(directed: Direc
     directed.reach(seed, point)
     directed.sim.power_off(seed)
     directed.ends_well()
-    assert rewinds(directed) == 1 and f"writes after transaction {zxid:#x} may be missing" in losses.told(directed.record())
+    assert rewinds(directed) == 1 and f"writes after transaction {zxid:#x} may be missing" in data_loss.describe_data_losses(
+        directed.record()
+    )
     assert all("went_back" in node.files.notes for node in directed.sim.living())
 
 
@@ -62,7 +64,7 @@ def shut_down(d: Director, *nodes: Node) -> None:
 def ends_whole(d: Director) -> bool:
     """Return whether zkboot says that nothing was lost, after checking that this is true."""
     d.ends_well()
-    whole, leader = "nothing was lost" in losses.told(d.record()), d.sim.leader()
+    whole, leader = "nothing was lost" in data_loss.describe_data_losses(d.record()), d.sim.leader()
     assert leader is not None and rewinds(d) == (not whole), "\n".join(d.sim.story[-40:])
     assert not whole or d.sim.ledger.acknowledged.keys() <= leader.files.writes()
     return whole
@@ -119,7 +121,7 @@ def test_a_last_report_does_not_count_if_its_server_has_run_again(directed: Dire
     directed.back_up()
     for node in nodes:
         directed.sim.stop_instance(node, 1)
-    directed.wait(lambda: all(directed.reports(node, Holds.STOPPED) for node in nodes), "three last reports")
+    directed.wait(lambda: all(directed.reports(node, ReportedState.STOPPED) for node in nodes), "three last reports")
     for node in nodes:
         node.aws = False
     directed.run(30)
@@ -188,10 +190,10 @@ def test_the_proof_counts_for_the_restore_that_answers_a_halt(
     directed.wait(lambda: sim.living() and all("loses no write" in node.said for node in sim.living()), "the halt")
     node = sim.living()[0]
     seen = plan(node.world, node.settings).observation
-    assert seen is not None and isinstance(seen.backup, Backup)
+    assert seen is not None and isinstance(seen.backup, BackupSummary)
     end = seen.backup
-    assert not losses.loses_nothing(ClusterView(seen), end._replace(identity=end.identity._replace(cluster_id="another")))
-    sim.type_in(node, "restore", source=sim.backups.prefix + (end.source if whole else end.name))
+    assert not data_loss.backup_is_lossless(ClusterView(seen), end._replace(identity=end.identity._replace(cluster_id="another")))
+    sim.type_in(node, "restore", source=sim.backups.prefix + (end.source_name if whole else end.name))
     directed.wait(lambda: directed.record().generation == 2, "the next generation")
     assert ends_whole(directed) == whole
 
@@ -245,11 +247,11 @@ def test_a_loss_stays_visible_after_a_generation_that_loses_nothing(directed: Di
     for node in behind(directed)[1:]:
         directed.sim.fleet.terminate(node.machine)
     directed.ends_well()
-    lost = losses.told(directed.record())
+    lost = data_loss.describe_data_losses(directed.record())
     directed.back_up()
     shut_down(directed, *directed.sim.living())
     directed.ends_well()
     record = directed.record()
     assert record.origin is not None and record.origin.whole and "may be missing" in lost
-    assert lost in losses.told(record) and "nothing was lost" not in losses.told(record)
+    assert lost in data_loss.describe_data_losses(record) and "nothing was lost" not in data_loss.describe_data_losses(record)
     assert all("went_back" in node.files.notes for node in directed.sim.living())

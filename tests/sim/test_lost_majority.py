@@ -9,7 +9,7 @@ from tests.lab.sim.director import Director, Hold
 from tests.lab.sim.node import Link, Node
 from tests.sim.shared import leader_last
 from zkboot.model import Role
-from zkboot.world import Peer
+from zkboot.node_protocols import Peer
 
 
 def test_who_seeded_once_and_has_joined_since_keeps_its_promise(directed: Director) -> None:

@@ -9,7 +9,7 @@ from tests.lab.sim.files import ON_VOLUME, Files
 from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
 from tests.sim.shared import leader_last, to_the_last_one
-from zkboot.model import Holds
+from zkboot.model import ReportedState
 from zkboot.operator import commands
 from zkboot.record import documents
 from zkboot.record import store as records
@@ -75,7 +75,7 @@ def binding(sim: Simulation) -> None:
     start = sim.ensemble.start
 
     def start_where_it_can_bind(name: str, address: str, files: Files) -> None:
-        own = files.committed.server(files.server_id) if files.committed and files.server_id is not None else None
+        own = files.committed.find_server(files.server_id) if files.committed and files.server_id is not None else None
         if own is None or own.address == address:
             start(name, address, files)
 
@@ -226,7 +226,9 @@ def test_nodes_that_join_report_again_if_the_bucket_is_lost(directed: Director) 
     directed.terminate(*gone)
     held = directed.reach(seed, "before build", 120)
     sim.fleet.frozen = False
-    directed.wait(lambda: sum(directed.reports(node, Holds.JOINING) for node in sim.living()) == 3, "both begin to join", 120)
+    directed.wait(
+        lambda: sum(directed.reports(node, ReportedState.JOINING) for node in sim.living()) == 3, "both begin to join", 120
+    )
     directed.run(5)
     for listed in sim.bucket.list(""):
         sim.bucket.delete(listed.key)

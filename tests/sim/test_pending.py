@@ -12,7 +12,7 @@ from tests.lab.sim import commits
 from tests.lab.sim.director import Director
 from tests.lab.sim.ensemble import Lost
 from tests.lab.sim.node import Node
-from zkboot.model import Change, Server
+from zkboot.model import Reconfiguration, Server
 
 
 def test_power_is_lost_right_after_one_voter_became_three(directed: Director) -> None:
@@ -45,7 +45,7 @@ def test_a_leader_that_proposed_its_own_removal_elects_with_the_one_that_is_left
     assert leader is not None
     wiped, other = (node for node in nodes if node.id != leader.name)
     with suppress(Lost):
-        removal = Change((), (leader.id,), leader.committed.version)
+        removal = Reconfiguration((), (leader.id,), leader.committed.version)
         directed.sim.ensemble.reconfigure(leader, removal, {wiped.address, other.address})
     for node in nodes:
         directed.sim.power_off(node)
@@ -61,7 +61,7 @@ def test_a_leader_whose_proposal_nobody_heard_comes_back_to_a_quorum_without_it(
     assert leader is not None
     others = [node for node in nodes if node.id != leader.name]
     with suppress(Lost):
-        removal = Change((), (others[0].files.server_id or 0,), leader.committed.version)
+        removal = Reconfiguration((), (others[0].files.server_id or 0,), leader.committed.version)
         directed.sim.ensemble.reconfigure(leader, removal, {node.address for node in others})
     for node in nodes:
         directed.sim.power_off(node)
@@ -138,7 +138,7 @@ def proposed_to(d: Director, newcomers: list[Node]) -> None:
     sim.part(*others)
     with suppress(Lost):
         line = Server(newcomers[0].files.server_id or 0, newcomers[0].address)
-        sim.ensemble.reconfigure(leader, Change((line,), (), leader.committed.version), ())
+        sim.ensemble.reconfigure(leader, Reconfiguration((line,), (), leader.committed.version), ())
     assert leader.files.next is not None
     d.wait(lambda: d.serves(*others), "the others serve")
     sim.islands = {}
@@ -269,7 +269,7 @@ def test_a_proposal_that_its_leader_committed_when_it_was_elected_outlives_that_
     holds = [directed.reach(node, "reconfigure request") for node in others]
     leader = sim.leader()
     assert leader is not None
-    change = Change(tuple(Server(n.files.server_id or 0, n.address) for n in others), (), leader.committed.version)
+    change = Reconfiguration(tuple(Server(n.files.server_id or 0, n.address) for n in others), (), leader.committed.version)
     with suppress(Lost):
         sim.ensemble.reconfigure(leader, change, {n.address for n in others})
     directed.wait(lambda: directed.serves(first) and len(first.files.committed.voters) == 3, "it commits that")  # type: ignore[union-attr]

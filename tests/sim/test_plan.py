@@ -9,7 +9,7 @@ from tests.lab.sim.director import Director
 from zkboot.errors import HALTED
 from zkboot.loop import pause, repeat
 from zkboot.loop.turn import plan, say_nothing, turn
-from zkboot.model import Action, Holds
+from zkboot.model import Action, ReportedState
 from zkboot.restore.unpack import DoesNotFit
 
 
@@ -18,8 +18,8 @@ from zkboot.restore.unpack import DoesNotFit
     ("disk", "action", "said"),
     [
         ("whole", Action.START, "started server"),
-        ("torn", Action.MEND, "it is mended"),
-        ("damaged", Action.ARCHIVE, "(log.1: checksum): its data is moved to an archive in /var/lib/zookeeper/archive"),
+        ("torn", Action.REPAIR_LOG, "it is mended"),
+        ("damaged", Action.QUARANTINE, "(log.1: checksum): its data is moved to an archive in /var/lib/zookeeper/archive"),
     ],
 )
 def test_all_servers_are_stopped(directed: Director, paused: bool, disk: str, action: Action, said: str) -> None:
@@ -85,4 +85,4 @@ def test_wait_reports_a_damaged_disk_and_starts_nothing(directed: Director) -> N
     directed.wait(lambda: codes, "its end")
     seen = plan(node.world, node.settings).observation
     assert seen is not None and isinstance(seen.reports, dict)
-    assert seen.reports[node.id].holds is Holds.STOPPED and node.process() is None
+    assert seen.reports[node.id].holds is ReportedState.STOPPED and node.process() is None

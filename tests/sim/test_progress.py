@@ -17,8 +17,8 @@ from tests.lab.sim.simulation import Simulation
 from tests.lab.sim.stories import create, members, wipe
 from tests.lab.sim.sweep import FAULTS, ends_well
 from zkboot.errors import Denied
-from zkboot.model import State
-from zkboot.policy.terms import target
+from zkboot.model import GenerationState
+from zkboot.policy.terms import voter_count_for_capacity
 
 SIZES = range(1, 8)
 SLOW_WAYS = ("create and scale 1-3", "create and scale 3-5-3", "create and scale 3-1", "all wiped, with a backup")
@@ -34,7 +34,7 @@ def ensemble(size: int, max_voters: int = 5) -> Iterator[Simulation]:
 
 
 def generation(sim: Simulation) -> int:
-    assert sim.ledger.record is not None and sim.ledger.record.state is State.CREATED
+    assert sim.ledger.record is not None and sim.ledger.record.state is GenerationState.CREATED
     return sim.ledger.record.generation
 
 
@@ -56,7 +56,7 @@ def test_one_is_replaced_while_the_size_changes(start: int) -> None:
                 sim.scale(end)
                 sim.fleet.terminate(struck.machine)
                 sim.settle()
-                assert generation(sim) == 1 or target(start, 5) < 3, "\n".join(sim.story)
+                assert generation(sim) == 1 or voter_count_for_capacity(start, 5) < 3, "\n".join(sim.story)
 
 
 @pytest.mark.parametrize("other", range(4))
@@ -158,7 +158,7 @@ def test_a_restore_of_newer_data_waits_for_its_backup(monkeypatch: pytest.Monkey
         monkeypatch.setattr(NodeBackups, "unpack", refused)
         sim.boot(behind)
         sim.run(5 * sim.settings.timing.start_limit)
-        assert sim.ledger.record and (sim.ledger.record.generation, sim.ledger.record.state) == (2, State.RESTORING)
+        assert sim.ledger.record and (sim.ledger.record.generation, sim.ledger.record.state) == (2, GenerationState.RESTORING)
         monkeypatch.undo()
         sim.settle()
         assert generation(sim) == 2, "\n".join(sim.story)

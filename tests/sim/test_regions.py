@@ -14,7 +14,7 @@ from tests.lab.sim.director import Director
 from tests.lab.sim.files import REWOUND, written
 from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
-from zkboot.model import State
+from zkboot.model import GenerationState
 from zkboot.restore import succession
 
 THEIRS = 1_000_000  # the numbers of the second region's writes begin here
@@ -103,7 +103,7 @@ def test_the_source_is_marked_although_the_restore_is_completed_by_a_reseed(dire
     holds = [there.hold(node, "reconfigure") for node in others]
     there.wait(lambda: any(hold.there for hold in holds), "another node has the data, and no vote yet")
     restoring = there.record()
-    assert restoring.state is State.RESTORING and not marks(there)
+    assert restoring.state is GenerationState.RESTORING and not marks(there)
     there.terminate(seed)
     there.ends_well()
     assert restoring.generation not in there.record().created and len(marks(there)) == 1

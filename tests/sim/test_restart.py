@@ -8,9 +8,9 @@ from tests.sim.shared import leader_last, levels, replace_oldest, server
 from zkboot.errors import ZkbootError
 from zkboot.loop import pause
 from zkboot.model import Mode
+from zkboot.node_protocols import Peer
 from zkboot.operator import restart
 from zkboot.record import store as records
-from zkboot.world import Peer
 
 STEPS = ("begin restart", "stop", "configure", "end restart")
 
@@ -106,7 +106,7 @@ def test_nobody_leaves_the_ensemble_to_a_stuck_member(directed: Director, nodes:
 def test_a_member_of_an_older_image_is_named(directed: Director, nodes: list[Node]) -> None:
     report = directed.report(nodes[0])
     assert report is not None
-    records.write_report(nodes[0].world.store, "c", report._replace(tls_wish=None))
+    records.write_report(nodes[0].world.store, "c", report._replace(desired_tls_stage=None))
     with pytest.raises(ZkbootError, match=f"{nodes[0].id} is too old"):
         typed(nodes[2])
 

@@ -1,7 +1,7 @@
 """Directed schedules in which an instance gets a new root disk, and must use only the content of its data volume."""
 
 from tests.lab.sim.director import Director
-from zkboot.model import Holds
+from zkboot.model import ReportedState
 
 
 def test_a_creation_goes_on_where_its_seed_has_a_new_root_disk_before_the_first_start(directed: Director) -> None:
@@ -27,7 +27,7 @@ def test_two_that_hold_all_agree_on_the_voters_whoever_counts_itself(directed: D
 
     def reported(node: object) -> bool:
         report = directed.report(node)  # type: ignore[arg-type]
-        return report is not None and report.holds is not Holds.JOINING
+        return report is not None and report.holds is not ReportedState.JOINING
 
     two, three = sorted(new, key=reported)
     directed.terminate(two)

@@ -46,5 +46,5 @@ def test_the_claim_of_a_terminated_voter_stays_and_that_of_a_removed_one_goes(
     context = context_of(node, directed)
     members = context.record.members
     record = context.record._replace(members={**members, 9: members[1]._replace(instance_id="i-removed")})
-    monkeypatch.setattr(ClusterView, "terminated", lambda view, instance_id: instance_id in (voter.id, "i-removed"))
+    monkeypatch.setattr(ClusterView, "instance_is_terminated", lambda view, instance_id: instance_id in (voter.id, "i-removed"))
     assert writing.with_claim(context, record).members.keys() == members.keys()

@@ -9,7 +9,7 @@ from tests.unit.backups import manifest_of
 from zkboot.backup import catalogue
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, File
-from zkboot.model import Identity
+from zkboot.model import ClusterIdentity
 from zkboot.settings.keys import Aws, Backup, Settings
 from zkboot.stream import segments
 from zkboot.zookeeper import formats
@@ -79,7 +79,7 @@ class Cluster:
         self.after, self.log = self.log[-1].zxid if self.log else self.after, []
 
     def put(self, server: int, after: int, found: list[Written], ending: str = "") -> None:
-        key = segments.key_of(STREAMS, Identity("c", self.generation), after, found[-1].zxid if found else after, server)
+        key = segments.key_of(STREAMS, ClusterIdentity("c", self.generation), after, found[-1].zxid if found else after, server)
         self.bucket.put(key + ending, segments.pack(map(record, found)))
 
     def back_up(self) -> None:

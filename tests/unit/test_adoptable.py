@@ -9,13 +9,13 @@ import pytest
 from kazoo.exceptions import NoNodeError
 
 from zkboot.errors import UnknownFact
-from zkboot.loop import observe
+from zkboot.loop import quorum_discovery
 from zkboot.migrate import adoptable
 from zkboot.migrate.former_settings import Compared, as_terraform, as_toml, compare
-from zkboot.model import Configuration, Disk, DiskState, Me, Mode, Scope, Server, Unknown
+from zkboot.model import ClusterScope, Configuration, Disk, DiskState, LocalNode, Mode, Server, Unknown
+from zkboot.node_protocols import Peer
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
-from zkboot.world import Peer
-from zkboot.zookeeper import membership, zoo_cfg
+from zkboot.zookeeper import client_session, zoo_cfg
 
 HERE = Settings("demo", Aws("bucket"))
 
@@ -141,7 +141,7 @@ def test_an_ensemble_of_zookeeper_3_4_shows_no_configuration() -> None:
 
     client = SimpleNamespace(get_async=asked, handler=SimpleNamespace(timeout_exception=TimeoutError))
     with pytest.raises(UnknownFact, match=r"10\.0\.0\.2 has no /zookeeper/config: upgrade"):
-        membership.Session(client, "10.0.0.2", 2181, 0.0, 0.0).view()  # type: ignore[arg-type]
+        client_session.Session(client, "10.0.0.2", 2181, 0.0, 0.0).view()  # type: ignore[arg-type]
 
 
 def _no_node(timeout: float) -> None:
@@ -149,7 +149,7 @@ def _no_node(timeout: float) -> None:
 
 
 def test_a_leader_that_refuses_its_figures_is_not_taken_for_none() -> None:
-    me = Me("i-1", "10.0.0.1", "eu-west-1a", Scope("1", "eu-west-1", "vpc-1", "zk"))
+    me = LocalNode("i-1", "10.0.0.1", "eu-west-1a", ClusterScope("1", "eu-west-1", "vpc-1", "zk"))
     world = SimpleNamespace()  # the function uses nothing of it here
-    quorum, _ = observe.find_quorum(world, me, Disk(DiskState.EMPTY), None, {"10.0.0.2": Peer(Mode.LEADER, 7)})  # type: ignore[arg-type]
+    quorum, _ = quorum_discovery.find_quorum(world, me, Disk(DiskState.EMPTY), None, {"10.0.0.2": Peer(Mode.LEADER, 7)})  # type: ignore[arg-type]
     assert isinstance(quorum, Unknown) and "10.0.0.2 refuses `mntr`" in quorum.why

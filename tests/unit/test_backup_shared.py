@@ -18,14 +18,14 @@ from zkboot.backup.manifest import ARCHIVE, CURRENT, DRILLED, MANIFEST, VERIFIED
 from zkboot.backup.repository import Repository
 from zkboot.backup.store import Listing
 from zkboot.errors import UnknownFact
-from zkboot.model import Identity, Intent, State
-from zkboot.operator.commands import Refused
+from zkboot.model import ClusterIdentity, GenerationState, Intent
+from zkboot.operator.preconditions import Refused
 from zkboot.restore import whole
-from zkboot.restore.moment import END, Point
-from zkboot.restore.whole import Asked, Chosen
+from zkboot.restore.plans import Asked, Chosen
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import segments
 from zkboot.stream.buckets import Buckets
+from zkboot.stream.point_in_time import END, Point
 from zkboot.upkeep import copies, prune, table, tasks
 from zkboot.zookeeper.generation import Generation
 
@@ -109,7 +109,7 @@ def test_a_cluster_without_a_backup_takes_the_only_others_in_when_told_to(settin
 def test_the_age_of_the_copies_is_that_of_ones_own(settings: Settings) -> None:
     """The alarm rings although the other region's copies still arrive."""
     Path(settings.node.data_dir).mkdir()
-    Generation(Identity("eu", 1), 1, seeded=False).write(settings.node.data_dir)
+    Generation(ClusterIdentity("eu", 1), 1, seeded=False).write(settings.node.data_dir)
     first: Any = Shelf(BOTH[:2])
     second: Any = Shelf([BOTH[0], BOTH[2]])
     leaving: Any = SimpleNamespace(  # this node only reads
@@ -136,7 +136,7 @@ def test_while_nothing_is_written_the_copy_is_as_young_as_its_backup(settings: S
 def test_a_drill_of_an_import_does_not_stand_for_ones_own(settings: Settings) -> None:
     """Each import is drilled at once."""
     Path(settings.node.data_dir).mkdir()
-    Generation(Identity("eu", 1), 1, seeded=False).write(settings.node.data_dir)
+    Generation(ClusterIdentity("eu", 1), 1, seeded=False).write(settings.node.data_dir)
     shelf = Shelf([(OLD, "eu"), (EU, "imported"), (US, "eu")])
     shelf.objects |= {f"{PREFIX}{name}{DRILLED}": b"" for name in (OLD, EU)}
     daily = settings._replace(backup=settings.backup._replace(drill_interval=86_400))
@@ -163,10 +163,10 @@ def test_what_the_other_region_copied_later_hides_no_lacking_copy() -> None:
 def test_the_rules_of_one_region_delete_nothing_of_the_other(settings: Settings) -> None:
     """Neither its copies, nor the stream that continues them."""
     Path(settings.node.data_dir).mkdir()
-    Generation(Identity("eu", 1), 1, seeded=False).write(settings.node.data_dir)
+    Generation(ClusterIdentity("eu", 1), 1, seeded=False).write(settings.node.data_dir)
     first: Any = Shelf([(OLD, "eu"), (EU, "eu")])
     second: Any = Shelf([(OLD, "eu"), ("20261121T110000Z", "us"), (EU, "eu"), (US, "us")])
-    streams = {whose: segments.key_of("streams/orders/", Identity(whose, 1), 1, 2, 1) for whose in ("eu", "us")}
+    streams = {whose: segments.key_of("streams/orders/", ClusterIdentity(whose, 1), 1, 2, 1) for whose in ("eu", "us")}
     second.objects |= dict.fromkeys(streams.values(), b"")
     world: Any = SimpleNamespace(store=SimpleNamespace(get=lambda key: None))
     strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0, stream_days=0))
@@ -185,7 +185,9 @@ def test_a_rehearsal_in_the_bucket_of_copies_deletes_nothing_of_production(
     record = SimpleNamespace(cluster_id="us", intent=None, state=None), ""
     monkeypatch.setattr(prune.records, "read", lambda *_: record if recorded else None)
     if stream == "on":  # of production, and of a cluster whose first backup has not arrived
-        shelf.objects |= {segments.key_of("streams/orders/", Identity(whose, 1), 1, 2, 1): b"" for whose in ("eu", "young")}
+        shelf.objects |= {
+            segments.key_of("streams/orders/", ClusterIdentity(whose, 1), 1, 2, 1): b"" for whose in ("eu", "young")
+        }
 
     def without_the_stream(prefix: str) -> Listing:
         if prefix != PREFIX:
@@ -228,14 +230,14 @@ def test_a_backup_that_was_still_being_made_is_not_from_before_that_time(setting
 @pytest.mark.parametrize(
     ("intent", "state", "deleted"),
     [
-        (Intent("restore", "i-1", PREFIX + OLD, NOW), State.RESEEDING, ()),
-        (None, State.RESTORING, ()),
-        (None, State.RESEEDING, (OLD,)),
+        (Intent("restore", "i-1", PREFIX + OLD, NOW), GenerationState.RESEEDING, ()),
+        (None, GenerationState.RESTORING, ()),
+        (None, GenerationState.RESEEDING, (OLD,)),
     ],
     ids=["asked for", "being restored", "no restore"],
 )
 def test_an_old_backup_is_kept_while_a_restore_needs_it(
-    settings: Settings, monkeypatch: pytest.MonkeyPatch, intent: Intent | None, state: State, deleted: tuple[str, ...]
+    settings: Settings, monkeypatch: pytest.MonkeyPatch, intent: Intent | None, state: GenerationState, deleted: tuple[str, ...]
 ) -> None:
     record = SimpleNamespace(cluster_id="eu", intent=intent, state=state, source=PREFIX + OLD)
     monkeypatch.setattr(prune.records, "read", lambda *_: (record, ""))

@@ -18,7 +18,7 @@ from zkboot.backup import age_file
 from zkboot.backup.manifest import ARCHIVE, VERIFIED
 from zkboot.errors import Damaged, UnknownFact
 from zkboot.loop import observe
-from zkboot.model import Archive, Identity, Me, Mode, Pulse, Quorum, Scope
+from zkboot.model import ClusterIdentity, ClusterScope, LocalNode, Mode, ProbeResult, QuarantineEntry, Quorum
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream.buckets import Buckets
 from zkboot.upkeep import copies, lease, prune, schedule, tasks
@@ -27,7 +27,7 @@ from zkboot.zookeeper.archives import Archives
 from zkboot.zookeeper.generation import Generation
 
 E1, DAY = 1 << 32, 86_400
-OWN = Identity("c", 1)
+OWN = ClusterIdentity("c", 1)
 LEASE = lease.lease_key("test")
 
 
@@ -43,8 +43,8 @@ class Member:
         self.quorum: Quorum | None = quorum(leader=3)
         self.running, self.stops, self.waited, self.writes = True, 0, 0.0, 0
         self.said: list[str] = []
-        self.pulses: dict[str, Pulse] = {}  # by address
-        me = Me("i-1", "10.0.0.1", "a", Scope("1", "eu-west-1", "vpc", "group"))
+        self.pulses: dict[str, ProbeResult] = {}  # by address
+        me = LocalNode("i-1", "10.0.0.1", "a", ClusterScope("1", "eu-west-1", "vpc", "group"))
         self.world: Any = SimpleNamespace(
             store=self.control,
             metadata=SimpleNamespace(me=lambda: me, terminating=lambda: False),
@@ -165,7 +165,7 @@ def test_the_timer_deletes_an_archive_once_a_newer_backup_is_verified(member: Me
     node = member.settings.node
     archives = Archives(node.data_dir, node.log_dir, node.conf_dir)
     write_snapshot(Path(archives.clear("1-old")[0]), E1)
-    archives.enter(Archive("1-old", OWN, 1, E1))
+    archives.enter(QuarantineEntry("1-old", OWN, 1, E1))
     os.utime(tmp_path / "archive/1-old/archive.json", (jute.BEGAN, jute.BEGAN))
     member.run(tasks.scheduled)
     assert os.listdir(tmp_path / "archive") == ["1-old"], "there was no backup when that run began"
@@ -231,7 +231,7 @@ def test_a_lease_is_renewed_again_after_a_renewal_has_failed(monkeypatch: pytest
 
 
 def test_a_member_whose_tree_differs_from_the_leaders_leaves_the_backup_to_another(member: Member) -> None:
-    member.pulses["10.0.0.1"] = pulse = Pulse(0.01, Mode.FOLLOWER, E1, differs=True)
+    member.pulses["10.0.0.1"] = pulse = ProbeResult(0.01, Mode.FOLLOWER, E1, differs=True)
     with pytest.raises(UnknownFact):
         member.run(tasks.make_now)
     assert not member.bucket.objects
@@ -251,6 +251,6 @@ def test_pruning_tells_whether_there_was_anything_to_delete(member: Member) -> N
 
 def test_data_of_an_earlier_generation_is_backed_up_only_if_there_is_no_quorum() -> None:
     record: Any = SimpleNamespace(cluster_id="c", generation=2)
-    disks = Identity("c", 1), Identity("c", 2), Identity("c", 3), Identity("other", 2)
+    disks = ClusterIdentity("c", 1), ClusterIdentity("c", 2), ClusterIdentity("c", 3), ClusterIdentity("other", 2)
     assert [belongs(identity, record, None) for identity in disks] == [True, True, False, False]
     assert [belongs(identity, record, quorum(leader=3)) for identity in disks] == [False, True, False, False]

@@ -47,7 +47,7 @@ def test_one_that_is_given_up_says_why_before_it_ends(waits: bool) -> None:
     said = list[str]()
     group = SimpleNamespace(abandon=lambda hook: said.append(f"{hook} ends") or waits)
     context = SimpleNamespace(
-        decision=Decision(6, Action.ABANDON, "a third image"),
+        decision=Decision(6, Action.ABANDON_LAUNCH, "a third image"),
         tell=said.append,
         settings=SimpleNamespace(aws=SimpleNamespace(launch_hook="launch")),
         world=SimpleNamespace(group=group),

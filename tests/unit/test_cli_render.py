@@ -6,18 +6,7 @@ from tests.lab.situation import DATA, FIGURES, IDENTITY, INSTANCES, MEMBERS, REA
 from zkboot.cli import output
 from zkboot.cli.status import Next, Status
 from zkboot.loop.turn import Turn
-from zkboot.model import (
-    Action,
-    Decision,
-    Disk,
-    DiskState,
-    Group,
-    Holds,
-    Origin,
-    Process,
-    Report,
-    Unknown,
-)
+from zkboot.model import Action, Decision, Disk, DiskState, GenerationOrigin, Group, Report, ReportedState, ServerProcess, Unknown
 
 
 def test_status_shows_the_ensemble_its_members_and_this_node() -> None:
@@ -50,13 +39,13 @@ def test_status_says_that_clients_have_reached_a_limit() -> None:
 
 def test_status_warns_if_one_zone_has_the_majority() -> None:
     record = RECORD._replace(members=MEMBERS | {3: MEMBERS[3]._replace(zone="eu-west-1a")})
-    group = Group(4, INSTANCES | {"i-3": INSTANCES["i-3"]._replace(zone="eu-west-1a")}, True, 1000.0, zones=3)
+    group = Group(4, INSTANCES | {"i-3": INSTANCES["i-3"]._replace(zone="eu-west-1a")}, True, 1000.0, zone_count=3)
     crowded = TURN._replace(observation=SERVING._replace(record=record, group=group))
     assert "WARNING: most voters are in eu-west-1a, so the ensemble stops" in output.status(Status(crowded))
 
 
 def test_status_says_what_a_new_generation_may_lack() -> None:
-    turn = TURN._replace(observation=SERVING._replace(record=RECORD._replace(origin=Origin(0.0, 0x2A))))
+    turn = TURN._replace(observation=SERVING._replace(record=RECORD._replace(origin=GenerationOrigin(0.0, 0x2A))))
     assert "writes after transaction 0x2a may be missing" in output.status(Status(turn))
 
 
@@ -67,13 +56,13 @@ def test_status_names_a_tree_that_differs_and_a_failed_drill() -> None:
 
 def test_without_a_quorum_status_shows_what_the_members_report() -> None:
     reports = {
-        "i-1": Report("i-1", "10.0.0.1", Holds.DATA, IDENTITY, 1, 17, DATA, ()),
-        "i-3": Report("i-3", "10.0.0.3", Holds.STOPPED, None, None, 17, None, ()),
+        "i-1": Report("i-1", "10.0.0.1", ReportedState.DATA, IDENTITY, 1, 17, DATA, ()),
+        "i-3": Report("i-3", "10.0.0.3", ReportedState.STOPPED, None, None, 17, None, ()),
     }
     seen = SERVING._replace(
         quorum=None,
         reports=reports,
-        server=Process(False),
+        server=ServerProcess(False),
         group=Unknown("EC2 does not answer"),
         terminating=Unknown("no metadata"),
     )
@@ -100,7 +89,7 @@ def test_unknown_facts_are_shown_as_such_and_nothing_is_made_of_them() -> None:
         quorum=lost,
         terminating=True,
         disk=Disk(DiskState.UNKNOWN, "not mounted", promised=True),
-        server=Process(True, 5.0),
+        server=ServerProcess(True, 5.0),
     )
     assert output.status(Status(Turn(seen, Decision(11, Action.WAIT, "waiting"), "waiting"))).splitlines() == [
         "cluster demo: the record is unknown: no answer",
@@ -115,7 +104,7 @@ def test_unknown_facts_are_shown_as_such_and_nothing_is_made_of_them() -> None:
 
 
 def test_before_the_first_record() -> None:
-    seen = SERVING._replace(record=None, quorum=None, disk=Disk(DiskState.EMPTY), server=Process(False))
+    seen = SERVING._replace(record=None, quorum=None, disk=Disk(DiskState.EMPTY), server=ServerProcess(False))
     assert output.status(Status(Turn(seen, Decision(13, Action.WAIT, "waiting"), "waiting"))).splitlines() == [
         "cluster demo: no record yet",
         "quorum: none was found",

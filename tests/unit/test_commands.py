@@ -11,26 +11,26 @@ from zkboot.errors import Damaged, Ended, Stale, UnknownFact
 from zkboot.host.clock import NodeClock
 from zkboot.loop.observe import Seen
 from zkboot.model import (
-    Backup,
+    BackupSummary,
+    ClusterIdentity,
+    ClusterRecord,
     Disk,
     DiskState,
+    GenerationState,
     Group,
-    Holds,
-    Identity,
     Intent,
     Observation,
-    Process,
-    Record,
     Report,
-    State,
+    ReportedState,
+    ServerProcess,
     Unknown,
 )
-from zkboot.operator import commands
-from zkboot.operator.commands import Refused
+from zkboot.operator import commands, member_stop, preconditions
+from zkboot.operator.preconditions import Refused
 from zkboot.settings.keys import Aws, Settings
 
 # One of three voters is dead, and two are alive.
-ALONE = SERVING._replace(quorum=None, record=RECORD._replace(intent=None), server=Process(True, 100.0))
+ALONE = SERVING._replace(quorum=None, record=RECORD._replace(intent=None), server=ServerProcess(True, 100.0))
 GONE = Group(3, {i: instance._replace(state="terminated") for i, instance in INSTANCES.items()}, True, 1000.0)
 
 
@@ -44,13 +44,15 @@ def refused(seen: Observation, command: str = "reseed") -> str:
 @pytest.mark.parametrize(
     ("created", "identity", "says"),
     [
-        ((1, 2), Identity("c1", 1), "of generation 1 of cluster c1, and generation 2 was created since"),
-        ((2,), Identity("other", 7), "of generation 7 of cluster other, and the record is of cluster c1"),
-        ((), Identity("other", 1), "of generation 1 of cluster other, and the record is of cluster c1"),
+        ((1, 2), ClusterIdentity("c1", 1), "of generation 1 of cluster c1, and generation 2 was created since"),
+        ((2,), ClusterIdentity("other", 7), "of generation 7 of cluster other, and the record is of cluster c1"),
+        ((), ClusterIdentity("other", 1), "of generation 1 of cluster other, and the record is of cluster c1"),
         ((2,), None, "of no cluster, and the record is of cluster c1"),
     ],
 )
-def test_data_that_does_not_count_is_not_reseeded_from(created: tuple[int, ...], identity: Identity | None, says: str) -> None:
+def test_data_that_does_not_count_is_not_reseeded_from(
+    created: tuple[int, ...], identity: ClusterIdentity | None, says: str
+) -> None:
     disk = Disk(DiskState.DATA, identity=identity)
     told = refused(ALONE._replace(record=RECORD._replace(created=created, intent=None), group=GONE, disk=disk))
     assert f"this node's data is {says}: run the command on a member with newer data" in told
@@ -83,12 +85,12 @@ def test_an_ensemble_that_may_serve_unseen_is_not_replaced_unasked(seen: Observa
 
 def test_what_is_given_up_is_said_in_zxids() -> None:
     reports = {
-        f"i-{i}": Report(f"i-{i}", f"10.0.0.{i}", Holds.STOPPED, IDENTITY, i, 17, DATA._replace(zxid=DATA.zxid + i), ())
+        f"i-{i}": Report(f"i-{i}", f"10.0.0.{i}", ReportedState.STOPPED, IDENTITY, i, 17, DATA._replace(zxid=DATA.zxid + i), ())
         for i in (1, 3)
     }
     told = {}
     for who, report in reports.items():
-        seen = ALONE._replace(reports=reports | {who: report._replace(holds=Holds.DATA)})
+        seen = ALONE._replace(reports=reports | {who: report._replace(holds=ReportedState.DATA)})
         turn, intent = TURN._replace(observation=seen), Intent("reseed", who, "", 0.0)
         told[who] = commands.what_is_lost(None, turn, intent)  # type: ignore[arg-type]
     assert told["i-3"] == "continuing from the data of i-3, up to transaction 0x300000042: no living member has newer data"
@@ -106,11 +108,11 @@ def test_what_is_given_up_is_said_in_zxids() -> None:
 def test_a_restore_whose_backup_is_gone_by_the_time_all_have_stopped_is_withdrawn(monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise all members would stay stopped for a command that can never continue."""
 
-    def gone(source: str) -> Backup:
+    def gone(source: str) -> BackupSummary:
         raise Damaged(f"{source}.manifest.json was listed, and is gone")
 
     record = RECORD._replace(intent=Intent("restore", "i-1", "b/20261122T104700Z", 0.0))
-    stopped, written = ALONE._replace(record=record, reports={}), list[Record]()
+    stopped, written = ALONE._replace(record=record, reports={}), list[ClusterRecord]()
     monkeypatch.setattr(commands, "follow", lambda *_: TURN._replace(observation=stopped))
     monkeypatch.setattr(commands, "observe", lambda *_: Seen(stopped, "etag"))
     monkeypatch.setattr("zkboot.record.store.replace", lambda store, cluster, new, etag: written.append(new))
@@ -152,7 +154,7 @@ def test_a_command_whose_first_write_got_no_answer_may_have_stopped_members(monk
 
     monkeypatch.setattr("zkboot.record.store.replace", no_answer)
     world: Any = SimpleNamespace(store=None)
-    seen = Seen(ALONE._replace(group=GONE, server=Process(False)), "")
+    seen = Seen(ALONE._replace(group=GONE, server=ServerProcess(False)), "")
     with pytest.raises(UnknownFact, match="timed out; members that have read the command " + re.escape(STOPPED)):
         commands.intend(world, Settings("demo", Aws("b")), seen, "reseed", True, "")
 
@@ -160,15 +162,15 @@ def test_a_command_whose_first_write_got_no_answer_may_have_stopped_members(monk
 def test_members_that_do_not_stop_are_named_while_they_serve() -> None:
     record = RECORD._replace(intent=Intent("reseed", "i-1", "", 0.0))
     serving = TURN._replace(observation=SERVING._replace(record=record))
-    assert commands.missing_members(serving, record) == ["i-1", "i-3", "i-4"]
+    assert member_stop.missing_members(serving, record) == ["i-1", "i-3", "i-4"]
     unknown = TURN._replace(observation=ALONE._replace(record=record, group=Unknown("ec2: throttled")))
-    assert commands.missing_members(unknown, record) == Unknown("ec2: throttled")
+    assert member_stop.missing_members(unknown, record) == Unknown("ec2: throttled")
 
 
 def test_what_has_begun_meanwhile_is_not_canceled(monkeypatch: pytest.MonkeyPatch) -> None:
     """The seed writes the record right before the operator cancels the command."""
     record = RECORD._replace(intent=Intent("restore", "i-1", "backup-1", 0.0))
-    begun = RECORD._replace(intent=None, state=State.RESTORING, seed="i-1", generation=3)
+    begun = RECORD._replace(intent=None, state=GenerationState.RESTORING, seed="i-1", generation=3)
     looks = iter([record, begun])
 
     def late(*_: object) -> None:
@@ -190,4 +192,4 @@ def test_a_record_that_cannot_be_read_is_unknown_and_may_be_tried_again() -> Non
     with pytest.raises(
         UnknownFact, match="nothing was done, because the cluster's record could not be read: s3:GetObject: throttled"
     ):
-        commands.known_record(Seen(seen, ""))
+        preconditions.known_record(Seen(seen, ""))

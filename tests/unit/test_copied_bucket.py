@@ -15,9 +15,9 @@ from zkboot.backup.repository import Repository
 from zkboot.backup.store import ReadOnly
 from zkboot.cli import places
 from zkboot.errors import Damaged, UsageError
-from zkboot.model import Identity
-from zkboot.restore import moment, reach
-from zkboot.stream import segments, ship
+from zkboot.model import ClusterIdentity
+from zkboot.restore import reach
+from zkboot.stream import point_in_time, search, segments, ship
 from zkboot.stream.tail import Batch
 
 WEEK = 7 * 86_400
@@ -45,10 +45,12 @@ def test_the_stream_stays_as_old_as_it_is(monkeypatch: pytest.MonkeyPatch) -> No
             if key.startswith(STREAMS):
                 records = [gzip.decompress(content)[16:]]
                 cluster.bucket.objects[key] = segments.pack(records, then)
-        ship.Shipper(cluster.bucket, SETTINGS, print)._flush(ship.Served(Identity("c", 1), 1, last, 0, 1), Batch(last, last, ()))
+        ship.Shipper(cluster.bucket, SETTINGS, print)._flush(
+            ship.Served(ClusterIdentity("c", 1), 1, last, 0, 1), Batch(last, last, ())
+        )
     for bucket in (cluster.bucket, synced(cluster.bucket)):
         backups = node_backups(bucket, SETTINGS)
-        stream = reach.look(repository(bucket), Identity("c", 1), last - 1)
+        stream = reach.look(repository(bucket), ClusterIdentity("c", 1), last - 1)
         for state in (backups.newest("c"), backups.reaching("c", last), stream):
             assert state and state.age == pytest.approx(WEEK, rel=0.01)
 
@@ -66,17 +68,17 @@ def test_marks_keep_their_times_and_their_order(monkeypatch: pytest.MonkeyPatch)
 def test_the_stream_is_found_beside_the_backups_or_its_lack_is_named() -> None:
     cluster, _, _ = backed_up_twice()
     bucket = synced(cluster.bucket, "zk/")
-    end = moment.find(read_only(bucket, f"zk/{BACKUPS}"), moment.END, "c")
+    end = search.find(read_only(bucket, f"zk/{BACKUPS}"), point_in_time.END, "c")
     assert (end.last, end.gap) == (cluster.history[-1].zxid, "")
     bucket.delete_all([key for key in bucket.objects if STREAMS in key])
-    gap = moment.find(read_only(bucket, f"zk/{BACKUPS}"), moment.END, "c").gap
+    gap = search.find(read_only(bucket, f"zk/{BACKUPS}"), point_in_time.END, "c").gap
     assert gap == f"there is no stream under s3://b/streams/zk/{BACKUPS}c/ or s3://b/zk/{STREAMS}c/"
 
 
 @pytest.mark.parametrize("typed", ["backups/", f"{BACKUPS}*", f"{BACKUPS}20231114T221411Z.tar.gz/", "backups/tset/"])
 def test_a_wrong_prefix_names_the_right_one(typed: str) -> None:
-    with pytest.raises(moment.TooEarly) as error:
-        moment.find(read_only(backed_up_twice()[0].bucket, typed), moment.END, "c")
+    with pytest.raises(search.TooEarly) as error:
+        search.find(read_only(backed_up_twice()[0].bucket, typed), point_in_time.END, "c")
     assert str(error.value) == f"there is no backup under s3://b/{typed}; there are some under s3://b/{BACKUPS}"
 
 

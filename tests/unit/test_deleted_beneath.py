@@ -7,12 +7,13 @@ import pytest
 from tests.lab.situation import IDENTITY
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import damaged_if_deleted
-from zkboot.model import Data, Disk, DiskState, Mode
-from zkboot.policy.trust import deleted_beneath
-from zkboot.world import Peer, World
+from zkboot.model import Disk, DiskData, DiskState, Mode
+from zkboot.node_protocols import Peer
+from zkboot.policy.trust import describe_files_deleted_while_serving
+from zkboot.world import World
 
 SNAPSHOT = 0x200000010
-UNLOGGED = Disk(DiskState.DATA, identity=IDENTITY, data=Data(2, 2, SNAPSHOT, None), logged=False)
+UNLOGGED = Disk(DiskState.DATA, identity=IDENTITY, data=DiskData(2, 2, SNAPSHOT, None), logged=False)
 EMPTY = Disk(DiskState.EMPTY, identity=IDENTITY)
 
 
@@ -30,7 +31,7 @@ EMPTY = Disk(DiskState.EMPTY, identity=IDENTITY)
     ],
 )
 def test_what_was_deleted(disk: Disk, served: int, deleted: str) -> None:
-    assert deleted_beneath(disk, served) == deleted
+    assert describe_files_deleted_while_serving(disk, served) == deleted
 
 
 def test_only_what_two_turns_find_far_enough_apart_is_damage() -> None:

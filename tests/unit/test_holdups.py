@@ -17,13 +17,13 @@ from zkboot.loop.blockers import find_blocker
 from zkboot.loop.memory import Notes
 from zkboot.loop.turn import Turn, failed
 from zkboot.migrate.adopt import describe_move
-from zkboot.model import Action, ConditionAge, Decision, Mode, Observation, Process, Unknown, Vitals
+from zkboot.model import Action, ConditionAge, Decision, Mode, Observation, ServerHealth, ServerProcess, Unknown
 from zkboot.monitoring import figures
-from zkboot.policy.terms import SILENT
+from zkboot.node_protocols import Probes
+from zkboot.policy.terms import CONDITION_SERVER_NOT_SERVING
 from zkboot.remote import reasons, verdict, waiting
 from zkboot.remote.facts import Activity, Facts, Member
 from zkboot.settings.keys import Aws, Node, Settings
-from zkboot.world import Probes
 from zkboot.zookeeper import state_file
 from zkboot.zookeeper.probes import last_errors
 
@@ -95,7 +95,10 @@ class Ports(Probes):
 
 
 def not_following(seconds: float, **changes: Any) -> Observation:
-    waited = {"server": Process(True, seconds, Mode.NONE), "condition_ages": {SILENT: ConditionAge(seconds, 0.0)}}
+    waited = {
+        "server": ServerProcess(True, seconds, Mode.NONE),
+        "condition_ages": {CONDITION_SERVER_NOT_SERVING: ConditionAge(seconds, 0.0)},
+    }
     return SERVING._replace(quorum=SERVING.quorum._replace(leader=3), **waited, **changes)
 
 
@@ -108,7 +111,7 @@ def causes(probes: Probes, *turns: Observation) -> list[str]:
 
 def test_a_start_a_restart_and_a_long_copy_are_not_probed_or_blamed() -> None:
     ports = Ports(TimeoutError())
-    turns = not_following(5), not_following(5, restarts=1), not_following(900, vitals=Vitals(idle=1))
+    turns = not_following(5), not_following(5, restarts=1), not_following(900, vitals=ServerHealth(seconds_since_progress=1))
     assert causes(ports, *turns) == ["", "", ""] and ports.probed == []
 
 

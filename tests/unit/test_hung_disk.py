@@ -7,7 +7,7 @@ import pytest
 
 from zkboot.errors import UnknownFact
 from zkboot.settings.keys import Aws, Settings
-from zkboot.zookeeper import jvm, service
+from zkboot.zookeeper import jvm, systemd_service
 
 
 @pytest.mark.parametrize("order", ["start", "stop"])
@@ -29,5 +29,5 @@ def test_it_is_not_taken_for_stopped(
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr(jvm, "write_arguments", lambda settings: None)
     with pytest.raises(UnknownFact, match="its disk probably hangs") if hangs else nullcontext():
-        getattr(service.Systemd(Settings(cluster="zk", aws=Aws(bucket="bucket"))), order)()
+        getattr(systemd_service.Systemd(Settings(cluster="zk", aws=Aws(bucket="bucket"))), order)()
     assert (tmp_path / "systemctl-start").exists() == (order == "start" and not hangs)

@@ -9,9 +9,10 @@ from tests.lab.situation import CONFIGURATION, SERVING
 from zkboot.loop import quick_check
 from zkboot.loop.memory import Notes
 from zkboot.loop.turn import allow_quick_checks
-from zkboot.model import Configuration, Mode, Process, Role, Server
+from zkboot.model import Configuration, Mode, Role, Server, ServerProcess
+from zkboot.node_protocols import Peer
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.world import Peer, World
+from zkboot.world import World
 
 FOLLOWER = quick_check.Facts(
     terminating=False,
@@ -91,7 +92,7 @@ def test_anything_else_leads_to_the_full_turn(facts: quick_check.Facts, why: str
 
 
 def test_a_full_turn_leaves_what_a_light_one_asks_for() -> None:
-    seen = SERVING._replace(server=Process(True, 100.0, Mode.LEADER))
+    seen = SERVING._replace(server=ServerProcess(True, 100.0, Mode.LEADER))
     notes = Notes(World(*[SimpleNamespace(load=dict, boot_id=lambda: "b1", monotonic=lambda: 1000.0)] * 7))
     allow_quick_checks(notes, ClusterView(seen))
     allow_quick_checks(notes, ClusterView(seen))

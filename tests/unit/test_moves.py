@@ -24,9 +24,18 @@ from zkboot.backup.store import ReadOnly
 from zkboot.cli import moves, parser
 from zkboot.errors import Denied, UnknownFact
 from zkboot.host.clock import NodeClock
-from zkboot.model import Configuration, Data, Holds, Identity, Origin, Report, Server, State
-from zkboot.operator.commands import Refused
-from zkboot.restore import whole
+from zkboot.model import (
+    ClusterIdentity,
+    Configuration,
+    DiskData,
+    GenerationOrigin,
+    GenerationState,
+    Report,
+    ReportedState,
+    Server,
+)
+from zkboot.operator.preconditions import Refused
+from zkboot.restore import plans, whole
 from zkboot.restore.succession import NoEvidence
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import beginnings, last_reports, segments
@@ -34,7 +43,7 @@ from zkboot.stream.buckets import Buckets
 from zkboot.zookeeper import formats, transactions
 from zkboot.zookeeper.rewind import EPOCH_MARGIN
 
-OWN = Identity("c", 2)
+OWN = ClusterIdentity("c", 2)
 END = 5 << 32
 
 
@@ -43,8 +52,19 @@ def voters(version: int, *ids: int) -> Configuration:
 
 
 def last(number: int, zxid: int, committed: Configuration, pending: Configuration | None = None) -> Report:
-    data = Data(5, 5, END + zxid, committed, pending)
-    return Report(f"i-{number}", f"10.0.0.{number}", Holds.STOPPED, OWN, number, 1, data, (), ids=data.ids, last=True)
+    data = DiskData(5, 5, END + zxid, committed, pending)
+    return Report(
+        f"i-{number}",
+        f"10.0.0.{number}",
+        ReportedState.STOPPED,
+        OWN,
+        number,
+        1,
+        data,
+        (),
+        ids=data.server_ids,
+        is_shutdown_report=True,
+    )
 
 
 THREE = voters(1, 1, 2, 3)
@@ -72,7 +92,11 @@ def test_only_a_majority_of_each_possible_configuration_proves_an_end(reports: l
 
 
 @pytest.mark.parametrize(
-    "key", [segments.key_of(STREAMS, Identity("c", 3), 1, 2, 1), beginnings.key_of(STREAMS, "c", beginnings.Beginning(3, END, 2))]
+    "key",
+    [
+        segments.key_of(STREAMS, ClusterIdentity("c", 3), 1, 2, 1),
+        beginnings.key_of(STREAMS, "c", beginnings.Beginning(3, END, 2)),
+    ],
 )
 def test_a_later_generation_ends_the_proof(key: str) -> None:
     bucket = Bucket()
@@ -109,7 +133,7 @@ class Site:
 
     def restores(self, name: str, began: float) -> None:
         """Its seed has restored that backup from the copies."""
-        self.record.source, self.record.origin = f"s3://copies/{BACKUPS}{name}", Origin(began, 0x10, parent=0)
+        self.record.source, self.record.origin = f"s3://copies/{BACKUPS}{name}", GenerationOrigin(began, 0x10, parent=0)
 
     def restored(self, name: str, began: float, after: float = 3600.0) -> None:
         """The same, and a majority has served since."""
@@ -125,7 +149,7 @@ def copies(monkeypatch: pytest.MonkeyPatch) -> Bucket:
     return bucket
 
 
-def ran(bucket: Bucket, identity: Identity, until: float, epoch: int = 5) -> str:
+def ran(bucket: Bucket, identity: ClusterIdentity, until: float, epoch: int = 5) -> str:
     """That cluster has made a backup and sent a segment. Returns the backup's name."""
     name, zxid = name_of(until), (epoch << 32) + 7
     whose = {"cluster": "test", "cluster_id": identity.cluster_id, "generation": identity.generation, "epoch": epoch}
@@ -153,7 +177,7 @@ def test_rehearsals_a_move_a_move_back_and_another_rehearsal(copies: Bucket, tmp
     for _ in range(2):
         there.restored(name, BEGAN + 9000)
         assert "was restored in cluster new" in home.warning and not there.warning
-    name = ran(copies, Identity("new", 3), BEGAN + 19_000)
+    name = ran(copies, ClusterIdentity("new", 3), BEGAN + 19_000)
     for _ in range(2):
         home.restored(name, BEGAN + 20_000)
         assert "was restored in cluster c" in there.warning and not home.warning
@@ -166,7 +190,7 @@ def test_a_rehearsal_in_the_former_region_does_not_mark_production(copies: Bucke
     former, production = Site("c", copies, tmp_path), Site("new", copies, tmp_path)
     production.restored(ran(copies, OWN, BEGAN), BEGAN + 600)
     former.record.created = (1,) * has_served
-    former.restored(ran(copies, Identity("new", 3), BEGAN + 20_005), BEGAN + 20_000)
+    former.restored(ran(copies, ClusterIdentity("new", 3), BEGAN + 20_005), BEGAN + 20_000)
     assert not production.warning and "is a rehearsal with the data of cluster new" in former.warning
 
 
@@ -222,13 +246,13 @@ def test_a_failed_call_to_the_source_decides_nothing(copies: Bucket, tmp_path: P
 
 def test_newer_backups_of_the_source_make_no_cluster_a_rehearsal(copies: Bucket, tmp_path: Path) -> None:
     """The old cluster makes a last backup when it is scaled to zero after a failover."""
-    ran(copies, Identity("new", 3), BEGAN + 10, epoch=5 + LEAP * EPOCH_MARGIN)
+    ran(copies, ClusterIdentity("new", 3), BEGAN + 10, epoch=5 + LEAP * EPOCH_MARGIN)
     ran(copies, OWN, BEGAN + 20)
     assert Site("new", copies, tmp_path).warning == ""
 
 
 def action_context(site: Site, said: list[str]) -> Any:
-    site.record.state = State.RESTORING
+    site.record.state = GenerationState.RESTORING
     return SimpleNamespace(record=site.record, world=site.world, seen=SimpleNamespace(date=BEGAN + 3600), tell=said.append)
 
 
@@ -302,7 +326,7 @@ def test_the_word_needs_another_cluster_and_every_bucket(
 ) -> None:
     new = Site("new", copies, tmp_path)
     ran(copies, OWN, BEGAN)
-    ran(copies, Identity("new", 3), BEGAN + 10)
+    ran(copies, ClusterIdentity("new", 3), BEGAN + 10)
     assert [typed(new, *flags, *CONFIRM) for flags in ((), ("--of", "typo"), ("--of", "new"))] == [1, 1, 1]
     assert [typed(new, *flags, *CONFIRM) for flags in (("--abort",), ("--path", "/a"), ("--to", "a"))] == [2, 2, 2]
     assert marked(copies) == marked(new.first) == set()
@@ -362,11 +386,11 @@ def test_a_node_keeps_what_the_copy_said_last(copies: Bucket, tmp_path: Path) ->
 def test_the_copy_counts_for_the_next_generation_and_for_a_halt(copies: Bucket, tmp_path: Path) -> None:
     backups = Site("c", copies, tmp_path).backups
     ran(copies, OWN, BEGAN)
-    copies.put(segments.key_of(STREAMS, Identity("other", 99), 1, 2, 1), b"")
+    copies.put(segments.key_of(STREAMS, ClusterIdentity("other", 99), 1, 2, 1), b"")
     assert backups.better_copy("c", END).startswith(f"`zkboot restore --from s3://copies/{BACKUPS} --of c` goes back to")
     assert backups.better_copy("c", END + 7) == ""
     assert "once the copy can be read" in Site("c", Away(), tmp_path).backups.better_copy("c", END)
-    copies.put(segments.key_of(STREAMS, Identity("c", 66), 9 << 32, 9 << 32, 1), b"")
+    copies.put(segments.key_of(STREAMS, ClusterIdentity("c", 66), 9 << 32, 9 << 32, 1), b"")
     assert backups.highest("c") == (66, 9)
 
 
@@ -401,9 +425,9 @@ def test_the_copy_is_ahead_only_by_writes_and_a_node_remembers_that(copies: Buck
 
 
 def test_a_typed_restore_says_that_it_passes_over_the_copy(copies: Bucket, tmp_path: Path) -> None:
-    def choose(site: Site) -> whole.Chosen:
+    def choose(site: Site) -> plans.Chosen:
         ran(site.first, OWN, BEGAN)
-        return whole.choose(site.world, site.buckets.first, site.settings, whole.Asked(None, None, adopt=True), print)
+        return whole.choose(site.world, site.buckets.first, site.settings, plans.Asked(None, None, adopt=True), print)
 
     assert "WARNING: It is unknown whether the copy has later writes" in choose(Site("c", Away(), tmp_path)).done
     ran(copies, OWN, BEGAN)
@@ -414,9 +438,9 @@ def test_a_typed_restore_says_that_it_passes_over_the_copy(copies: Bucket, tmp_p
     assert f"The copy has later writes, up to {END + 8:#x}" in chosen.done and "zkboot restore" not in chosen.done
 
 
-def choose_from(copies: Bucket, site: Site, planned: bool = False, as_of: int | None = None) -> whole.Chosen:
+def choose_from(copies: Bucket, site: Site, planned: bool = False, as_of: int | None = None) -> plans.Chosen:
     there = Repository(ReadOnly(copies), Place("copies", BACKUPS, as_of))
-    return whole.choose(site.world, there, site.settings, whole.Asked(None, None, True, of="c", planned=planned), print)
+    return whole.choose(site.world, there, site.settings, plans.Asked(None, None, True, of="c", planned=planned), print)
 
 
 def test_last_reports_in_a_copy_prove_nothing_without_the_operators_word(copies: Bucket, tmp_path: Path) -> None:
@@ -475,7 +499,7 @@ def test_a_cluster_that_has_reseeded_since_its_restore_can_still_keep_its_client
 ) -> None:
     new = Site("new", copies, tmp_path)
     new.restored(ran(copies, OWN, BEGAN + 5), BEGAN)
-    new.record.source, new.record.origin = "", Origin(BEGAN + 9000, 0x20, parent=3)
+    new.record.source, new.record.origin = "", GenerationOrigin(BEGAN + 9000, 0x20, parent=3)
     assert typed(new, *CONFIRM) == 0 and marked(copies) == {"c"}
 
 

@@ -7,7 +7,13 @@ import pytest
 
 from tests.lab import iam
 from tests.lab.region import NAMES_POLICY
-from zkboot.policy.names import LISTED, RecordSet, edit, name_of, names_of
+from zkboot.policy.dns_names import (
+    ALWAYS_PUBLISHED_NUMBERS,
+    RecordSet,
+    all_dns_names_of_server,
+    plan_dns_changes,
+    server_dns_name,
+)
 
 NAME = "zk.orders.internal"
 SERVING = {1: "10.0.1.4", 2: "10.0.2.4", 9: "10.0.3.4"}
@@ -30,39 +36,39 @@ WHOLE = {
 
 
 def test_one_name_leads_to_all_that_serve_and_each_server_has_its_own() -> None:
-    assert edit(NAME, SERVING, {1, 2, 9}, set()) == (tuple(sorted(WHOLE)), ())
+    assert plan_dns_changes(NAME, SERVING, {1, 2, 9}, set()) == (tuple(sorted(WHOLE)), ())
 
 
 def test_nothing_is_written_while_nothing_changes() -> None:
-    assert edit(NAME, SERVING, {1, 2, 9}, WHOLE) == ((), ())
+    assert plan_dns_changes(NAME, SERVING, {1, 2, 9}, WHOLE) == ((), ())
 
 
 def test_a_silent_member_keeps_only_a_name_that_no_client_lists_until_it_has_left() -> None:
     serving = {1: "10.0.1.4"}
-    write, delete = edit(NAME, serving, {1, 2, 9}, WHOLE)
-    assert set(write) == {a(name, "10.0.1.4") for name in (NAME, *(name_of(NAME, number) for number in (2, 3, 5, 6)))}
+    write, delete = plan_dns_changes(NAME, serving, {1, 2, 9}, WHOLE)
+    assert set(write) == {a(name, "10.0.1.4") for name in (NAME, *(server_dns_name(NAME, number) for number in (2, 3, 5, 6)))}
     assert delete == ()
-    assert edit(NAME, serving, {1}, WHOLE) == (write, (a("zk-9.orders.internal", "10.0.3.4"),))
+    assert plan_dns_changes(NAME, serving, {1}, WHOLE) == (write, (a("zk-9.orders.internal", "10.0.3.4"),))
 
 
 @pytest.mark.parametrize("size", range(1, 8))
 def test_with_any_ids_the_listed_names_lead_to_different_members_that_have_them_in_their_certificates(size: int) -> None:
     for ids in combinations(range(1, 11), size):
-        written = edit(NAME, {one: f"10.0.0.{one}" for one in ids}, set(ids), set()).write
+        written = plan_dns_changes(NAME, {one: f"10.0.0.{one}" for one in ids}, set(ids), set()).write
         server = {one.name: int(address.split(".")[3]) for one in written for address in one.addresses}
-        listed = [server[name_of(NAME, number)] for number in LISTED]
+        listed = [server[server_dns_name(NAME, number)] for number in ALWAYS_PUBLISHED_NUMBERS]
         assert len(set(listed[:size])) == len(listed[:size]), ids
-        assert all(server[name_of(NAME, one)] == one for one in ids)
-        assert all(name in names_of(NAME, one) for name, one in server.items())
+        assert all(server[server_dns_name(NAME, one)] == one for one in ids)
+        assert all(name in all_dns_names_of_server(NAME, one) for name, one in server.items())
 
 
 def test_the_names_are_never_emptied() -> None:
-    assert edit(NAME, {}, {1, 2, 9}, WHOLE) == ((), ())
+    assert plan_dns_changes(NAME, {}, {1, 2, 9}, WHOLE) == ((), ())
 
 
 def test_each_family_of_addresses_has_its_record() -> None:
     serving = {1: "10.0.1.4", 2: "fd00::4"}
-    written = edit(NAME, serving, {1, 2}, set()).write
+    written = plan_dns_changes(NAME, serving, {1, 2}, set()).write
     assert set(written) >= {a(NAME, "10.0.1.4"), a(NAME, "fd00::4"), a("zk-2.orders.internal", "fd00::4")}
 
 

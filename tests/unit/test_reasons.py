@@ -13,11 +13,11 @@ from zkboot.cli import shared
 from zkboot.errors import UnknownFact
 from zkboot.loop import chores
 from zkboot.loop.turn import Turn
-from zkboot.model import Action, Code, Comparison, Decision, Mode
+from zkboot.model import Action, CanaryComparison, Decision, Mode, ReasonCode
 from zkboot.monitoring import figures
 from zkboot.policy import canary
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.shared import halt
+from zkboot.policy.row_helpers import make_halt_decision
 from zkboot.remote import reasons
 from zkboot.settings.keys import Aws, Node, Settings
 
@@ -41,16 +41,16 @@ def bad_canary() -> Decision:
         group=SERVING.group._replace(instances=instances),
         quorum=SERVING.quorum._replace(leader=3),
         server=SERVING.server._replace(mode=Mode.FOLLOWER),
-        comparison=Comparison("3.9", "3.9", 7, 0),
+        comparison=CanaryComparison("3.9", "3.9", 7, 0),
     )
-    return canary.still_compared(ClusterView(seen))
+    return canary.wait_for_comparison(ClusterView(seen))
 
 
 @pytest.mark.parametrize(
     ("decision", "read"),
     [
-        (bad_canary(), (Code.BAD_CANARY, "it is 7 transactions behind the leader", ())),
-        (halt("choose:", "this; or so", "that"), (Code.NONE, "", ("this; or so", "that"))),
+        (bad_canary(), (ReasonCode.BAD_CANARY, "it is 7 transactions behind the leader", ())),
+        (make_halt_decision("choose:", "this; or so", "that"), (ReasonCode.NONE, "", ("this; or so", "that"))),
     ],
 )
 def test_the_metrics_have_the_code(decision: Decision, read: tuple, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,23 +9,23 @@ from hypothesis import strategies as st
 
 from zkboot.errors import NewerSchema, UnknownFact
 from zkboot.model import (
-    Archive,
     Claim,
+    ClusterIdentity,
+    ClusterRecord,
+    ClusterScope,
     Configuration,
-    Data,
-    Holds,
-    Identity,
+    DataLoss,
+    DiskData,
+    GenerationOrigin,
+    GenerationState,
     Intent,
-    Loss,
-    Origin,
-    Record,
-    Replacement,
+    QuarantineEntry,
+    ReplacementRequest,
     Report,
-    Restart,
+    ReportedState,
     Role,
-    Scope,
+    RollingRestart,
     Server,
-    State,
 )
 from zkboot.record import documents
 
@@ -39,20 +39,20 @@ counts = st.integers(0, (1 << 63) - 1)
 generations = st.integers(1, 1 << 40)
 zxids = st.integers(0, (1 << 64) - 1)
 instants = st.floats(0, 4e9)
-identities = st.builds(Identity, words, generations)
+identities = st.builds(ClusterIdentity, words, generations)
 servers = st.builds(Server, server_ids, addresses, st.sampled_from(Role), ports, ports, ports)
 configurations = st.builds(
     Configuration,
     zxids,
     st.lists(servers, min_size=1, max_size=7, unique_by=lambda s: s.id).map(lambda found: tuple(sorted(found))),
 )
-disks = st.builds(Data, counts, counts, zxids, st.none() | configurations, st.none() | configurations)
-archives = st.builds(Archive, words, st.none() | identities, counts, zxids)
+disks = st.builds(DiskData, counts, counts, zxids, st.none() | configurations, st.none() | configurations)
+archives = st.builds(QuarantineEntry, words, st.none() | identities, counts, zxids)
 reports = st.builds(
     Report,
     instance_id=words,
     address=addresses,
-    holds=st.sampled_from(Holds),
+    holds=st.sampled_from(ReportedState),
     identity=st.none() | identities,
     server_id=st.none() | server_ids,
     revision=counts,
@@ -66,13 +66,13 @@ reports = st.builds(
     tls_wish=st.none() | st.integers(0, 3),
 )
 records = st.builds(
-    Record,
+    ClusterRecord,
     revision=st.integers(1, 1 << 40),
     nonce=words,
     cluster_id=words,
-    scope=st.builds(Scope, words, words, words, words),
+    scope=st.builds(ClusterScope, words, words, words, words),
     generation=generations,
-    state=st.sampled_from(State),
+    state=st.sampled_from(GenerationState),
     seed=words,
     started=st.booleans(),
     created=st.lists(generations, max_size=4).map(tuple),
@@ -80,20 +80,20 @@ records = st.builds(
     members=st.dictionaries(server_ids, st.builds(Claim, words, addresses, words, instants, st.integers(0, 3)), max_size=4),
     source=st.just("") | words,
     intent=st.none() | st.builds(Intent, st.sampled_from(documents.COMMANDS), words, st.just("") | words, instants),
-    restart=st.builds(Restart, st.lists(words, max_size=3).map(tuple), st.just("") | words),
-    replacement=st.none() | st.builds(Replacement, words, instants),
-    origin=st.none() | st.builds(Origin, instants, counts, st.booleans(), st.none() | counts),
-    losses=st.lists(st.builds(Loss, st.integers(1, 99), instants, counts), max_size=2).map(tuple),
+    restart=st.builds(RollingRestart, st.lists(words, max_size=3).map(tuple), st.just("") | words),
+    replacement=st.none() | st.builds(ReplacementRequest, words, instants),
+    origin=st.none() | st.builds(GenerationOrigin, instants, counts, st.booleans(), st.none() | counts),
+    losses=st.lists(st.builds(DataLoss, st.integers(1, 99), instants, counts), max_size=2).map(tuple),
 )
 
 CONFIGURATION = Configuration(0x100000003, (Server(4, "10.0.0.4"), Server(12, "fd00::12", Role.OBSERVER)))
-RECORD = Record(
+RECORD = ClusterRecord(
     revision=7,
     nonce="5f0c",
     cluster_id="c0ffee",
-    scope=Scope("123456789012", "eu-west-1", "vpc-1", "zk"),
+    scope=ClusterScope("123456789012", "eu-west-1", "vpc-1", "zk"),
     generation=2,
-    state=State.RESTORING,
+    state=GenerationState.RESTORING,
     seed="i-4",
     started=True,
     created=(1,),
@@ -105,18 +105,18 @@ RECORD = Record(
 REPORT = Report(
     instance_id="i-4",
     address="10.0.0.4",
-    holds=Holds.DATA,
-    identity=Identity("c0ffee", 2),
+    holds=ReportedState.DATA,
+    identity=ClusterIdentity("c0ffee", 2),
     server_id=4,
     revision=7,
-    data=Data(3, 4, 0x300000001, CONFIGURATION, CONFIGURATION._replace(version=0x300000002)),
-    archives=(Archive("1-20260101T000000Z", Identity("c0ffee", 1), 1, 0x100000009),),
+    data=DiskData(3, 4, 0x300000001, CONFIGURATION, CONFIGURATION._replace(version=0x300000002)),
+    archives=(QuarantineEntry("1-20260101T000000Z", ClusterIdentity("c0ffee", 1), 1, 0x100000009),),
     ids=(3, 4, 5, 12),
 )
 
 
 @given(records)
-def test_a_record_is_whole_after_a_round_trip(record: Record) -> None:
+def test_a_record_is_whole_after_a_round_trip(record: ClusterRecord) -> None:
     assert documents.record_of_json(documents.record_to_json(record), KEY) == record
 
 
@@ -176,7 +176,7 @@ def changed(document: Any, name: str, change: Any) -> bytes:
     return json.dumps(document).encode()
 
 
-def read(kind: str, body: bytes) -> Record | Report:
+def read(kind: str, body: bytes) -> ClusterRecord | Report:
     return documents.record_of_json(body, KEY) if kind == "record" else documents.report_of_json(body, KEY)
 
 
@@ -303,8 +303,9 @@ def test_texts_that_are_no_server_ids(ids: str) -> None:
 
 
 def test_a_report_has_the_voters_in_full_and_of_all_others_their_ids() -> None:
-    data = Data(3, 4, 0x300000001, CONFIGURATION, CONFIGURATION._replace(servers=(Server(7, "10.0.0.7", Role.OBSERVER),)))
+    data = DiskData(3, 4, 0x300000001, CONFIGURATION, CONFIGURATION._replace(servers=(Server(7, "10.0.0.7", Role.OBSERVER),)))
     assert (
-        data.for_report.committed == CONFIGURATION._replace(servers=(Server(4, "10.0.0.4"),)) and data.for_report.pending is None
+        data.trimmed_for_report.committed == CONFIGURATION._replace(servers=(Server(4, "10.0.0.4"),))
+        and data.trimmed_for_report.pending is None
     )
-    assert data.ids == (4, 7, 12) and data.for_report.for_report == data.for_report
+    assert data.server_ids == (4, 7, 12) and data.trimmed_for_report.trimmed_for_report == data.trimmed_for_report

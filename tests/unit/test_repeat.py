@@ -13,11 +13,12 @@ from zkboot.loop import repeat, rest
 from zkboot.loop.hooks import PATIENCE, keeper
 from zkboot.loop.turn import Turn
 from zkboot.model import Action, ConditionAge, Decision, Group, Instance, Mode, Quorum, Unknown
-from zkboot.policy import decide
-from zkboot.policy.terms import too_few_at
+from zkboot.node_protocols import Peer
+from zkboot.policy import decide_by_table
+from zkboot.policy.terms import majority_lost_condition_name
 from zkboot.record.store import record_key, report_key
 from zkboot.settings.keys import Aws, Settings
-from zkboot.world import Listed, Peer, World
+from zkboot.world import Listed, World
 
 SETTINGS = Settings("demo", Aws("bucket"))
 
@@ -28,7 +29,7 @@ def test_a_member_that_is_taken_out_by_hand_does_not_say_that_it_is_terminated(m
     said: list[str] = []
 
     def turn(world: World, *_: object) -> Turn:
-        needed = decide(SERVING._replace(terminating=True, asked_to_leave=world.asked_to_leave, quorum=two_of_three))
+        needed = decide_by_table(SERVING._replace(terminating=True, asked_to_leave=world.asked_to_leave, quorum=two_of_three))
         return Turn(None, needed, needed.reason)
 
     monkeypatch.setattr(repeat, "turn", turn)
@@ -49,7 +50,7 @@ def test_the_first_pauses_are_short() -> None:
     ("row", "seconds", "left"), [(18, None, 14), (18, 13.5, 0.5), (18, 14.5, float("inf")), (17, 13.5, float("inf"))]
 )
 def test_a_node_looks_again_when_too_few_voters_were_found_for_long_enough(row: int, seconds: float | None, left: float) -> None:
-    ages = {} if seconds is None else {too_few_at(SERVING.record.revision): ConditionAge(seconds, 0.0)}
+    ages = {} if seconds is None else {majority_lost_condition_name(SERVING.record.revision): ConditionAge(seconds, 0.0)}
     seen = SERVING._replace(limits=SETTINGS.limits(), condition_ages=ages)
     assert rest.grace(Turn(seen, Decision(row, Action.WAIT, ""), "")) == left
 
@@ -98,7 +99,7 @@ def test_a_started_server_ends_the_pause_when_it_serves() -> None:
     address = SERVING.me.address
     answers = Answers({address: None}, {address: Peer(Mode.NONE, 0)}, {address: Peer(Mode.LEADER, 0x100000000)})
     world: Any = SimpleNamespace(clock=answers, server=SimpleNamespace(ask=answers))  # nothing else is asked
-    rest.rest(world, SETTINGS, Turn(SERVING, Decision(15, Action.SEED, ""), ""), 1)
+    rest.rest(world, SETTINGS, Turn(SERVING, Decision(15, Action.BUILD_SEED, ""), ""), 1)
     assert answers.pauses == 2
 
 
@@ -133,7 +134,7 @@ def test_a_node_beside_the_seed_goes_on_when_the_seed_has_written() -> None:
 def test_a_seed_waits_for_the_others_after_its_proof() -> None:
     assert isinstance(SERVING.quorum, Quorum)
     alone = SERVING._replace(quorum=SERVING.quorum._replace(serving=frozenset({SERVING.quorum.leader})))
-    proved = Decision(6, Action.PROVE, "")
+    proved = Decision(6, Action.PROVE_QUORUM, "")
     assert rest.waits(Turn(alone, proved, "")) and not rest.waits(Turn(SERVING, proved, ""))
     assert not rest.waits(Turn(alone._replace(group=Unknown("DescribeInstances: throttled")), proved, ""))
     leads = [Peer(Mode.LEADER, 0x100000000 + size, 0, size) for size in (1, 1, 3)]

@@ -17,15 +17,25 @@ from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import MANIFEST, Manifest
 from zkboot.backup.source import Source
 from zkboot.errors import Unfit, UsageError
-from zkboot.model import Configuration, Data, Holds, Identity, Record, Report, Scope, Server, State
+from zkboot.model import (
+    ClusterIdentity,
+    ClusterRecord,
+    ClusterScope,
+    Configuration,
+    DiskData,
+    GenerationState,
+    Report,
+    ReportedState,
+    Server,
+)
 from zkboot.record import store as records
-from zkboot.restore import export, moment, restore_path, unpack, whole
-from zkboot.restore.moment import END, Point
+from zkboot.restore import export, plans, restore_path, restore_point_parser, unpack, whole
 from zkboot.restore.unpacked import Files, Folders
 from zkboot.restore.verify import Verified, verify_stream
 from zkboot.settings import sizing
 from zkboot.settings.keys import Aws, Backup, Node, Settings
-from zkboot.stream import last_reports, segments
+from zkboot.stream import last_reports, search, segments
+from zkboot.stream.point_in_time import END, Point
 from zkboot.zookeeper import contents, formats
 from zkboot.zookeeper.archives import Archives
 from zkboot.zookeeper.generation import Generation
@@ -33,7 +43,7 @@ from zkboot.zookeeper.generation import Generation
 E1 = 1 << 32
 BACKED_UP, LAST = E1 + 2, E1 + 5
 STREAMED = [jute.create("/b", b"long" * 50, 2), jute.set_data("/a", b"three", 2), jute.delete("/b")]
-NEXT = Identity(IDENTITY.cluster_id, IDENTITY.generation + 1)
+NEXT = ClusterIdentity(IDENTITY.cluster_id, IDENTITY.generation + 1)
 
 
 class Site:
@@ -58,16 +68,16 @@ class Site:
         key = segments.key_of(STREAMS, IDENTITY, after, after + len(logged), 1)
         self.bucket.put(key + ending, segments.pack(jute.records(after + 1, logged)))
 
-    def record(self, state: State = State.CREATED, source: str = "") -> None:
-        scope = Scope("1", "eu-west-1", "vpc", "group")
-        record = Record(0, "", IDENTITY.cluster_id, scope, IDENTITY.generation, state, "i-1", True, (), 1, {}, source)
+    def record(self, state: GenerationState = GenerationState.CREATED, source: str = "") -> None:
+        scope = ClusterScope("1", "eu-west-1", "vpc", "group")
+        record = ClusterRecord(0, "", IDENTITY.cluster_id, scope, IDENTITY.generation, state, "i-1", True, (), 1, {}, source)
         records.create(self.world.store, "test", record)
 
     def replace_manifest(self, manifest: Manifest) -> None:
         self.bucket.put(f"{BACKUPS}{manifest.name}{MANIFEST}", manifests.to_json(manifest))
 
-    def choose(self, before: Point | None = None, **more: Any) -> whole.Chosen:
-        return whole.choose(self.world, self.repository, self.settings, whole.Asked(None, before, True, **more), print)
+    def choose(self, before: Point | None = None, **more: Any) -> plans.Chosen:
+        return whole.choose(self.world, self.repository, self.settings, plans.Asked(None, before, True, **more), print)
 
     def download(self, last: int | None) -> contents.Contents:
         download = unpack.find(self.repository, Source(BACKUPS, self.manifest.name, last))
@@ -90,7 +100,7 @@ def site(tmp_path: Path) -> Site:
 def test_the_stream_is_measured_before_it_is_restored(site: Site) -> None:
     creation, *others = map(len, jute.records(1, STREAMED))
     around = formats.RECORD_HEADER.size + len(formats.RECORD_END)
-    state, measured = verify_stream(moment.find(site.repository, END, IDENTITY.cluster_id))
+    state, measured = verify_stream(search.find(site.repository, END, IDENTITY.cluster_id))
     assert (state.last, measured) == (LAST, Verified(creation + sum(others), creation - around, creation))
 
 
@@ -110,13 +120,13 @@ def test_a_transaction_in_the_stream_that_this_server_cannot_load_is_refused(sit
 
 def test_a_zxid_of_a_later_epoch_is_taken_for_a_typing_error(site: Site) -> None:
     with pytest.raises(UsageError, match="of a later epoch"):
-        site.choose(moment.point_of("0x200000001"))
+        site.choose(restore_point_parser.point_of("0x200000001"))
 
 
 @pytest.mark.parametrize("last", [LAST - 1, LAST + 2], ids=["the stream has grown since", "it ends in a member's last log"])
 def test_a_repeated_restore_goes_to_the_transaction_that_the_interrupted_one_chose(site: Site, last: int) -> None:
     site.stream(LAST, *[jute.set_data("/a", b"last")] * 3, ending=segments.REST)
-    site.record(State.RESTORING, str(Source(BACKUPS, site.manifest.name, last)))
+    site.record(GenerationState.RESTORING, str(Source(BACKUPS, site.manifest.name, last)))
     assert site.choose().last == last
 
 
@@ -124,9 +134,10 @@ def test_a_confirmed_planned_move_goes_to_the_end_that_the_last_reports_prove(si
     """The operator confirmed that end on another machine, and only a member's last log has it."""
     end, alone = LAST + 1, Configuration(1, (Server(1, "10.0.0.1"),))
     site.stream(LAST, jute.set_data("/a", b"last"), ending=segments.REST)
-    data = Data(1, 1, end, alone)
+    data = DiskData(1, 1, end, alone)
     last_reports.write(
-        site.repository, Report("i-1", "10.0.0.1", Holds.STOPPED, IDENTITY, 1, 1, data, (), ids=data.ids, last=True)
+        site.repository,
+        Report("i-1", "10.0.0.1", ReportedState.STOPPED, IDENTITY, 1, 1, data, (), ids=data.server_ids, is_shutdown_report=True),
     )
     chosen = site.choose(end=Point(zxid=end + 1), planned=True)
     assert (chosen.last, chosen.whole) == (end, True)

@@ -13,7 +13,7 @@ from zkboot.errors import Stale
 from zkboot.restore import difference, restore_path, subtree
 from zkboot.restore.difference import COUNTING, Change, Count
 from zkboot.restore.restore_path import Living, Past
-from zkboot.zookeeper.membership import Session
+from zkboot.zookeeper.client_session import Session
 from zkboot.zookeeper.transactions import CREATE, DELETE, INT, SET_DATA
 from zkboot.zookeeper.znodes import ANYBODY, parent_of
 

@@ -2,8 +2,8 @@
 
 from unittest.mock import Mock
 
-from zkboot.restore.moment import behind
-from zkboot.restore.whole import Chosen
+from zkboot.restore.plans import Chosen
+from zkboot.stream.point_in_time import behind
 
 
 def test_the_last_line_tells_of_a_gap_because_confirm_skips_the_question() -> None:

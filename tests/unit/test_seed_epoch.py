@@ -6,14 +6,16 @@ from typing import Any
 import pytest
 
 from zkboot.actions import seeding
-from zkboot.model import Archive, Configuration, Data, Record, Scope, State
+from zkboot.model import ClusterRecord, ClusterScope, Configuration, DiskData, GenerationState, QuarantineEntry
 from zkboot.zookeeper.rewind import EPOCH_MARGIN
 
 HIGHEST = 90
 IN_HIGHEST = (HIGHEST << 32) + 1
-RECORD = Record(1, "", "c", Scope("1", "eu-west-1", "vpc", "group"), 1, State.CREATING, "i-1", True, (1,), 1, {})
-DATA = Data(1, 1, 1 << 32, Configuration(1 << 32, ()))
-ARCHIVE = Archive("former", None, 1, 1 << 32)
+RECORD = ClusterRecord(
+    1, "", "c", ClusterScope("1", "eu-west-1", "vpc", "group"), 1, GenerationState.CREATING, "i-1", True, (1,), 1, {}
+)
+DATA = DiskData(1, 1, 1 << 32, Configuration(1 << 32, ()))
+ARCHIVE = QuarantineEntry("former", None, 1, 1 << 32)
 DISKS = {
     "the current epoch": (DATA._replace(current_epoch=HIGHEST), ARCHIVE),
     "the accepted epoch": (DATA._replace(accepted_epoch=HIGHEST), ARCHIVE),
@@ -25,7 +27,7 @@ DISKS = {
 }
 
 
-def next_record(own: SimpleNamespace, reported: SimpleNamespace, date: float = 1.0) -> Record:
+def next_record(own: SimpleNamespace, reported: SimpleNamespace, date: float = 1.0) -> ClusterRecord:
     """Return the record of a seed that sees these two disks, and that Auto Scaling has not answered."""
     context: Any = SimpleNamespace(
         record=RECORD,
@@ -34,10 +36,10 @@ def next_record(own: SimpleNamespace, reported: SimpleNamespace, date: float = 1
         view=SimpleNamespace(reports={"i-2": reported}, group=None),
         decision=SimpleNamespace(whole=False),
     )
-    return seeding.next_generation(context, State.RESTORING, "")
+    return seeding.next_generation(context, GenerationState.RESTORING, "")
 
 
-def disk(data: Data | None = DATA, archive: Archive = ARCHIVE) -> SimpleNamespace:
+def disk(data: DiskData | None = DATA, archive: QuarantineEntry = ARCHIVE) -> SimpleNamespace:
     return SimpleNamespace(data=data, archives=(archive,))
 
 

@@ -53,7 +53,7 @@ def test_the_least_settings_are_the_cluster_and_its_bucket() -> None:
     assert loaded.zookeeper.jvm_flags == ()
     assert (loaded.backup.bucket, loaded.backup.prefix) == ("demo-bucket", "backups/demo/")
     assert loaded.staleness == 14.0
-    assert loaded.limits() == Limits(auto_restore=3600, any_age=True, replace_after=1800, backups=True)
+    assert loaded.limits() == Limits(auto_restore=3600, lossless_restore_at_any_age=True, replace_after=1800, backups=True)
 
 
 def test_an_invisible_mark_at_the_beginning_is_no_mistake(write) -> None:
@@ -92,7 +92,7 @@ def test_a_file_gives_every_type(write) -> None:
         id_offset=100,
         staleness=3.5,
         auto_restore=3600,
-        any_age=True,
+        lossless_restore_at_any_age=True,
         replace_after=1800,
         backups=True,
         ports=Ports(quorum=12888),

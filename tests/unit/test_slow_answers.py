@@ -11,7 +11,7 @@ from tests.lab.schema import checked
 from tests.lab.situation import TURN
 from zkboot.cli import output, status
 from zkboot.model import Mode, Server
-from zkboot.world import Peer
+from zkboot.node_protocols import Peer
 from zkboot.zookeeper import fourletter
 
 FIGURES = b"zk_quorum_size\t3\nzk_synced_followers\t2\n"

@@ -10,8 +10,8 @@ import pytest
 from tests.lab.zk_data import own, tree, write_snapshot, znode
 from zkboot import files
 from zkboot.actions.server import configure
-from zkboot.loop.observe import assemble
-from zkboot.model import Configuration, Identity, Server
+from zkboot.loop.quorum_discovery import assemble
+from zkboot.model import ClusterIdentity, Configuration, Server
 from zkboot.settings import loading, sizing
 from zkboot.upkeep import schedule
 from zkboot.zookeeper import configuration, fourletter, zoo_cfg
@@ -26,7 +26,7 @@ def new_disk(root: Path, given: dict[str, str]) -> NodeDisk:
     folders = {f"node.{name}_dir": f"{root}/{name}" for name in ("conf", "data", "state", "run")}
     (root / "zkboot.toml").write_text('cluster = "test"\n[aws]\nbucket = "bucket"\n')
     disk = NodeDisk(loading.load(f"{root}/zkboot.toml", folders | given))
-    disk.build_joiner(Identity("c0ffee", 1), 2, MEMBERS)
+    disk.build_joiner(ClusterIdentity("c0ffee", 1), 2, MEMBERS)
     return disk
 
 

@@ -12,9 +12,8 @@ from zkboot.backup.manifest import ARCHIVE, MANIFEST
 from zkboot.backup.source import source_of
 from zkboot.backup.store import Listing
 from zkboot.errors import Denied
-from zkboot.model import Identity, Origin
-from zkboot.restore import moment
-from zkboot.stream import beginnings
+from zkboot.model import ClusterIdentity, GenerationOrigin
+from zkboot.stream import beginnings, point_in_time, search
 from zkboot.stream.beginnings import Beginning
 
 E1, E2, E7 = (epoch << 32 for epoch in (1, 2, 7))
@@ -42,14 +41,16 @@ class Known(Cluster):
     def begin(self, zxid: int, parent: int, name: str = "") -> None:
         """The next generation begins, and makes three transactions."""
         self.generation, self.epoch = self.generation + 1, self.epoch + 65_536
-        self.backups.begin(Identity("c", self.generation), Origin(0.0, zxid, parent=parent), name and BACKUPS + name)
+        self.backups.begin(
+            ClusterIdentity("c", self.generation), GenerationOrigin(0.0, zxid, parent=parent), name and BACKUPS + name
+        )
         self.history, self.after = [Written(zxid, self.now)], zxid
         self.write(3)
         self.ship()
 
-    def found(self, point: moment.Point = moment.END) -> tuple[str, list[int]]:
-        found = moment.find(repository(self.bucket), point, "c")
-        return found.manifest.cluster_id, [found.manifest.last, *(record.zxid for record in moment.records(found))]
+    def found(self, point: point_in_time.Point = point_in_time.END) -> tuple[str, list[int]]:
+        found = search.find(repository(self.bucket), point, "c")
+        return found.manifest.cluster_id, [found.manifest.last, *(record.zxid for record in point_in_time.records(found))]
 
 
 @pytest.mark.parametrize("last", [E7 + 100, E1 + 4, E1 + 1], ids=["a later epoch", "a zxid of both", "before the backup"])
@@ -59,11 +60,11 @@ def test_an_import_and_the_writes_after_it_come_back(last: int) -> None:
     cluster.begin(last, 0, name)
     assert cluster.found() == ("other", [one.zxid for one in cluster.history])
     newest, end = cluster.backups.newest("c"), cluster.history[-1].zxid
-    assert newest is not None and (newest.name, newest.identity, newest.zxid) == (name, Identity("c", 2), end)
-    for again in (cluster.backups.backup(BACKUPS + newest.source), cluster.backups.reaching("c", end)):
+    assert newest is not None and (newest.name, newest.identity, newest.zxid) == (name, ClusterIdentity("c", 2), end)
+    for again in (cluster.backups.backup(BACKUPS + newest.source_name), cluster.backups.reaching("c", end)):
         assert again is not None and again._replace(age=0) == newest._replace(age=0)
-    assert source_of(BACKUPS + newest.source).backup == BACKUPS + name
-    assert cluster.found(moment.Point("then", instant=until + 5)) == ("c", [E1 + 2, E1 + 3, E1 + 4, E1 + 5])
+    assert source_of(BACKUPS + newest.source_name).backup == BACKUPS + name
+    assert cluster.found(point_in_time.Point("then", instant=until + 5)) == ("c", [E1 + 2, E1 + 3, E1 + 4, E1 + 5])
 
 
 def test_a_restore_to_before_the_import_continues_the_first_history() -> None:
@@ -101,7 +102,7 @@ def test_a_member_that_has_lost_a_log_hides_no_writes(others_tell: bool) -> None
     if others_tell:
         cluster.ship()
     assert cluster.found()[1] == [E1 + 2, E1 + 3, E1 + 4, E1 + 5, *((E2 + 1, E2 + 2) if others_tell else ())]
-    assert bool(moment.find(repository(cluster.bucket), moment.END, "c").gap) != others_tell
+    assert bool(search.find(repository(cluster.bucket), point_in_time.END, "c").gap) != others_tell
 
 
 def test_a_stream_that_may_not_be_listed_is_not_empty(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -116,8 +117,8 @@ def test_a_stream_that_may_not_be_listed_is_not_empty(monkeypatch: pytest.Monkey
 
     monkeypatch.setattr(cluster.bucket, "list", refusing)
     newest = cluster.backups.newest("c")
-    assert newest is not None and newest.age is None and "AccessDenied" in newest.unread
-    assert "AccessDenied" in moment.find(repository(cluster.bucket), moment.END, "c").gap
+    assert newest is not None and newest.age is None and "AccessDenied" in newest.stream_read_error
+    assert "AccessDenied" in search.find(repository(cluster.bucket), point_in_time.END, "c").gap
 
 
 def test_generations_of_older_versions_continue_the_one_before() -> None:

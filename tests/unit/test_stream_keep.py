@@ -13,14 +13,14 @@ from zkboot.backup.catalogue import Entry
 from zkboot.backup.manifest import Manifest, name_of
 from zkboot.backup.retention import DAY
 from zkboot.backup.store import Listing
-from zkboot.model import Identity
+from zkboot.model import ClusterIdentity
 from zkboot.stream import keep, segments
 from zkboot.stream.replay import Span, Stream
 from zkboot.stream.segments import Segment
 
 NOW = 1_795_000_000.0
 E1 = 1 << 32
-ENSEMBLE = Identity("c", 1)
+ENSEMBLE = ClusterIdentity("c", 1)
 
 
 def backup(days: float, last: int, verified: bool, cluster_id: str = "c") -> tuple[Entry, Manifest]:
@@ -32,7 +32,7 @@ def backup(days: float, last: int, verified: bool, cluster_id: str = "c") -> tup
 
 def outdated(days: float, backups: list[tuple[Entry, Manifest]], cluster_id: str = "c", own: str = "c") -> set[int]:
     """Return the days whose segments are deleted. Each day has one, and transaction 100 - N is the last one N days ago."""
-    ensemble = Identity(cluster_id, 1)
+    ensemble = ClusterIdentity(cluster_id, 1)
     keys = {segments.key_of(STREAMS, ensemble, 99 - day, 100 - day, 1): NOW - day * DAY for day in range(60)}
     found = keep.outdated(Listing(keys, NOW), STREAMS, days, backups, own)
     return {round((NOW - keys[key]) / DAY) for key in found}

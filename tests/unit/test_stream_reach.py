@@ -13,7 +13,7 @@ from zkboot.backup import age_file
 from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, File, instant_of, name_of, to_json
 from zkboot.backup.repository import Repository
 from zkboot.backup.store import Listing
-from zkboot.model import Identity, Unknown
+from zkboot.model import ClusterIdentity, Unknown
 from zkboot.restore import reach
 from zkboot.restore.reach import Reach
 from zkboot.settings.keys import Aws, Backup, Node, Settings
@@ -23,7 +23,7 @@ from zkboot.stream.segments import MOST
 from zkboot.upkeep import table, tasks
 
 NOW = instant_of("20261122T150000Z")
-ORDERS = Identity("c0ffee", 3)
+ORDERS = ClusterIdentity("c0ffee", 3)
 
 
 class Bucket:

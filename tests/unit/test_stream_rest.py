@@ -7,7 +7,7 @@ import pytest
 from tests.lab import zk_data
 from tests.lab.stream import BACKUPS, STREAMS, node_backups
 from tests.unit.streams import SETTINGS, backed_up_twice
-from zkboot.model import Identity
+from zkboot.model import ClusterIdentity
 from zkboot.settings.keys import Node
 from zkboot.stream import ship
 from zkboot.stream.tail import Tail
@@ -21,13 +21,13 @@ def test_the_rest_of_a_log_counts_only_for_those_who_name_its_transaction(tmp_pa
     backups = node_backups(bucket, SETTINGS._replace(node=Node(data_dir=str(tmp_path), data_log_dir=str(tmp_path))))
     before = set(bucket.objects)
     assert backups.reaching("c", E1 + 20) is None
-    backups.send_rest(Identity("c", 1), 2, E1 + 20)
+    backups.send_rest(ClusterIdentity("c", 1), 2, E1 + 20)
     assert set(bucket.objects) - before == {f"{STREAMS}c/00000001/{E1 + 15:016x}-{E1 + 20:016x}-2.gz.rest"}
     newest = backups.newest("c")
     assert newest and newest.zxid == E1 + 15
     for zxid in (E1 + 10, E1 + 18, E1 + 20):
         found = backups.reaching("c", zxid)
-        assert found and found.zxid == zxid and backups.backup(BACKUPS + found.source) == found._replace(age=0.0)
+        assert found and found.zxid == zxid and backups.backup(BACKUPS + found.source_name) == found._replace(age=0.0)
     assert backups.reaching("c", E1 + 21) is None
 
 
@@ -40,7 +40,7 @@ def test_a_seed_sends_what_the_former_stream_lacks_and_hardly_more(tmp_path: Pat
     served = SEEDED + E1 + 1
     zk_data.write_log(tmp_path, [served])
     tail = Tail(str(tmp_path), str(tmp_path), 0, 1000)
-    ship.unsent(tail, lambda *asked: sorted(bucket.list(*asked).objects.items()), STREAMS, Identity("c", 2))
+    ship.unsent(tail, lambda *asked: sorted(bucket.list(*asked).objects.items()), STREAMS, ClusterIdentity("c", 2))
     batch, both = tail.read(served), E1 + min(kept, 15)
     assert batch and both - 6 < batch.after <= both and batch.last == served
     assert len(batch.payloads) == E1 + kept - batch.after + 2

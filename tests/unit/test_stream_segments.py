@@ -7,13 +7,13 @@ import pytest
 
 from tests.lab import zk_data
 from zkboot.errors import Damaged
-from zkboot.model import Identity
+from zkboot.model import ClusterIdentity
 from zkboot.stream import segments
 from zkboot.stream.segments import Segment
 from zkboot.stream.ship import end_of
 from zkboot.zookeeper import formats
 
-ENSEMBLE = Identity("c0ffee", 3)
+ENSEMBLE = ClusterIdentity("c0ffee", 3)
 PREFIX = "streams/orders/"
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from tests.lab.zk_data import write_log
-from zkboot.model import Identity
+from zkboot.model import ClusterIdentity
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.stream import sent, ship
 
@@ -30,7 +30,7 @@ def test_after_a_long_turn_the_next_one_is_not_later(tmp_path: Path, monkeypatch
         return True
 
     monkeypatch.setattr(ship, "time", SimpleNamespace(time=lambda: now))
-    monkeypatch.setattr(ship, "look", lambda settings: ship.Served(Identity("c", 1), 1, 1, 0, 3))
+    monkeypatch.setattr(ship, "look", lambda settings: ship.Served(ClusterIdentity("c", 1), 1, 1, 0, 3))
     monkeypatch.setattr(ship, "Shipper", lambda *_: SimpleNamespace(ship=send))
     stop: Any = SimpleNamespace(wait=wait)
     bucket: Any = None
@@ -48,7 +48,7 @@ def test_a_second_bucket_that_hangs_does_not_delay_the_first(tmp_path: Path, mon
         return True
 
     monkeypatch.setattr(ship, "pause", lambda now, served: 0.01)
-    monkeypatch.setattr(ship, "look", lambda settings: ship.Served(Identity("c", 1), 1, 7, 0, 3))
+    monkeypatch.setattr(ship, "look", lambda settings: ship.Served(ClusterIdentity("c", 1), 1, 7, 0, 3))
     monkeypatch.setattr(ship, "Shipper", lambda bucket, *_: SimpleNamespace(ship=bucket))
     buckets: Any = [to_first, lambda served: answers.wait()]
     run_dir = f"{tmp_path}/run"
@@ -65,15 +65,17 @@ def test_a_second_bucket_that_hangs_does_not_delay_the_first(tmp_path: Path, mon
 @pytest.mark.parametrize("voters", [1, 2, 3, 5])
 def test_the_leader_alone_sends_every_three_seconds(voters: int) -> None:
     """So it does not matter which other voters are dead."""
-    leader = ship.Served(Identity("c", 1), 1, 1, voters - 1, voters, leads=True)
+    leader = ship.Served(ClusterIdentity("c", 1), 1, 1, voters - 1, voters, leads=True)
     assert max(ship.pause(now / 4, leader) for now in range(100)) <= 3
 
 
-@pytest.mark.parametrize(("change", "seconds"), [({"zxid": 2}, 9), ({"identity": Identity("c", 2)}, 1), ({"leads": True}, 1)])
+@pytest.mark.parametrize(
+    ("change", "seconds"), [({"zxid": 2}, 9), ({"identity": ClusterIdentity("c", 2)}, 1), ({"leads": True}, 1)]
+)
 def test_a_new_leader_or_generation_does_not_wait_for_its_turn(
     monkeypatch: pytest.MonkeyPatch, change: dict[str, Any], seconds: int
 ) -> None:
-    follower, waited = ship.Served(Identity("c", 1), 1, 1, 0, 3), list[float]()
+    follower, waited = ship.Served(ClusterIdentity("c", 1), 1, 1, 0, 3), list[float]()
     monkeypatch.setattr(ship, "time", SimpleNamespace(time=lambda: sum(waited)))
     monkeypatch.setattr(ship, "look", lambda settings: follower._replace(**change))
     stop: Any = SimpleNamespace(wait=waited.append)
@@ -87,6 +89,6 @@ def test_a_log_that_stands_still_beside_writes_does_not_count_as_sent(tmp_path: 
     bucket: Any = SimpleNamespace(bucket="b", put=lambda key, body: None, list=lambda prefix, after: iter(()))
     said = list[str]()
     shipper = ship.Shipper(bucket, Settings("demo", Aws("b"), node=Node(data_dir=str(tmp_path))), said.append)
-    sends = [shipper.ship(ship.Served(Identity("c", 1), 1, (1 << 32) + served, 0, 3)) for served in (1, 5, 5, 6)]
+    sends = [shipper.ship(ship.Served(ClusterIdentity("c", 1), 1, (1 << 32) + served, 0, 3)) for served in (1, 5, 5, 6)]
     assert sends == [True, True, True, False], "a server that got a snapshot logs nothing until the next write"
     assert "its log does not lead on from 0x100000001" in said[-1]

@@ -4,7 +4,7 @@ import pytest
 
 from zkboot.cli.log_search import instant_of
 from zkboot.errors import UsageError
-from zkboot.restore.moment import point_of
+from zkboot.restore.restore_point_parser import point_of
 
 
 @pytest.mark.parametrize(

@@ -5,11 +5,11 @@ from pathlib import Path
 import pytest
 
 from zkboot.errors import HALTED, SettingsError, UnknownFact, Unsupported
-from zkboot.model import Change, Configuration, Level, Mode, Role, Server
+from zkboot.model import Configuration, Mode, Reconfiguration, Role, Server, TlsStage
+from zkboot.node_protocols import Peer
 from zkboot.settings import sizing
 from zkboot.settings.keys import Aws, Settings, Zookeeper
-from zkboot.world import Peer
-from zkboot.zookeeper import configuration, fourletter, jvm, membership, service, tls_folder, zoo_cfg
+from zkboot.zookeeper import configuration, fourletter, jvm, membership, systemd_service, tls_folder, zoo_cfg
 
 MIB = 1 << 20
 
@@ -162,11 +162,11 @@ def test_the_super_digest_is_zookeepers() -> None:
 def test_a_change_is_seen_to_be_made() -> None:
     one, two = Server(1, "10.0.0.1"), Server(2, "10.0.0.2")
     both = Configuration(9, (one, two))
-    assert membership.applied(Change((two,), (), 5), both)
-    assert not membership.applied(Change((two._replace(role=Role.OBSERVER),), (), 5), both)
-    assert not membership.applied(Change((), (2,), 5), both)
-    assert membership.applied(Change((two,), (2,), 5), both)
-    assert membership.applied(Change((), (3,), 5), both)
+    assert membership.applied(Reconfiguration((two,), (), 5), both)
+    assert not membership.applied(Reconfiguration((two._replace(role=Role.OBSERVER),), (), 5), both)
+    assert not membership.applied(Reconfiguration((), (2,), 5), both)
+    assert membership.applied(Reconfiguration((two,), (2,), 5), both)
+    assert membership.applied(Reconfiguration((), (3,), 5), both)
 
 
 def test_the_java_command(tmp_path: Path) -> None:
@@ -182,7 +182,7 @@ def test_the_java_command(tmp_path: Path) -> None:
     archived = settings._replace(zookeeper=settings.zookeeper._replace(shared_archive="/a.jsa", heap="1g"))
     assert {"-Xmx1g", "-XX:SharedArchiveFile=/a.jsa"} <= set(jvm.arguments(archived, 4096 * MIB))
     settings = settings._replace(node=settings.node._replace(conf_dir=str(tmp_path)))
-    tls_folder.write(str(tmp_path), tls_folder.Held(Level.TAKES))
+    tls_folder.write(str(tmp_path), tls_folder.Held(TlsStage.ACCEPTS_TLS))
     assert set(jvm.arguments(settings, 4096 * MIB)) - set(arguments) == {*jvm.TLS_FLAGS, f"{tmp_path}/zoo.cfg"}
 
 
@@ -214,20 +214,20 @@ def test_the_unit_keeps_what_a_person_needs_afterwards_and_never_fills_its_disk(
     ],
 )
 def test_what_systemd_shows(state: str, pid: int, age: float | None) -> None:
-    shown = f"LoadState=loaded\nActiveState={state}\nMainPID={pid}\n{service.SINCE}=90000000\n"
-    assert service.parse_show(shown, 100.0) == age
+    shown = f"LoadState=loaded\nActiveState={state}\nMainPID={pid}\n{systemd_service.SINCE}=90000000\n"
+    assert systemd_service.parse_show(shown, 100.0) == age
 
 
 @pytest.mark.parametrize("state", ["maintenance", "unknown"])
 def test_a_unit_that_neither_runs_nor_stands_still_is_unknown(state: str) -> None:
     shown = "" if state == "unknown" else f"LoadState=loaded\nActiveState={state}\n"
     with pytest.raises(UnknownFact, match=rf"^zookeeper\.service is {state}; see systemctl status zookeeper\.service$"):
-        service.parse_show(shown, 100.0)
+        systemd_service.parse_show(shown, 100.0)
 
 
 def test_a_machine_without_the_unit_needs_other_settings() -> None:
     with pytest.raises(SettingsError, match=r"^node\.service: there is no zookeeper\.service on this machine"):
-        service.parse_show("LoadState=not-found\nActiveState=inactive\n", 100.0)
+        systemd_service.parse_show("LoadState=not-found\nActiveState=inactive\n", 100.0)
 
 
 @pytest.mark.parametrize(

@@ -16,15 +16,15 @@ import pytest
 from tests.lab.zk_data import write_epochs, write_log, write_snapshot
 from zkboot import files
 from zkboot.errors import NewerSchema, UnknownFact, ZkbootError
-from zkboot.model import Configuration, Data, Disk, DiskState, Holds, Identity, Report, Role, Server
+from zkboot.model import ClusterIdentity, Configuration, Disk, DiskData, DiskState, Report, ReportedState, Role, Server
 from zkboot.record import documents
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.zookeeper import archives, configuration, pending
 from zkboot.zookeeper.disk import NodeDisk
 
 E1 = 1 << 32
-OLD = Identity("c0ffee", 1)
-NEW = Identity("c0ffee", 2)
+OLD = ClusterIdentity("c0ffee", 1)
+NEW = ClusterIdentity("c0ffee", 2)
 ME = Server(1, "10.0.0.1")
 OTHERS = (Server(2, "10.0.0.2"), Server(3, "10.0.0.3"))
 THREE = Configuration(E1 + 3, (ME, *OTHERS))
@@ -104,7 +104,7 @@ def fill(at: Folders) -> Folders:
     return at
 
 
-FULL = Disk(DiskState.DATA, identity=OLD, server_id=1, data=Data(1, 1, E1 + 9, THREE, FOUR))
+FULL = Disk(DiskState.DATA, identity=OLD, server_id=1, data=DiskData(1, 1, E1 + 9, THREE, FOUR))
 
 
 # --- what zkboot reads
@@ -274,10 +274,10 @@ def test_a_pending_configuration_ends_when_it_or_a_later_one_is_committed(folder
     # A later leader may have committed the configuration, and a power cut may have undone the file.
     write_log(folders.log / "version-2", [(2 << 32) + 1])
     write_epochs(folders.data / "version-2", 2, 2)
-    assert folders.disk.read().data == Data(2, 2, (2 << 32) + 1, THREE, FOUR)
+    assert folders.disk.read().data == DiskData(2, 2, (2 << 32) + 1, THREE, FOUR)
     for committed in (FOUR, THREE._replace(version=(2 << 32) + 1)):
         configuration.write(str(folders.conf), committed)
-        assert folders.disk.read().data == Data(2, 2, (2 << 32) + 1, committed)
+        assert folders.disk.read().data == DiskData(2, 2, (2 << 32) + 1, committed)
     folders.disk.prepare_start(None, aside=False)
     assert not Path(pending.kept_file(str(folders.conf))).exists()
 
@@ -312,7 +312,7 @@ def test_a_joiner_built_again_keeps_its_data_and_loses_a_marker(folders: Folders
 def test_a_seed_is_built_from_data_without_a_pending_configuration(folders: Folders) -> None:
     pending.set_aside(str(fill(folders).conf))
     folders.disk.build_from_own(NEW, 1, ALONE, EPOCH)
-    assert folders.disk.read().data == Data(EPOCH, EPOCH, E1 + 9, ALONE)
+    assert folders.disk.read().data == DiskData(EPOCH, EPOCH, E1 + 9, ALONE)
 
 
 def test_only_a_seed_is_fenced(folders: Folders) -> None:
@@ -597,7 +597,7 @@ def test_an_empty_seed_is_built_or_is_no_ones(folders: Folders) -> None:
 
 def test_a_build_from_the_own_data_is_what_was_until_it_is_whole(folders: Folders) -> None:
     alone = ALONE._replace(servers=(ME._replace(id=5),))  # the seed's id may differ from its former one
-    seed = Disk(DiskState.DATA, identity=NEW, server_id=5, seeded=True, data=Data(EPOCH, EPOCH, E1 + 9, alone))
+    seed = Disk(DiskState.DATA, identity=NEW, server_id=5, seeded=True, data=DiskData(EPOCH, EPOCH, E1 + 9, alone))
 
     def look(at: Folders) -> None:
         disk = at.disk.read()
@@ -642,12 +642,14 @@ def test_a_damaged_disk_without_one_whole_transaction_is_archived_and_told(folde
     write_log(folders.log / "version-2", [E1 + 1]).write_bytes(b"no log at all" * 9)
     damaged = folders.disk.read()
     assert damaged.state is DiskState.DAMAGED and damaged.data is not None
-    stopped = Report("i-1", "10.0.0.1", Holds.STOPPED, None, None, 0, damaged.data.for_report, ())  # for an operator command
+    stopped = Report(
+        "i-1", "10.0.0.1", ReportedState.STOPPED, None, None, 0, damaged.data.trimmed_for_report, ()
+    )  # for an operator command
     assert documents.report_of_json(documents.report_to_json(stopped), "a report") == stopped
     made = folders.disk.archive()
     assert made is not None and made.damaged and made.name.startswith("0-")
     assert (made.current_epoch, made.zxid) == (0, 0), "it must not rank above any data"
     after = folders.disk.read()
     assert after.state is DiskState.EMPTY and after.archives == (made,)
-    report = Report("i-1", "10.0.0.1", Holds.STOPPED, None, None, 0, None, after.archives)
+    report = Report("i-1", "10.0.0.1", ReportedState.STOPPED, None, None, 0, None, after.archives)
     assert documents.report_of_json(documents.report_to_json(report), "a report").archives == (made,)

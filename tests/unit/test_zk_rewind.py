@@ -6,7 +6,7 @@ import pytest
 
 from tests.lab.zk_data import write_epochs, write_snapshot
 from tests.unit import jute
-from zkboot.model import Archive, Identity
+from zkboot.model import ClusterIdentity, QuarantineEntry
 from zkboot.settings.keys import Node
 from zkboot.zookeeper import contents, rewind, transactions, txnlog
 from zkboot.zookeeper.archives import Archives
@@ -36,7 +36,7 @@ def fill(data_dir: str, *logged: jute.Transaction) -> Path:
 def set_aside(node: Node, name: str, *logged: jute.Transaction) -> Path:
     archives = Archives(node.data_dir, node.log_dir, node.conf_dir)
     folder = fill(archives.clear(name)[0], *logged)
-    archives.enter(Archive(name, Identity("c", 1), 1, E1 + len(logged)))
+    archives.enter(QuarantineEntry(name, ClusterIdentity("c", 1), 1, E1 + len(logged)))
     return folder
 
 

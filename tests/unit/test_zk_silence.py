@@ -12,10 +12,10 @@ import pytest
 from zkboot.errors import UnknownFact
 from zkboot.model import Mode
 from zkboot.monitoring import figures
+from zkboot.node_protocols import Peer
 from zkboot.settings import loading, properties
 from zkboot.settings.keys import Settings
-from zkboot.world import Peer
-from zkboot.zookeeper import configuration, fourletter, service, silence, zoo_cfg
+from zkboot.zookeeper import configuration, fourletter, procfs, silence, zoo_cfg
 
 OFF, ON = (0, 0), (1, 1500)
 
@@ -65,7 +65,7 @@ class Ends(NamedTuple):
 
 @pytest.fixture
 def ends(tmp_path: Path) -> Iterator[Ends]:
-    (tmp_path / "zookeeper.pid").write_text(f"{os.getpid()} {service._started(os.getpid())}")
+    (tmp_path / "zookeeper.pid").write_text(f"{os.getpid()} {procfs._started(os.getpid())}")
     with ExitStack() as stack:
         quorum, clients = (stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(2))
         follower, client = (stack.enter_context(socket.create_connection(one.getsockname())) for one in (quorum, clients))

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from zkboot.errors import Stale
-from zkboot.model import Decision, Me, Observation, Record
+from zkboot.model import ClusterRecord, Decision, LocalNode, Observation
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.settings.loading import Settings
 from zkboot.world import World
@@ -23,11 +23,11 @@ class ActionContext(NamedTuple):
     keep: Callable[[], None]  # called repeatedly during a long step, so that Auto Scaling and systemd keep waiting
 
     @property
-    def me(self) -> Me:
+    def me(self) -> LocalNode:
         return self.seen.me
 
     @property
-    def record(self) -> Record:
+    def record(self) -> ClusterRecord:
         assert self.view.record is not None
         return self.view.record
 

@@ -7,13 +7,13 @@ from zkboot.actions.context import ActionContext, password
 from zkboot.actions.server import archive, prepare_tls, release, start, stop
 from zkboot.actions.writing import claim, look_again, replace_record, report_joining, report_membership
 from zkboot.errors import Denied, Stale, UnknownFact
-from zkboot.model import Configuration, DiskState, Identity, Mode, Replacement
+from zkboot.model import ClusterIdentity, Configuration, DiskState, Mode, ReplacementRequest
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.configurations import address_of, configuration_of_seed, with_me_as_observer
-from zkboot.policy.joining import is_in_the_way
-from zkboot.policy.terminating import is_dispensable
-from zkboot.policy.terms import majority
-from zkboot.policy.trust import damaged_if_foreign
+from zkboot.policy.joining import must_quarantine_before_join
+from zkboot.policy.start_configuration import address_of_server, seed_only_configuration, with_self_as_observer
+from zkboot.policy.terminating import quorum_survives_termination
+from zkboot.policy.terms import majority_of
+from zkboot.policy.trust import mark_damaged_if_foreign_disk
 from zkboot.steps import step
 
 
@@ -26,16 +26,16 @@ def join(a: ActionContext) -> str | None:
     stop(a)
     secret = password(a)
     # Read the disk again: data that the running server was still syncing may have looked damaged.
-    disk = damaged_if_foreign(a.world.disk.read(), a.record, a.me.instance_id)
-    must_quarantine = is_in_the_way(a.view, disk)
+    disk = mark_damaged_if_foreign_disk(a.world.disk.read(), a.record, a.me.instance_id)
+    must_quarantine = must_quarantine_before_join(a.view, disk)
     if must_quarantine:
         archive(a)
     report_joining(a)
     record, server_id = claim(a)
-    known = quorum.configuration if quorum else configuration_of_seed(a, record)
-    configuration = with_me_as_observer(known, a.view.line(server_id, a.me.address))
+    known = quorum.configuration if quorum else seed_only_configuration(a, record)
+    configuration = with_self_as_observer(known, a.view.make_voter_entry(server_id, a.me.address))
     with step("set up"):
-        a.world.disk.build_joiner(Identity(record.cluster_id, record.generation), server_id, configuration)
+        a.world.disk.build_joiner(ClusterIdentity(record.cluster_id, record.generation), server_id, configuration)
     kept = prepare_tls(a, record)
     # The promise is cleared last: without it, the server could start from an old volume while AWS cannot be reached.
     release(a)
@@ -54,7 +54,7 @@ def rejoin(a: ActionContext) -> str | None:
     assert quorum is not None
     with step("prove the leader"):
         a.world.server.confirm(
-            address_of(quorum.configuration, quorum.leader), Identity(a.record.cluster_id, a.record.generation)
+            address_of_server(quorum.configuration, quorum.leader), ClusterIdentity(a.record.cluster_id, a.record.generation)
         )
     return join(a)
 
@@ -79,7 +79,7 @@ def change_members(a: ActionContext, done: Callable[[], None] = lambda: None) ->
     """Ask the quorum for the decision's reconfiguration, and return the new configuration."""
     quorum, change = a.view.quorum, a.decision.change
     assert quorum is not None and change is not None
-    if a.view.own_server is None:
+    if a.view.own_server_entry is None:
         # A seed shows the former generation until it has proved its quorum, and a node of the former generation must not join.
         look_again(a)
     with step("reconfigure"):
@@ -98,7 +98,7 @@ def server_to_ask(a: ActionContext) -> str:
     changing = {s.id for s in change.joining} | set(change.leaving)
     order = [quorum.leader, *sorted(v.id for v in quorum.configuration.voters if v.id in quorum.serving)]
     chosen = next((i for i in order if i not in changing), quorum.leader)
-    return address_of(quorum.configuration, chosen)
+    return address_of_server(quorum.configuration, chosen)
 
 
 def takes_password(w: ClusterView) -> bool:
@@ -107,7 +107,9 @@ def takes_password(w: ClusterView) -> bool:
     Otherwise the password goes over the network, in clear text without `zookeeper.tls`. This is needed for a member that Auto
     Scaling is terminating, which must leave the configuration in any case.
     """
-    return w.seen.disk.identity is not None and (w.serves or (w.quorum is not None and w.seen.me.address in w.quorum.synced))
+    return w.observation.disk.identity is not None and (
+        w.is_serving or (w.quorum is not None and w.observation.me.address in w.quorum.synced)
+    )
 
 
 def let_in(a: ActionContext) -> str:
@@ -129,7 +131,7 @@ def abandon(a: ActionContext) -> str:
 
 def ask_for_replacement(a: ActionContext) -> str | None:
     """Ask Auto Scaling to replace this instance. The record is written first, so that two members never ask at once."""
-    replace_record(a, a.record._replace(replacement=Replacement(a.me.instance_id, a.seen.date)), "note replacement")
+    replace_record(a, a.record._replace(replacement=ReplacementRequest(a.me.instance_id, a.seen.date)), "note replacement")
     try:
         with step("set unhealthy"):
             a.world.group.set_unhealthy()
@@ -147,7 +149,7 @@ def leave(a: ActionContext) -> str:
     """Leave the configuration and stop the server. The next cycle completes the termination hook."""
     # A leader that has left keeps its clients waiting until its next tick. It would not even close zkboot's session
     # before that tick, so the leader's server is stopped as soon as the change is committed.
-    after = change_members(a, lambda: stop(a) if a.view.leads else None)
+    after = change_members(a, lambda: stop(a) if a.view.is_leader else None)
     stop(a)
     return with_voters(a, after)
 
@@ -159,7 +161,7 @@ def expect_quorum_without_me(a: ActionContext) -> None:
     if not voters or a.me.address in voters or a.seen.disk.state is DiskState.EMPTY:
         return
     answers = a.world.server.ask(voters).values()
-    if sum(peer is not None and peer.mode is not Mode.NONE for peer in answers) < majority(len(voters)):
+    if sum(peer is not None and peer.mode is not Mode.NONE for peer in answers) < majority_of(len(voters)):
         raise Stale("the ensemble that this node has left no longer serves: the instance stays, with its data")
 
 
@@ -170,7 +172,9 @@ def expect_no_new_data(a: ActionContext) -> None:
     """
     state = a.seen.disk.state
     taken_over = state is DiskState.EMPTY and a.world.disk.read().state is not DiskState.EMPTY
-    if taken_over or (state is DiskState.DAMAGED and not is_dispensable(a.view) and a.world.disk.read().torn):
+    if taken_over or (
+        state is DiskState.DAMAGED and not quorum_survives_termination(a.view) and a.world.disk.read().has_torn_log
+    ):
         raise Stale("the disk has more data than was seen while its server ran: checking again before termination continues")
 
 

@@ -4,9 +4,9 @@ Otherwise one report would stay for each instance that ever existed. That would 
 all reports and asks EC2 about each instance.
 """
 
-from zkboot.model import State
+from zkboot.model import GenerationState
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.reports import is_of_no_use
+from zkboot.policy.reports import report_is_obsolete
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
@@ -19,7 +19,7 @@ def end_their_hooks(world: World, settings: Settings, view: ClusterView) -> None
     Auto Scaling would wait for each such instance until the hook times out, and `terraform apply` waits for that before it
     replaces one instance refresh by another. Only the leader does this. Raises UnknownFact.
     """
-    if not view.leads or view.group is None:
+    if not view.is_leader or view.group is None:
         return
     for instance in view.group.instances.values():
         if (instance.state, instance.lifecycle) == ("terminated", "Terminating:Wait") and instance.id not in view.group.observers:
@@ -45,7 +45,7 @@ def delete_old_reports(world: World, settings: Settings, view: ClusterView) -> N
     Only the leader of a healthy ensemble does this. If an instance still lives, it writes its report again. Raises UnknownFact.
     """
     record, group = view.record, view.group
-    if not view.leads or group is None or record is None or record.state is not State.CREATED:
+    if not view.is_leader or group is None or record is None or record.state is not GenerationState.CREATED:
         return
     listed = records.list_reports(world.store, settings.cluster)
     # A new report may belong to an instance that EC2 does not list yet.
@@ -58,6 +58,6 @@ def delete_old_reports(world: World, settings: Settings, view: ClusterView) -> N
         return
     for instance_id in sorted(unlisted_ids - asked.instances.keys()):
         report = records.read_report(world.store, settings.cluster, instance_id)
-        if report is not None and is_of_no_use(report, view):
+        if report is not None and report_is_obsolete(report, view):
             with step("forget"):
                 world.store.delete(records.report_key(settings.cluster, instance_id))

@@ -8,15 +8,15 @@ from zkboot.actions.context import ActionContext
 from zkboot.actions.server import release, stop
 from zkboot.actions.writing import amend_record, report_joining, write_report
 from zkboot.errors import Stale
-from zkboot.model import DiskState, Holds
-from zkboot.policy.reports import what_to_report
+from zkboot.model import DiskState, ReportedState
+from zkboot.policy.reports import reported_state_of_disk
 
 
 def report_disk(a: ActionContext) -> None:
     """Report the state of the disk. A server without loadable data is stopped first."""
     if a.seen.disk.state is not DiskState.DATA:
         stop_as_seen(a)
-    write_report(a, what_to_report(a.seen))
+    write_report(a, reported_state_of_disk(a.seen))
 
 
 def stop_as_seen(a: ActionContext) -> None:
@@ -31,7 +31,7 @@ def withdraw(a: ActionContext) -> None:
     """End the promise of an `empty` report: report `joining`, raise the record's revision, then report the data."""
     report_joining(a)
     amend_record(a, lambda record: record, "raise")
-    if a.view.of_generation:
+    if a.view.disk_is_of_current_generation:
         release(a)
 
 
@@ -55,20 +55,20 @@ def obey(a: ActionContext) -> str | None:
             f"{', '.join(map(str, serving))} still serve. `zkboot {intent.command} --abort` on any node cancels it"
         )
     stop_as_seen(a)
-    holds = what_to_report(a.seen) if keeps else Holds.STOPPED
+    holds = reported_state_of_disk(a.seen) if keeps else ReportedState.STOPPED
     if not is_reported(a, holds):
         write_report(a, holds)
     return None
 
 
-def is_reported(a: ActionContext, holds: Holds) -> bool:
+def is_reported(a: ActionContext, holds: ReportedState) -> bool:
     """Whether this node's report was written for the current intent, and is still right about whether the disk has data."""
     report = a.view.own_report
     if report is None or (report.holds, report.revision) != (holds, a.record.revision):
         return False
-    return holds is not Holds.STOPPED or (report.data is None) == (a.seen.disk.data is None)
+    return holds is not ReportedState.STOPPED or (report.data is None) == (a.seen.disk.data is None)
 
 
 def others_serving(a: ActionContext) -> list[int]:
-    own = a.view.own_server
+    own = a.view.own_server_entry
     return sorted(a.view.quorum.serving - ({own.id} if own else set())) if a.view.quorum else []

@@ -4,7 +4,7 @@ from zkboot.actions.context import ActionContext, password
 from zkboot.actions.server import configure, stop
 from zkboot.actions.writing import amend_record, replace_record
 from zkboot.errors import Stale, UnknownFact
-from zkboot.model import Record, Restart
+from zkboot.model import ClusterRecord, RollingRestart
 
 
 def roll(a: ActionContext) -> None:
@@ -12,7 +12,7 @@ def roll(a: ActionContext) -> None:
     if a.me.instance_id in a.record.restart.waiting:
         _expect_usable_secrets(a)
     own_instance_id = a.me.instance_id
-    stage = a.decision.tls
+    stage = a.decision.tls_stage
     super_password = password(a)
     # The claims of terminated instances get the new stage too: a new node reads from all claims whether to connect with TLS.
     members = dict(a.record.members)
@@ -26,10 +26,10 @@ def roll(a: ActionContext) -> None:
     stop(a)
     configure(a, super_password)
 
-    def without_me(record: Record) -> Record:
+    def without_me(record: ClusterRecord) -> ClusterRecord:
         waiting, current = record.restart
-        left = tuple(i for i in waiting if i != own_instance_id and not a.view.terminated(i))
-        return record._replace(restart=Restart(left)) if current == own_instance_id else record
+        left = tuple(i for i in waiting if i != own_instance_id and not a.view.instance_is_terminated(i))
+        return record._replace(restart=RollingRestart(left)) if current == own_instance_id else record
 
     amend_record(a, without_me, "end restart")
 

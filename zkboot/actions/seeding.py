@@ -10,21 +10,21 @@ from zkboot.actions.writing import amend_record, claim, look_again, own_claim, r
 from zkboot.backup.source import source_of
 from zkboot.errors import Damaged, Denied, Halted, NoRoom, Unfit, UnknownFact, ZkbootError
 from zkboot.model import (
-    Backup,
+    BackupSummary,
+    ClusterIdentity,
+    ClusterRecord,
     Configuration,
     DiskState,
-    Holds,
-    Identity,
-    Origin,
-    Record,
+    GenerationOrigin,
+    GenerationState,
     Report,
-    State,
+    ReportedState,
 )
+from zkboot.policy.cluster_creation import build_seed, should_abandon_failing_restore
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.configurations import first_version
-from zkboot.policy.creating import build_seed, goes_back_to_former_data
-from zkboot.policy.losses import earlier_losses, may_go_back
-from zkboot.policy.reports import with_report
+from zkboot.policy.data_loss import losses_for_next_generation, seed_may_lack_writes
+from zkboot.policy.reports import observation_with_report
+from zkboot.policy.start_configuration import first_configuration_version
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
@@ -40,14 +40,14 @@ def create(a: ActionContext) -> str | None:
     If the seed of an earlier attempt was lost, this only names this node as the seed of the next generation.
     """
     old = a.view.record
-    report = write_report(a, Holds.JOINING)
-    new = Record(
+    report = write_report(a, ReportedState.JOINING)
+    new = ClusterRecord(
         revision=old.revision if old else 0,
         nonce="",
         cluster_id=old.cluster_id if old else uuid.uuid4().hex,
         scope=a.me.scope,
         generation=old.generation + 1 if old else 1,
-        state=State.CREATING,
+        state=GenerationState.CREATING,
         seed=a.me.instance_id,
         started=False,
         created=old.created if old else (),
@@ -62,12 +62,12 @@ def create(a: ActionContext) -> str | None:
     return seed_at_once(a, record, etag, report)
 
 
-def seed_at_once(a: ActionContext, record: Record, etag: str, report: Report) -> str | None:
+def seed_at_once(a: ActionContext, record: ClusterRecord, etag: str, report: Report) -> str | None:
     """Build and start the seed as the next cycle would, with the record and the report that this cycle has just written.
 
     If that fails, the next cycle tries again, and logs the reason.
     """
-    seen = with_report(a.seen._replace(record=record), report)
+    seen = observation_with_report(a.seen._replace(record=record), report)
     view = ClusterView(seen)
     decision = build_seed(view)
     with suppress(ZkbootError):
@@ -80,24 +80,24 @@ def seed_at_once(a: ActionContext, record: Record, etag: str, report: Report) ->
 def reseed(a: ActionContext) -> None:
     """Name this node, which has the newest data, as the seed of the next generation. The next cycle builds its disk."""
     stop(a)  # a seed must acknowledge no write before its new disk is built
-    (_, zxid), _, archive = a.view.holdings[0]
-    write_report(a, Holds.JOINING)
+    (_, zxid), _, archive = a.view.ranked_survivor_data[0]
+    write_report(a, ReportedState.JOINING)
     whose = (archive or a.seen.disk).identity
-    replace_record(a, next_generation(a, State.RESEEDING, archive.name if archive else "", zxid, whose), "reseed")
+    replace_record(a, next_generation(a, GenerationState.RESEEDING, archive.name if archive else "", zxid, whose), "reseed")
     announce_restore(a, whose)
 
 
 def restore(a: ActionContext) -> None:
     """Name this node as the seed, which will be built from the newest backup."""
     backup = a.seen.backup
-    assert isinstance(backup, Backup)
+    assert isinstance(backup, BackupSummary)
     stop(a)
-    write_report(a, Holds.JOINING)
-    replace_record(a, restoring(a, backup, a.settings.backup.prefix + backup.source), "restore")
+    write_report(a, ReportedState.JOINING)
+    replace_record(a, restoring(a, backup, a.settings.backup.prefix + backup.source_name), "restore")
     announce_restore(a, backup.identity)
 
 
-def restoring(a: ActionContext, backup: Backup, source: str) -> Record:
+def restoring(a: ActionContext, backup: BackupSummary, source: str) -> ClusterRecord:
     """Return the record of the next generation, which is restored from that backup.
 
     Generation and epoch are also above those in the backup, which may come from another cluster. If the backup is in another
@@ -105,14 +105,16 @@ def restoring(a: ActionContext, backup: Backup, source: str) -> Record:
     margin is larger.
     """
     margin = EPOCH_MARGIN * (LEAP if source_of(source).place or not a.record.created else 1)
-    new = next_generation(a, State.RESTORING, source, backup.zxid, backup.identity)
+    new = next_generation(a, GenerationState.RESTORING, source, backup.zxid, backup.identity)
     return new._replace(
         generation=max(new.generation, backup.identity.generation + 1),
         zk_epoch=max(new.zk_epoch, max(backup.epoch, backup.zxid >> 32) + margin),
     )
 
 
-def next_generation(a: ActionContext, state: State, source: str, zxid: int = 0, whose: Identity | None = None) -> Record:
+def next_generation(
+    a: ActionContext, state: GenerationState, source: str, zxid: int = 0, whose: ClusterIdentity | None = None
+) -> ClusterRecord:
     """Return the record that names this node as the seed of the next generation, above every known epoch.
 
     The new record ends an operator's intent. `zxid` is the last transaction of the seed's data.
@@ -127,8 +129,8 @@ def next_generation(a: ActionContext, state: State, source: str, zxid: int = 0, 
         zk_epoch=highest_epoch(a) + EPOCH_MARGIN,
         source=source,
         intent=None,
-        origin=Origin(date, zxid, a.decision.whole, parent),
-        losses=earlier_losses(a.record),
+        origin=GenerationOrigin(date, zxid, a.decision.lossless, parent),
+        losses=losses_for_next_generation(a.record),
     )
 
 
@@ -154,23 +156,23 @@ def seed(a: ActionContext) -> str | None:
     secret = password(a)
     report_joining(a)
     record, server_id = claim(a)
-    identity = Identity(record.cluster_id, record.generation)
+    identity = ClusterIdentity(record.cluster_id, record.generation)
     name_history(a, identity, record)
-    alone = Configuration(first_version(record), (a.view.line(server_id, a.me.address),))
-    if record.state is State.CREATING and a.seen.disk.state is not DiskState.EMPTY:
+    alone = Configuration(first_configuration_version(record), (a.view.make_voter_entry(server_id, a.me.address),))
+    if record.state is GenerationState.CREATING and a.seen.disk.state is not DiskState.EMPTY:
         archive(a)  # only `create --accept-data-loss` comes here with data
     built = a.seen.disk.state is DiskState.DATA and a.seen.disk.identity == identity
-    if record.state is State.RESTORING and not built:
+    if record.state is GenerationState.RESTORING and not built:
         try:
             unpack(a, identity, server_id)
         except (Damaged, NoRoom, Unfit, UnknownFact) as error:
-            if not isinstance(error, Damaged) and not goes_back_to_former_data(a.view):
+            if not isinstance(error, Damaged) and not should_abandon_failing_restore(a.view):
                 raise
             amend_record(a, lambda record: record._replace(source=""), "give up")
             why = f"the backup is damaged: {error}" if isinstance(error, Damaged) else f"it fails again and again: {error}"
             return f"{a.decision.reason}; the restore was given up and no data was changed, because {why}"
     name = source_archive(record)
-    if record.state is not State.CREATING and name:
+    if record.state is not GenerationState.CREATING and name:
         disk = a.world.disk.read()
         if disk.state is not DiskState.EMPTY and any(kept.name == name for kept in disk.archives):
             archive(a)  # the generation uses the quarantined data instead
@@ -178,7 +180,7 @@ def seed(a: ActionContext) -> str | None:
             a.world.disk.bring_back(name)
     look_again(a)
     with step("build"):
-        if record.state is State.CREATING:
+        if record.state is GenerationState.CREATING:
             a.world.disk.build_empty(identity, server_id, alone, record.zk_epoch)
         else:
             a.world.disk.build_from_own(identity, server_id, alone, record.zk_epoch)
@@ -192,7 +194,7 @@ def seed(a: ActionContext) -> str | None:
     return None
 
 
-def name_history(a: ActionContext, identity: Identity, record: Record) -> None:
+def name_history(a: ActionContext, identity: ClusterIdentity, record: ClusterRecord) -> None:
     """Record in the bucket which data this generation begins from, before any disk has the generation's identity."""
     if record.origin is None:
         return
@@ -203,7 +205,7 @@ def name_history(a: ActionContext, identity: Identity, record: Record) -> None:
         a.tell(f"WARNING: the stream cannot be written: {refusal}")
 
 
-def rewind(a: ActionContext, record: Record) -> Origin | None:
+def rewind(a: ActionContext, record: ClusterRecord) -> GenerationOrigin | None:
     """End all sessions and skip sequence numbers in the seed's data, unless the recovery is lossless.
 
     Then no client trusts what it saw of the lost writes. Return the corrected origin: the disk may hold less data than the proof
@@ -212,7 +214,7 @@ def rewind(a: ActionContext, record: Record) -> Origin | None:
     origin = record.origin
     data = a.world.disk.read().data if origin and origin.whole else None
     zxid = data.zxid if data else -1
-    if not may_go_back(record, zxid):
+    if not seed_may_lack_writes(record, zxid):
         return origin
     a.keep()
     with step("rewind"):
@@ -222,7 +224,7 @@ def rewind(a: ActionContext, record: Record) -> Origin | None:
     return origin._replace(whole=False, zxid=max(zxid, 0)) if origin and origin.whole else origin
 
 
-def unpack(a: ActionContext, identity: Identity, server_id: int) -> None:
+def unpack(a: ActionContext, identity: ClusterIdentity, server_id: int) -> None:
     """Download the backup into this node's quarantine, unless it is there already. The live data does not change meanwhile."""
     name = source_archive(a.record)
     if all(archive.name != name for archive in a.seen.disk.archives):
@@ -230,12 +232,12 @@ def unpack(a: ActionContext, identity: Identity, server_id: int) -> None:
             a.world.backups.unpack(a.record.source, name, identity, server_id, a.tell, a.keep)
 
 
-def source_archive(record: Record) -> str:
+def source_archive(record: ClusterRecord) -> str:
     """Return the name of the quarantine entry that becomes the seed's data, or "" if the seed uses its live data."""
-    return f"restore-{record.generation}" if record.state is State.RESTORING else record.source
+    return f"restore-{record.generation}" if record.state is GenerationState.RESTORING else record.source
 
 
-def put_secrets(world: World, settings: Settings, record: Record) -> None:
+def put_secrets(world: World, settings: Settings, record: ClusterRecord) -> None:
     """Write the cluster id marker and the super password into SSM, after the record, once, and never over existing values.
 
     Raises Halted if SSM has the id of another cluster. Two nodes may both have created the record: S3 asks to wait 15 minutes
@@ -261,12 +263,12 @@ def put_secrets(world: World, settings: Settings, record: Record) -> None:
 def prove(a: ActionContext) -> None:
     """Prove the quorum with a write of the identity znode."""
     with step("prove"):
-        a.world.server.prove(a.me.address, password(a), Identity(a.record.cluster_id, a.record.generation), former(a))
+        a.world.server.prove(a.me.address, password(a), ClusterIdentity(a.record.cluster_id, a.record.generation), former(a))
 
 
-def former(a: ActionContext) -> Identity | None:
+def former(a: ActionContext) -> ClusterIdentity | None:
     """Return the identity in the restored backup, which may be another cluster's, or None if nothing was restored."""
-    if a.record.state is not State.RESTORING:
+    if a.record.state is not GenerationState.RESTORING:
         return None
     try:
         return a.world.backups.backup(source_of(a.record.source).backup).identity
@@ -279,23 +281,23 @@ def set_created(a: ActionContext) -> None:
 
     The move marker of a restore is written only now: until a majority serves, the former data may still continue instead.
     """
-    announce_restore(a, Identity(a.record.cluster_id, a.record.generation))
+    announce_restore(a, ClusterIdentity(a.record.cluster_id, a.record.generation))
     amend_record(a, created, "set created")
 
 
-def announce_restore(context: ActionContext, continuing: Identity | None) -> None:
+def announce_restore(context: ActionContext, continuing: ClusterIdentity | None) -> None:
     """Write the marker for the inactive cluster, if the record is of a restore and `continued_identity` is the restored data.
 
     That is the case when the generation is created, or when the next generation continues it because its seed was lost first.
     The ensemble never waits for the marker: the operator's command tries again, and says so if no marker could be written.
     """
     record = context.record
-    if record.state is State.RESTORING and continuing == Identity(record.cluster_id, record.generation):
+    if record.state is GenerationState.RESTORING and continuing == ClusterIdentity(record.cluster_id, record.generation):
         try:
             context.world.backups.announce(record, context.seen.date, context.tell)
         except UnknownFact as error:
             context.tell(f"the source of the restore is not marked as moved, because it may still run: {error.problem}")
 
 
-def created(record: Record) -> Record:
-    return record._replace(state=State.CREATED, created=(*record.created, record.generation))
+def created(record: ClusterRecord) -> ClusterRecord:
+    return record._replace(state=GenerationState.CREATED, created=(*record.created, record.generation))

@@ -3,8 +3,8 @@
 from zkboot.actions.context import ActionContext
 from zkboot.actions.writing import look_again
 from zkboot.errors import Stale, UnknownFact
-from zkboot.model import Configuration, Level, Record
-from zkboot.policy.configurations import configuration_to_take_over, first_version
+from zkboot.model import ClusterRecord, Configuration, TlsStage
+from zkboot.policy.start_configuration import choose_replacement_configuration, first_configuration_version
 from zkboot.steps import step
 from zkboot.zookeeper.zoo_cfg import super_digest
 
@@ -39,7 +39,7 @@ def release(a: ActionContext) -> None:
         a.world.disk.release()
 
 
-def prepare_tls(a: ActionContext, record: Record | None) -> str:
+def prepare_tls(a: ActionContext, record: ClusterRecord | None) -> str:
     """Prepare this node for the TLS stage of its claim in the record. Without the record, the node keeps its present stage.
 
     Call this before the commit point or the end of the promise, whichever is the last to keep a new disk's server stopped.
@@ -48,7 +48,7 @@ def prepare_tls(a: ActionContext, record: Record | None) -> str:
     Return a suffix for the cycle's message, or "".
     """
     claims = record.members.values() if record else ()
-    return a.world.tls.prepare(next((Level(claim.tls) for claim in claims if claim.instance_id == a.me.instance_id), None))
+    return a.world.tls.prepare(next((TlsStage(claim.tls) for claim in claims if claim.instance_id == a.me.instance_id), None))
 
 
 def configure(a: ActionContext, secret: str | None) -> None:
@@ -85,17 +85,19 @@ def start_own(a: ActionContext) -> str:
     if disk.seeded and not disk.fenced and a.view.record is not None:
         # The seed was interrupted after the commit point in the record. Otherwise the policy would not start this disk.
         fence_on_disk(a)
-    if a.view.fenced_creation and a.view.record is not None and disk.identity and a.view.own_id:
+    if a.view.is_empty_seed_past_commit_point and a.view.record is not None and disk.identity and a.view.own_server_id:
         # The root disk, which has the configuration, may have been replaced before the first start.
-        alone = Configuration(first_version(a.record), (a.view.line(a.view.own_id, a.me.address),))
+        alone = Configuration(
+            first_configuration_version(a.record), (a.view.make_voter_entry(a.view.own_server_id, a.me.address),)
+        )
         with step("build"):
-            a.world.disk.build_empty(disk.identity, a.view.own_id, alone, a.record.zk_epoch)
+            a.world.disk.build_empty(disk.identity, a.view.own_server_id, alone, a.record.zk_epoch)
         fence_on_disk(a)
-    if data is not None and disk.identity and a.view.own_id:
-        known = configuration_to_take_over(a, data.committed or NO_CONFIGURATION)
+    if data is not None and disk.identity and a.view.own_server_id:
+        known = choose_replacement_configuration(a, data.committed or NO_CONFIGURATION)
         if known is not None:
             with step("set up"):
-                a.world.disk.build_joiner(disk.identity, a.view.own_id, known)
+                a.world.disk.build_joiner(disk.identity, a.view.own_server_id, known)
     start(a, secret)
     return a.decision.reason + message_suffix
 

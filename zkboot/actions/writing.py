@@ -4,11 +4,11 @@ from collections.abc import Callable, Mapping
 
 from zkboot.actions.context import ActionContext
 from zkboot.errors import Stale, UnknownFact
-from zkboot.model import Claim, DiskState, Holds, Level, Observation, Record, Report, Restart, Unknown
+from zkboot.model import Claim, ClusterRecord, DiskState, Observation, Report, ReportedState, RollingRestart, TlsStage, Unknown
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.lost_record import of_ensemble
-from zkboot.policy.reports import report_of
-from zkboot.policy.terms import id_of
+from zkboot.policy.lost_record import rebuild_record_from_ensemble
+from zkboot.policy.reports import build_own_report
+from zkboot.policy.terms import server_id_of
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
@@ -17,7 +17,7 @@ from zkboot.tls.wish import of_newcomer
 from zkboot.world import World
 
 
-def replace_record(a: ActionContext, new: Record, name: str) -> ActionContext:
+def replace_record(a: ActionContext, new: ClusterRecord, name: str) -> ActionContext:
     """Write the record if it still has the revision that this cycle observed. Return the context with the new record."""
     with step(name):
         record, etag = records.replace(a.world.store, a.settings.cluster, new, a.etag)
@@ -25,7 +25,7 @@ def replace_record(a: ActionContext, new: Record, name: str) -> ActionContext:
     return a._replace(seen=seen, view=ClusterView(seen), etag=etag)
 
 
-def amend_record(a: ActionContext, change: Callable[[Record], Record], name: str) -> Record:
+def amend_record(a: ActionContext, change: Callable[[ClusterRecord], ClusterRecord], name: str) -> ClusterRecord:
     """Change the record by compare-and-set, and apply the change again if other nodes wrote the record meanwhile.
 
     The retry is also safe if the outcome of the first write is unknown, because the change is idempotent. Raises StaleState or
@@ -54,33 +54,35 @@ def adopt(a: ActionContext) -> None:
     if a.view.group is None:
         raise Stale("waiting: the record is missing and is written again as soon as EC2 lists the instances and their addresses")
     reports = records.read_reports(a.world.store, a.settings.cluster)
-    new = of_ensemble(a.view, reports.values(), a.world.tls.level())
+    new = rebuild_record_from_ensemble(a.view, reports.values(), a.world.tls.level())
     with step("adopt"):
         records.create(a.world.store, a.settings.cluster, new)
 
 
-def stage(record: Record) -> Record:
+def stage(record: ClusterRecord) -> ClusterRecord:
     """Return the part of the record that must not change during an action.
 
     Left out are the claims, the revision, the fields that an older zkboot drops, and `started`, which only the seed changes.
     """
-    kept = record._replace(origin=None, replacement=None, restart=Restart(), losses=())
+    kept = record._replace(origin=None, replacement=None, restart=RollingRestart(), losses=())
     return kept._replace(revision=0, nonce="", started=False, members={})
 
 
-def write_report(a: ActionContext, holds: Holds) -> Report:
+def write_report(a: ActionContext, holds: ReportedState) -> Report:
     with step(f"report {holds}"):
         return put_report(a.world, a.settings, a.seen, a.view, holds)
 
 
 def put_report(
-    world: World, settings: Settings, seen: Observation, view: ClusterView, holds: Holds, last: bool = False
+    world: World, settings: Settings, seen: Observation, view: ClusterView, holds: ReportedState, last: bool = False
 ) -> Report:
     """Write this node's report by compare-and-set. For `empty`, the promise is first written to the root disk."""
-    if holds is Holds.STOPPED:
+    if holds is ReportedState.STOPPED:
         world.disk.promise()
     return records.write_report(
-        world.store, settings.cluster, report_of(seen, view, holds)._replace(tls=world.tls.level(), last=last)
+        world.store,
+        settings.cluster,
+        build_own_report(seen, view, holds)._replace(tls=world.tls.level(), is_shutdown_report=last),
     )
 
 
@@ -94,15 +96,20 @@ def report_membership(world: World, settings: Settings, seen: Observation, view:
     """
     disk = seen.disk
     report = view.own_report
-    if isinstance(seen.reports, Unknown) or disk.state is not DiskState.DATA or disk.data is None or view.promised:
+    if (
+        isinstance(seen.reports, Unknown)
+        or disk.state is not DiskState.DATA
+        or disk.data is None
+        or view.promised_to_stay_stopped
+    ):
         return
-    now = disk.identity, disk.data.for_report.committed, disk.archives, world.tls.level(), True
+    now = disk.identity, disk.data.trimmed_for_report.committed, disk.archives, world.tls.level(), True
     told = None
     if report and report.data:
         told = report.identity, report.data.committed, report.archives, report.tls, report.observers
-    if told != now or (report and report.tls_wish != seen.tls_wish):
+    if told != now or (report and report.desired_tls_stage != seen.desired_tls_stage):
         with step("report membership"):
-            put_report(world, settings, seen, view, Holds.DATA)
+            put_report(world, settings, seen, view, ReportedState.DATA)
 
 
 def look_again(a: ActionContext) -> None:
@@ -112,22 +119,22 @@ def look_again(a: ActionContext) -> None:
         raise Stale("the cluster's record has just changed; checking again")
 
 
-def claim(a: ActionContext) -> tuple[Record, int]:
+def claim(a: ActionContext) -> tuple[ClusterRecord, int]:
     """Claim a server id for this node: its former id, else the lowest free id. Return the record and the id.
 
     If this node had promised to stay stopped, the record is written in any case, because a higher revision ends the promise.
     """
     record = a.record
-    former_id = id_of(a.me.instance_id, record)
-    if not a.view.promised and former_id is not None:
+    former_id = server_id_of(a.me.instance_id, record)
+    if not a.view.promised_to_stay_stopped and former_id is not None:
         return record, former_id
     record = amend_record(a, lambda record: with_claim(a, record), "claim")
-    claimed_id = id_of(a.me.instance_id, record)
+    claimed_id = server_id_of(a.me.instance_id, record)
     assert claimed_id is not None
     return record, claimed_id
 
 
-def with_claim(a: ActionContext, record: Record) -> Record:
+def with_claim(a: ActionContext, record: ClusterRecord) -> ClusterRecord:
     """Return the record with this node's claim, and without claims of terminated instances whose ids are in no configuration.
 
     Without a quorum all claims stay, because they tell which voters are terminated.
@@ -137,9 +144,9 @@ def with_claim(a: ActionContext, record: Record) -> Record:
     members = {
         member_id: member_claim
         for member_id, member_claim in record.members.items()
-        if not has_quorum or member_id in used_ids or not a.view.terminated(member_claim.instance_id)
+        if not has_quorum or member_id in used_ids or not a.view.instance_is_terminated(member_claim.instance_id)
     }
-    former_id = id_of(a.me.instance_id, record)
+    former_id = server_id_of(a.me.instance_id, record)
     first_id = a.settings.ensemble.id_offset + 1
     free_ids = (i for i in range(first_id, 256) if i not in members and i not in used_ids)
     server_id = former_id if former_id is not None else next(free_ids, None)
@@ -150,7 +157,7 @@ def with_claim(a: ActionContext, record: Record) -> Record:
 
 def own_claim(a: ActionContext, beside: Mapping[int, Claim], restarting: str = "") -> Claim:
     """Return this node's claim, with a TLS stage at which the other members can talk to its server."""
-    others = [Level(claim.tls) for claim in beside.values() if claim.instance_id != a.me.instance_id]
+    others = [TlsStage(claim.tls) for claim in beside.values() if claim.instance_id != a.me.instance_id]
     level = for_new_member(of_newcomer(a.settings.zookeeper, beside.values(), restarting), others)
     return Claim(a.me.instance_id, a.me.address, a.me.zone, a.view.group.date if a.view.group else 0.0, level)
 
@@ -167,5 +174,5 @@ def report_joining(a: ActionContext) -> None:
     After a promise on a disk with data, the report is written in any case, so that S3 refuses a late shutdown report.
     """
     promised = a.seen.disk.promised and a.seen.disk.state is DiskState.DATA
-    if promised or a.view.own_report is None or a.view.own_report.holds is not Holds.JOINING:
-        write_report(a, Holds.JOINING)
+    if promised or a.view.own_report is None or a.view.own_report.holds is not ReportedState.JOINING:
+        write_report(a, ReportedState.JOINING)

@@ -159,7 +159,7 @@ class AutoScaling:
             own = groups[self._name]
             instances = {member.id: member for _, member in members}
             zones = len(set(own["AvailabilityZones"]))
-            return Group(int(own["DesiredCapacity"]), instances, False, 0.0, template, observers, zones=zones)
+            return Group(int(own["DesiredCapacity"]), instances, False, 0.0, template, observers, zone_count=zones)
 
     def _instances(self, instance_ids: list[str], by_filter: bool = False) -> tuple[Mapping[str, Instance], float]:
         """Return the instances by id, and the date of EC2's response. Terminated instances are included while EC2 lists them.

@@ -11,7 +11,7 @@ from http.client import HTTPConnection, HTTPException
 from typing import Any, NamedTuple
 
 from zkboot.errors import SettingsError, UnknownFact
-from zkboot.model import Me, Scope
+from zkboot.model import ClusterScope, LocalNode
 
 TIMEOUT = 2.0  # for the connection, and for each read
 TOKEN_LIFE = 300  # if the service refuses a token earlier (401), the token is replaced
@@ -53,22 +53,22 @@ class Imds:
         self._group = group
         self._group_of = group_of
         self._token = ""
-        self._me: Me | None = None
+        self._me: LocalNode | None = None
 
-    def me(self) -> Me:
+    def me(self) -> LocalNode:
         """Return this node's instance id, address, zone and scope. They never change, so the service is asked only once."""
         if self._me is None:
             document = self._document()
             instance_id = document["instanceId"]
             mac = self._required("meta-data/mac")
             group = self._group or self.tag(GROUP_TAG) or self._group_of(instance_id)
-            scope = Scope(
+            scope = ClusterScope(
                 account=document["accountId"],
                 region=document["region"],
                 vpc=self._required(f"meta-data/network/interfaces/macs/{mac}/vpc-id"),
                 group=group.removesuffix(OBSERVERS),
             )
-            self._me = Me(instance_id, document["privateIp"], document["availabilityZone"], scope)
+            self._me = LocalNode(instance_id, document["privateIp"], document["availabilityZone"], scope)
         return self._me
 
     def terminating(self) -> bool:

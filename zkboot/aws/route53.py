@@ -7,8 +7,8 @@ from botocore.exceptions import ClientError
 
 from zkboot.aws.session import asking, clients, code_of
 from zkboot.errors import UnknownFact
-from zkboot.policy import names
-from zkboot.policy.names import RecordSet
+from zkboot.policy import dns_names
+from zkboot.policy.dns_names import RecordSet
 from zkboot.settings.keys import Settings
 from zkboot.world import Names
 
@@ -31,7 +31,7 @@ class Route53(Names):
         zone = self._dns.zone_id
         name = self._dns.name
         present = self._present()
-        edit = names.edit(name, serving, members, present.keys())
+        edit = dns_names.plan_dns_changes(name, serving, members, present.keys())
         if not (edit.write or edit.delete):
             return ""
         changes = [{"Action": "DELETE", "ResourceRecordSet": present[one]} for one in edit.delete]
@@ -56,7 +56,7 @@ class Route53(Names):
         first, _, rest = self._dns.name.partition(".")
         own = re.compile(rf"{re.escape(first)}(-\d+)?\.{re.escape(rest)}\.?")
         found = {}
-        for start, most in ((self._dns.name, len(TYPES)), (names.name_of(self._dns.name, 0), 300)):
+        for start, most in ((self._dns.name, len(TYPES)), (dns_names.server_dns_name(self._dns.name, 0), 300)):
             with asking("route53:ListResourceRecordSets", f"the hosted zone {self._dns.zone_id}"):
                 answer = self._route53.list_resource_record_sets(
                     HostedZoneId=self._dns.zone_id, StartRecordName=start, StartRecordType=TYPES[0], MaxItems=str(most)

@@ -68,7 +68,7 @@ def backups(options: Namespace) -> int:
     For each backup it shows the age, the last transaction, the size, and when it was verified. The exit code is 1 if a manifest
     cannot be read.
     """
-    from zkboot.loop.observe import learn
+    from zkboot.loop.unknown_facts import learn
     from zkboot.restore import reach
     from zkboot.upkeep import table
 
@@ -127,7 +127,7 @@ def verify(options: Namespace) -> int:
 
 def _to_verify(options: Namespace, settings: Settings, repository: "Repository") -> "Manifest":
     """Return the named backup, or else the latest one. If several clusters have backups, return the selected cluster's latest."""
-    from zkboot.restore.whole import not_one
+    from zkboot.restore.source_selection import not_one
 
     writers = {} if options.name else repository.writers()
     if options.name or (len(writers) < 2 and options.of is None):

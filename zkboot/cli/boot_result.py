@@ -45,7 +45,7 @@ def serving(settings: Settings) -> str:
     with files.unknown_on_error():
         server_id = configuration.own_id(settings.node.data_dir)
         members = configuration.committed(settings.node.conf_dir)
-    own = members.server(server_id) if members and server_id is not None else None
+    own = members.find_server(server_id) if members and server_id is not None else None
     if mode is Mode.NONE or own is None or members is None:
         return ""
     voters = ", ".join(str(voter.id) for voter in members.voters)

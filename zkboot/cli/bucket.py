@@ -3,17 +3,9 @@
 from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from zkboot.cli.backup_commands import backup as backup  # noqa: PLC0414 MOVED
-from zkboot.cli.backup_commands import backups as backups  # noqa: PLC0414 MOVED
-from zkboot.cli.backup_commands import prune as prune  # noqa: PLC0414 MOVED
-from zkboot.cli.backup_commands import verify as verify  # noqa: PLC0414 MOVED
 from zkboot.cli.backup_options import AS_OF, BEFORE, FROM, LATEST, NAME, OF
-from zkboot.cli.backup_options import BESIDE_A_SERVER as BESIDE_A_SERVER  # noqa: PLC0414 MOVED
 from zkboot.cli.command import Document, Group, OnMember, command, one_of, option
 from zkboot.cli.first_backup import with_first_backup
-from zkboot.cli.history_commands import history as history  # noqa: PLC0414 MOVED
-from zkboot.cli.history_commands import show as show  # noqa: PLC0414 MOVED
-from zkboot.cli.history_commands import top as top  # noqa: PLC0414 MOVED
 from zkboot.cli.places import meant, open_cluster_backups, opened
 from zkboot.cli.repair import NEW_GENERATION, new_generation
 from zkboot.cli.shared import (
@@ -28,6 +20,7 @@ from zkboot.cli.shared import (
     world,
 )
 from zkboot.errors import DONE, UsageError
+from zkboot.restore import execution, plans, restore_point_parser
 from zkboot.settings.keys import Settings
 
 if TYPE_CHECKING:
@@ -79,7 +72,8 @@ def restore(options: Namespace) -> int:
     """
     from zkboot.cli import moves, question
     from zkboot.restore import whole
-    from zkboot.restore.moment import Point, point_of
+    from zkboot.restore.restore_point_parser import point_of
+    from zkboot.stream.point_in_time import Point
 
     if options.clients_stay_here and (options.to is not None or options.path is not None or options.abort):
         raise UsageError("--clients-stay-here does not work with --to, --path or --abort")
@@ -103,7 +97,7 @@ def restore(options: Namespace) -> int:
     with nothing_done(), advice_on_damage("nothing was done; zkboot backups lists the other backups"):
         _, repository = opened(options)
         moves.expect_restore_is_meant(options, world(settings), settings)
-        asked = whole.Asked(options.name, before, adopt, end, meant(options, repository), options.planned_move)
+        asked = plans.Asked(options.name, before, adopt, end, meant(options, repository), options.planned_move)
         chosen = whole.choose(world(settings), repository, settings, asked, speaker(options))
         effect = question.of_restore(options, world(settings), buckets_of(settings).first, settings, chosen)
     if options.dry_run:
@@ -113,7 +107,7 @@ def restore(options: Namespace) -> int:
     confirm(options, settings, effect, f"{chosen.manifest.cluster_id} {chosen.last}", pinned_zxid)
 
     def restore_and_settle(here: "World", own_settings: Settings, say: "Say") -> int:
-        code = whole.restore(here, own_settings, say, chosen, options.replace_live)
+        code = execution.restore(here, own_settings, say, chosen, options.replace_live)
         if code == DONE:
             moves.settle_after_restore(options, here, own_settings, chosen)
         return code
@@ -122,12 +116,12 @@ def restore(options: Namespace) -> int:
 
 
 def _restore_to(options: Namespace) -> int:
-    from zkboot.restore import export, moment
+    from zkboot.restore import export
 
     others = ("path", "delete_newer", "reuse_numbers", "dry_run", "abort", "replace_live", "planned_move", "instance")
     if not options.to or any(getattr(options, name) for name in others):
         raise UsageError("--to needs a folder, and works only with a backup's name, --latest or --before")
-    point = moment.point_of(options.before)
+    point = restore_point_parser.point_of(options.before)
     _, repository, cluster_id = open_cluster_backups(options)
     export.write(repository, cluster_id, options.name, point, options.to, speaker(options))
     return DONE

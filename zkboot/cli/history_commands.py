@@ -9,6 +9,8 @@ from zkboot.cli.hints import place_of
 from zkboot.cli.places import open_cluster_backups
 from zkboot.cli.shared import print_as
 from zkboot.errors import DONE, FAILED, WAITING, UnknownFact, ZkbootError
+from zkboot.restore import restore_point_parser
+from zkboot.stream import search
 
 
 @command(
@@ -29,9 +31,9 @@ def history(options: Namespace) -> int:
     the stream, with --json on stderr. If it finds no change, the exit code is 1; it is 3 if a gap may hide one.
     """
     from zkboot.cli import past
-    from zkboot.restore import history, moment
+    from zkboot.restore import history
 
-    since = moment.point_of(options.since)
+    since = restore_point_parser.point_of(options.since)
     _, repository, cluster_id = open_cluster_backups(options)
     told = history.read(repository, cluster_id, options.path, options.below, since)
     print_as(options, told, lambda told: past.format_history(told, options.below, place_of(options)), past.history_json)
@@ -63,9 +65,9 @@ def show(options: Namespace) -> int:
     from zkboot.restore import moment
     from zkboot.zookeeper.znodes import Depth
 
-    point = moment.point_of(options.before) if options.at is None else moment.up_to(options.at)
+    point = restore_point_parser.point_of(options.before) if options.at is None else restore_point_parser.up_to(options.at)
     _, repository, cluster_id = open_cluster_backups(options)
-    found = moment.find(repository, point, cluster_id)
+    found = search.find(repository, point, cluster_id)
     depth = Depth.ALONE if options.raw else Depth.NAMES
     told = past.seen(options.path, found, moment.znodes_at(repository, found, options.path, depth))
     if not options.raw:
@@ -88,9 +90,9 @@ def top(options: Namespace) -> int:
     hour, as far as the newest backup reaches back. Sizes are estimates.
     """
     from zkboot.cli import past
-    from zkboot.restore import moment, top
+    from zkboot.restore import top
 
-    since = moment.point_of(options.since)
+    since = restore_point_parser.point_of(options.since)
     settings, repository, cluster_id = open_cluster_backups(options)
     print_as(options, top.read(repository, settings, cluster_id, since), past.top, past.top_json)
     return DONE

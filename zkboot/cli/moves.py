@@ -8,12 +8,12 @@ from zkboot.cli.places import meant
 from zkboot.cli.shared import buckets_of, confirm, nothing_done, speaker, world
 from zkboot.errors import DONE, UnknownFact, if_ended
 from zkboot.loop.turn import plan
-from zkboot.model import Record, State
-from zkboot.operator import commands
-from zkboot.operator.commands import Refused
+from zkboot.model import ClusterRecord, GenerationState
+from zkboot.operator import preconditions
+from zkboot.operator.preconditions import Refused
 from zkboot.record import store as records
 from zkboot.restore import succession
-from zkboot.restore.whole import Chosen
+from zkboot.restore.plans import Chosen
 from zkboot.settings.keys import Settings
 from zkboot.stream.buckets import Buckets
 from zkboot.world import World
@@ -67,9 +67,14 @@ def expect_restore_is_meant(options: Namespace, here: World, settings: Settings)
     if not options.clients_stay_here or options.replace_live or options.dry_run:
         return
     seen = plan(here, settings).observation
-    if seen is None or not isinstance(seen.record, Record) or seen.record.state is not State.CREATED or seen.record.intent:
+    if (
+        seen is None
+        or not isinstance(seen.record, ClusterRecord)
+        or seen.record.state is not GenerationState.CREATED
+        or seen.record.intent
+    ):
         return
-    if serving := commands.may_serve(seen, seen.record):
+    if serving := preconditions.may_serve(seen, seen.record):
         raise Refused(
             f"{serving}: nothing was done",
             "if it has been restored already, `zkboot restore --clients-stay-here` keeps its data and marks the other cluster. "
@@ -107,7 +112,7 @@ def settle_after_restore(options: Namespace, here: World, settings: Settings, ch
 
 
 def _keep_clients_here(
-    here: World, buckets: Buckets, record: Record, competitors: dict[str, int], speak: Callable[[str], None]
+    here: World, buckets: Buckets, record: ClusterRecord, competitors: dict[str, int], speak: Callable[[str], None]
 ) -> None:
     succession.keep_clients_here(buckets, record.cluster_id, competitors)
     here.backups.moved(record.cluster_id)  # this node's alarm ends at once
@@ -116,7 +121,7 @@ def _keep_clients_here(
 
 
 def _announce_when_known(
-    here: World, buckets: Buckets, settings: Settings, record: Record, source_id: str, speak: Callable[[str], None]
+    here: World, buckets: Buckets, settings: Settings, record: ClusterRecord, source_id: str, speak: Callable[[str], None]
 ) -> None:
     """Announce the restore as soon as it is known whether the source cluster still runs, or warn that this stays unknown.
 

@@ -9,9 +9,9 @@ from zkboot.cli.status import Figures, Status
 from zkboot.loop.pause import Pause
 from zkboot.loop.turn import Turn
 from zkboot.model import Configuration, Decision, Disk, DiskState, Mode, Observation, Quorum, Report, Role, Server, Unknown
-from zkboot.policy import explain, health, losses
+from zkboot.policy import data_loss, explain_skipped_rows, server_health
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.terms import tolerance
+from zkboot.policy.terms import failure_tolerance
 from zkboot.text import span, table
 
 Row = tuple[str, ...]
@@ -30,11 +30,13 @@ def status(told: Status) -> str:
         _crowded_zone(seen),
         _doubts(told),
         _refusals(seen, told.servers),
-        (f"rolling restart: still to restart are {', '.join(sorted(seen.to_restart))}",) if seen.to_restart else (),
+        (f"rolling restart: still to restart are {', '.join(sorted(seen.instances_due_for_restart))}",)
+        if seen.instances_due_for_restart
+        else (),
         told.tls.lines() if told.tls else (),
         _reports(seen),
         _group(seen),
-        _own(seen.seen),
+        _own(seen.observation),
         (told.stream.line(),) if told.stream else (),
         (told.next.line(),) if told.next else (),
     )
@@ -58,18 +60,21 @@ def plan_json(turn: Turn) -> str:
 def why(turn: Turn) -> str:
     """List, for each row above the row that matched, the condition that does not hold."""
     assert turn.observation is not None
-    rows = [(row.name, f"row {row.number:2} does not match; it requires that {text}") for row, text in explain(turn.observation)]
+    rows = [
+        (row.name, f"row {row.number:2} does not match; it requires that {text}")
+        for row, text in explain_skipped_rows(turn.observation)
+    ]
     return "\n".join(table([*rows, (turn.decision.name, f"row {turn.decision.row:2} matches")]))
 
 
 def why_json(turn: Turn) -> str:
     assert turn.observation is not None
-    rows = explain(turn.observation)
+    rows = explain_skipped_rows(turn.observation)
     return json.dumps([{"row": row.number, "row_name": row.name, "asks": text} for row, text in rows])
 
 
 def _cluster(view: ClusterView) -> Iterator[str]:
-    seen = view.seen
+    seen = view.observation
     if isinstance(seen.record, Unknown):
         yield f"cluster {seen.cluster}: the record is unknown: {seen.record.why}"
     elif seen.record is None:
@@ -78,7 +83,7 @@ def _cluster(view: ClusterView) -> Iterator[str]:
         record = seen.record
         state = f"generation {record.generation}, {record.state}; record revision {record.revision}"
         yield f"cluster {seen.cluster} ({record.cluster_id}): {state}"
-        if origin := losses.told(record):
+        if origin := data_loss.describe_data_losses(record):
             yield origin
         if record.intent is not None:
             of = f" of {record.intent.source}" if record.intent.source else ""
@@ -94,14 +99,14 @@ def _pause(pause: Pause | None | Unknown) -> Iterator[str]:
 
 
 def _quorum(view: ClusterView) -> str:
-    quorum = view.seen.quorum
+    quorum = view.observation.quorum
     if isinstance(quorum, Unknown):
         return f"quorum: unknown: {quorum.why}"
     if quorum is None:
         return "quorum: none was found"
     voters = len(quorum.configuration.voters)
-    serving = len(view.voters_serving)
-    more = tolerance(serving, voters)
+    serving = len(view.serving_voters)
+    more = failure_tolerance(serving, voters)
     return (
         f"quorum: server {quorum.leader} leads, {serving} of {voters} voters serve; {more} more may fail; "
         f"configuration 0x{quorum.configuration.version:x}"
@@ -110,10 +115,10 @@ def _quorum(view: ClusterView) -> str:
 
 def _members(view: ClusterView, figures: Mapping[int, Figures]) -> Iterator[str]:
     """Yield a table of the ensemble's configuration. Without a quorum, the table shows the newest configuration on any disk."""
-    if isinstance(view.seen.quorum, Quorum):
-        servers = view.seen.quorum.configuration.servers
+    if isinstance(view.observation.quorum, Quorum):
+        servers = view.observation.quorum.configuration.servers
     elif view.record is not None:
-        newest = max(view.disks.values(), key=_newest, default=None)
+        newest = max(view.committed_configurations_by_instance.values(), key=_newest, default=None)
         servers = newest.servers if newest else ()
     else:
         servers = ()
@@ -133,7 +138,7 @@ def _figures(server: Server, figures: Mapping[int, Figures]) -> Row:
 
 
 def _crowded_zone(view: ClusterView) -> Iterator[str]:
-    if zone := health.crowded_zone(view):
+    if zone := server_health.find_quorum_critical_zone(view):
         yield f"WARNING: most voters are in {zone}, so the ensemble stops if that zone fails. Auto Scaling moves one if it can"
 
 
@@ -162,7 +167,7 @@ def _refusals(view: ClusterView, figures: Mapping[int, Figures]) -> Iterator[str
     """Name the servers that refused clients at the connection limit. Otherwise only a server's own log would show that."""
     for server in view.quorum.configuration.servers if view.quorum else ():
         if count := figures.get(server.id, Figures()).refused:
-            logs = f"zkboot logs --since 1d --instance {view.instance_of(server) or 'INSTANCE'}"
+            logs = f"zkboot logs --since 1d --instance {view.instance_id_of(server) or 'INSTANCE'}"
             yield (
                 f"server {server.id} has refused {count} connections since it started: one client address had as many as"
                 f" zookeeper.max_client_cnxns allows; `{logs}` names the address"
@@ -187,8 +192,8 @@ def _member(view: ClusterView, server: Server) -> Row:
         str(server.id),
         role,
         server.address,
-        view.instance_of(server) or "?",
-        view.zone(server) or "?",
+        view.instance_id_of(server) or "?",
+        view.zone_of(server) or "?",
         says,
     )
 
@@ -196,9 +201,9 @@ def _member(view: ClusterView, server: Server) -> Row:
 def _instance(view: ClusterView, server: Server) -> str:
     if view.group is None:
         return "unknown"
-    if view.server_terminated(server):
+    if view.server_is_terminated(server):
         return "terminated"
-    holder = view.instance_of(server)
+    holder = view.instance_id_of(server)
     instance = view.group.instances.get(holder) if holder else None
     if instance is None:
         return "not listed"
@@ -207,8 +212,8 @@ def _instance(view: ClusterView, server: Server) -> str:
 
 def _reports(view: ClusterView) -> Iterator[str]:
     """Yield a table of the nodes' reports, unless a quorum is seen."""
-    reports = view.seen.reports
-    if isinstance(view.seen.quorum, Quorum):
+    reports = view.observation.reports
+    if isinstance(view.observation.quorum, Quorum):
         return
     if isinstance(reports, Unknown):
         yield f"reports: unknown: {reports.why}"
@@ -230,20 +235,20 @@ def _report(report: Report) -> Row:
 
 
 def _group(view: ClusterView) -> Iterator[str]:
-    group = view.seen.group
+    group = view.observation.group
     if isinstance(group, Unknown):
         yield f"group: unknown: {group.why}"
         return
     inside = {i.id for i in group.instances.values() if i.lifecycle and not i.lifecycle.startswith("Terminat")}
     desired = f"{group.desired} desired" + (f", and {len(inside & group.observers)} observers" if group.observers else "")
     # Instances register by their reports, which they write only while no quorum serves.
-    are_reports_current = view.quorum is None and not isinstance(view.seen.reports, Unknown)
+    are_reports_current = view.quorum is None and not isinstance(view.observation.reports, Unknown)
     waiting = f"; registered: {_registered(view)}" if are_reports_current else ""
     yield f"group: {len(inside - group.observers)} instances in service or on their way, {desired}{waiting}"
 
 
 def _registered(view: ClusterView) -> str:
-    return ", ".join(instance.id for instance in view.registered) or "none"
+    return ", ".join(instance.id for instance in view.registered_instances) or "none"
 
 
 def _own(seen: Observation) -> Iterator[str]:
@@ -260,8 +265,8 @@ def _own(seen: Observation) -> Iterator[str]:
         yield f"it is unknown whether Auto Scaling is terminating it: {seen.terminating.why}"
     elif seen.terminating:
         yield "Auto Scaling is terminating this instance"
-    if seen.vitals.symptom:
-        yield f"its server {seen.vitals.symptom}"
+    if seen.health.symptom:
+        yield f"its server {seen.health.symptom}"
     if seen.disk.promised:
         yield "its server stays stopped: this node has reported that it does not use its data"
 

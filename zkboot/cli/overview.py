@@ -7,7 +7,7 @@ from zkboot.cli.hints import AS_SAID, Hints
 from zkboot.cli.schema import plain
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Action
-from zkboot.policy import losses
+from zkboot.policy import data_loss
 from zkboot.remote import verdict
 from zkboot.remote.clusters import Cluster
 from zkboot.remote.facts import Facts, Member
@@ -24,11 +24,11 @@ WARNINGS = {  # a warning is shown if its metric is above 0
     "DnsFailure": "the DNS records cannot be updated",
 }
 IN_WORDS: dict[str, str] = {  # for the routine actions whose names do not explain themselves
-    Action.LET_IN: "go into service",
-    Action.LET_GO: "accept its termination",
-    Action.PROVE: "test the quorum",
+    Action.COMPLETE_LAUNCH_HOOK: "go into service",
+    Action.COMPLETE_TERMINATION_HOOK: "accept its termination",
+    Action.PROVE_QUORUM: "test the quorum",
     Action.SET_CREATED: "complete the generation",
-    Action.OBEY: "stop for a command",
+    Action.STOP_FOR_INTENT: "stop for a command",
 }
 
 
@@ -39,7 +39,7 @@ def status(facts: Facts, place: Hints = AS_SAID) -> str:
         + (f"generation {facts.record.generation}, {facts.record.state}" if facts.record else "no record yet")
     ]
     if facts.record and facts.record.origin:
-        lines.append(losses.told(facts.record))
+        lines.append(data_loss.describe_data_losses(facts.record))
     if facts.members:
         keys = ("instance", "zone", "lifecycle", "server", "zkboot", "behind", "connections")
         rows = [(*(_cell(one[key]) for key in keys), _doing(one["action"]), _ago(one["age"])) for one in told["members"]]

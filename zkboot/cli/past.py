@@ -10,8 +10,8 @@ from typing import NamedTuple
 from zkboot.cli.hints import AS_SAID, Hints
 from zkboot.restore.coverage import Gap
 from zkboot.restore.history import Event, History
-from zkboot.restore.moment import Moment, missing
 from zkboot.restore.top import Top
+from zkboot.stream.point_in_time import Moment, missing
 from zkboot.text import for_shell, instant_in_ms, mib, readable, span, table
 from zkboot.zookeeper.znodes import Znode
 

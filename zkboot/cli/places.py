@@ -39,7 +39,7 @@ def open_cluster_backups(options: Namespace) -> tuple[Settings, "Repository", st
 
     If the command has a znode path, this also normalizes that path in `options`.
     """
-    from zkboot.restore.whole import whose
+    from zkboot.restore.source_selection import whose
     from zkboot.zookeeper.znodes import path_of
 
     if getattr(options, "path", None) is not None:
@@ -54,7 +54,7 @@ def meant(options: Namespace, repository: "Repository") -> str | None:
 
     Raises CommandRefused.
     """
-    from zkboot.restore.whole import only_writer
+    from zkboot.restore.source_selection import only_writer
 
     if options.of is not None:
         if not forms.NAME.fits(options.of):
@@ -72,7 +72,7 @@ def of_several(options: Namespace, settings: Settings, repository: "Repository",
 
     That is the cluster in --of, or else the own cluster if there are several writers. The result is None if no choice is known.
     """
-    from zkboot.restore.whole import own_id
+    from zkboot.restore.source_selection import own_id
 
     if options.of is not None:
         return meant(options, repository)

@@ -6,13 +6,13 @@ from zkboot.backup.repository import Repository
 from zkboot.backup.source import source_of
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.loop.turn import plan
-from zkboot.model import Observation, Record, State
-from zkboot.operator import commands
+from zkboot.model import ClusterRecord, GenerationState, Observation
+from zkboot.operator import preconditions
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.losses import loses_nothing
-from zkboot.restore import moment
-from zkboot.restore.whole import Chosen
+from zkboot.policy.data_loss import backup_is_lossless
+from zkboot.restore.plans import Chosen
 from zkboot.settings.keys import Settings
+from zkboot.stream import point_in_time, search
 from zkboot.world import World
 
 COUNTER = (1 << 32) - 1  # the part of a zxid that counts within its epoch
@@ -44,14 +44,14 @@ def _look(world: World, settings: Settings) -> Observation | None:
 
 
 def _expect_possible(world: World, settings: Settings, seen: Observation | None, live: bool) -> None:
-    if seen is None or not isinstance(seen.record, Record):
+    if seen is None or not isinstance(seen.record, ClusterRecord):
         return
-    commands.expect_no_pause(world, settings)
-    goes_on = seen.record.intent is not None or seen.record.state is State.RESTORING  # the command may be typed again
+    preconditions.expect_no_pause(world, settings)
+    goes_on = seen.record.intent is not None or seen.record.state is GenerationState.RESTORING  # the command may be typed again
     if live or goes_on:
         return
-    if serving := commands.may_serve(seen, seen.record):
-        raise commands.Refused(f"{serving}: nothing was done. To replace it anyway, add --replace-live")
+    if serving := preconditions.may_serve(seen, seen.record):
+        raise preconditions.Refused(f"{serving}: nothing was done. To replace it anyway, add --replace-live")
 
 
 def of_restore(options: Namespace, world: World, repository: Repository, settings: Settings, chosen: Chosen) -> str:
@@ -61,7 +61,7 @@ def of_restore(options: Namespace, world: World, repository: Repository, setting
     seen = _look(world, settings)
     if not options.dry_run:
         _expect_possible(world, settings, seen, options.replace_live)
-    if seen is None or not isinstance(seen.record, Record):
+    if seen is None or not isinstance(seen.record, ClusterRecord):
         return f"{chosen.effect}. It is unknown how many later transactions are lost; {SESSIONS}"
     if (source_of(chosen.source).cluster_id or chosen.manifest.cluster_id) != seen.record.cluster_id:
         return f"{chosen.effect}. All present data leaves the ensemble, and {SESSIONS}"
@@ -72,7 +72,7 @@ def of_restore(options: Namespace, world: World, repository: Repository, setting
 
 def _is_proved_whole(world: World, seen: Observation, chosen: Chosen) -> bool:
     try:
-        return loses_nothing(ClusterView(seen), world.backups.backup(chosen.source))
+        return backup_is_lossless(ClusterView(seen), world.backups.backup(chosen.source))
     except UnknownFact:
         return False
 
@@ -80,7 +80,7 @@ def _is_proved_whole(world: World, seen: Observation, chosen: Chosen) -> bool:
 def _later(repository: Repository, cluster_id: str, last: int) -> str:
     """Describe the transactions after `last_zxid`. Their count is a lower bound, because the bucket may lack the newest ones."""
     try:
-        end = moment.find(repository, moment.END, cluster_id, differed=True)
+        end = search.find(repository, point_in_time.END, cluster_id, differed=True)
         way = end.stream.way(last, end.last) if last < end.last else []
     except ZkbootError as error:
         return f"All later transactions leave the ensemble (their number is unknown: {error.problem})"

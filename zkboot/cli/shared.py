@@ -161,7 +161,7 @@ def _write_settings_error(here: "World", settings: Settings, error: SettingsErro
 
 
 def _write_figures(settings: Settings, turn: "Turn") -> None:
-    from zkboot.model import Action, Code, Unknown
+    from zkboot.model import Action, ReasonCode, Unknown
     from zkboot.monitoring import figures
 
     seen = turn.observation
@@ -170,7 +170,7 @@ def _write_figures(settings: Settings, turn: "Turn") -> None:
     reason = "" if decision.action is Action.HEALTHY else turn.sentence
     unknown = seen is not None and isinstance(seen.record, Unknown)
     verdict = figures.Verdict(decision.row, decision.action, quorum, decision.action is Action.HALT, reason, unknown)
-    code = decision.code or (Code.BLOCKED if turn.blocker else Code.NONE)
+    code = decision.code or (ReasonCode.BLOCKED if turn.blocker else ReasonCode.NONE)
     detail = decision.detail or turn.blocker
     figures.write(settings, verdict._replace(code=code, detail=detail, choices=decision.choices))
 

@@ -15,13 +15,13 @@ from zkboot.errors import DONE, HALTED, WAITING
 from zkboot.host.clock import NodeClock
 from zkboot.loop import pause, quick_check
 from zkboot.loop.memory import Notes
-from zkboot.loop.observe import learn
 from zkboot.loop.pause import Pause
 from zkboot.loop.turn import Turn, plan
+from zkboot.loop.unknown_facts import learn
 from zkboot.loop.vitals import pulse_of
-from zkboot.model import Mode, Pulse, Quorum, Record, Server, Unknown
+from zkboot.model import ClusterRecord, Mode, ProbeResult, Quorum, Server, Unknown
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.terms import tolerance
+from zkboot.policy.terms import failure_tolerance
 from zkboot.settings.keys import Settings
 from zkboot.stream import sent
 from zkboot.text import span
@@ -87,7 +87,9 @@ class Status(NamedTuple):
     def tolerance(self) -> int | None:
         """The number of further voters that may fail, or None unless a quorum is known to serve."""
         view = ClusterView(self.turn.observation) if self.turn.observation else None
-        return tolerance(len(view.voters_serving), len(view.quorum.configuration.voters)) if view and view.quorum else None
+        return (
+            failure_tolerance(len(view.serving_voters), len(view.quorum.configuration.voters)) if view and view.quorum else None
+        )
 
     @property
     def verdict(self) -> int:
@@ -112,7 +114,7 @@ def gather(world: World, settings: Settings, store: ObjectStore) -> Status:
     seen = turn.observation
     quorum = seen.quorum if seen else None
     servers = quorum.configuration.servers if isinstance(quorum, Quorum) else ()
-    claims = seen.record.members if seen and isinstance(seen.record, Record) else {}
+    claims = seen.record.members if seen and isinstance(seen.record, ClusterRecord) else {}
     with files.unknown_on_error():
         days = tls_folder.days(settings.node.conf_dir, NodeClock().now())
         stream = streamed(settings)
@@ -145,7 +147,7 @@ def gather(world: World, settings: Settings, store: ObjectStore) -> Status:
     )
 
 
-def with_pulse(own: Figures, later: Pulse | None) -> Figures:
+def with_pulse(own: Figures, later: ProbeResult | None) -> Figures:
     """Add the result of the health probe to a server's statistics.
 
     Equal trees count digest mismatches too, so the mismatches are kept only if the probe has found a divergence.

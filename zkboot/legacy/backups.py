@@ -14,14 +14,14 @@ from zkboot.cli import past
 from zkboot.cli.hints import Hints
 from zkboot.legacy.arguments import extend_constructor, overloaded, renamed
 from zkboot.migrate import importing
-from zkboot.model import Identity
+from zkboot.model import ClusterIdentity
+from zkboot.restore import coverage, history, moment, node_backups, reach, restore_path, source_selection, whole
 from zkboot.restore import drill as drills
-from zkboot.restore import history, moment, node_backups, reach, restore_path, whole
-from zkboot.restore.moment import END, Point
-from zkboot.restore.whole import Asked, Chosen
+from zkboot.restore.plans import Asked, Chosen
 from zkboot.settings.keys import Settings
-from zkboot.stream import keep, replay
+from zkboot.stream import keep, replay, search
 from zkboot.stream.buckets import Buckets
+from zkboot.stream.point_in_time import END, Point
 from zkboot.upkeep import copies, inventory, making, old_archives, table, tasks
 from zkboot.upkeep import due as dues
 from zkboot.upkeep import prune as pruning
@@ -98,11 +98,11 @@ make_now = _former(tasks.make_now, "world store settings tell second=")
 prune_now = _former(tasks.prune_now, "world store settings tell")
 scheduled = _former(tasks.scheduled, "world store settings tell second= locked=")
 bring = _former(importing.bring, "world store settings asked tell")
-whose = _former(whole.whose, "world store settings")
+whose = _former(source_selection.whose, "world store settings")
 past_of = _former(restore_path.past_of, "world store settings before")
 read_history = _former(history.read, "store settings cluster_id path below since=")
-earliest = _former(moment.earliest, "store settings cluster_id since=")
-find = _former(moment.find, "store settings point cluster_id differed=")
+earliest = _former(coverage.earliest, "store settings cluster_id since=")
+find = _former(search.find, "store settings point cluster_id differed=")
 subtree_of = _former(moment.subtree_of, "store settings manifest path depth=")
 znodes_at = _former(moment.znodes_at, "store settings found path depth=")
 of_backups = _former(reach.of_backups, "store settings listed")
@@ -121,7 +121,7 @@ def delete(store: ObjectStore, stem: str) -> None:
     pruning.delete(_under(store, stem[:-NAME_LENGTH]), stem[-NAME_LENGTH:])
 
 
-def look(store: ObjectStore, prefix: str, ensemble: Identity, begin: int) -> reach.Reach:
+def look(store: ObjectStore, prefix: str, ensemble: ClusterIdentity, begin: int) -> reach.Reach:
     return reach.look(_of_stream(store, prefix), ensemble, begin)
 
 
@@ -134,10 +134,10 @@ def mark_segments(store: ObjectStore, damage: replay.DamagedStream) -> None:
 
 
 def _pick_of_0_9(backups: Repository, settings: Settings, asked: Asked, own: str | None, by: str) -> Usable:
-    return whole.pick(backups, backups.catalogue(), asked, own, by)
+    return source_selection.pick(backups, backups.catalogue(), asked, own, by)
 
 
-pick = overloaded(_former(whole.pick, "store settings listed asked own by"), _pick_of_0_9)
+pick = overloaded(_former(source_selection.pick, "store settings listed asked own by"), _pick_of_0_9)
 
 
 class AskedAtPlace(Asked):

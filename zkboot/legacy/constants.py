@@ -7,11 +7,11 @@ from keyword import iskeyword
 
 from zkboot.backup.source import source_of
 from zkboot.restore import difference, subtree
-from zkboot.restore.moment import point_of
+from zkboot.restore.restore_point_parser import point_of
 from zkboot.settings.properties import REFUSED
 from zkboot.zookeeper import formats, fourletter
+from zkboot.zookeeper.client_session import Session
 from zkboot.zookeeper.formats import Record
-from zkboot.zookeeper.membership import Session
 
 LATER = ("pause", "resume")  # commands that version 0.1.0 did not have yet
 RECOVERY, SERVER = "zkboot-recover", "zookeeper"

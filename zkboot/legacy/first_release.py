@@ -19,14 +19,14 @@ from zkboot.loop.memory import Notes
 from zkboot.loop.observe import observe
 from zkboot.loop.quick_check import Facts
 from zkboot.loop.turn import Say, Turn
-from zkboot.model import Action, DiskState, Mode, Observation, Quorum, Record
+from zkboot.model import Action, ClusterRecord, DiskState, Mode, Observation, Quorum
 from zkboot.monitoring.logs import batches
-from zkboot.operator import commands
+from zkboot.operator import commands, member_stop, preconditions
 from zkboot.policy import reports, table
 from zkboot.restore import drill, whole
-from zkboot.restore.moment import Point
 from zkboot.settings import problems, sizing
 from zkboot.settings.keys import Aws, Settings
+from zkboot.stream.point_in_time import Point
 from zkboot.upkeep import inventory
 from zkboot.world import World
 from zkboot.zookeeper.transactions import CREATE, DELETE, Change, Digest, Effect
@@ -46,11 +46,11 @@ def _with_words(present: Function, parameter: str = "view") -> Function:
 
 
 forget_the_gone = _with_words(old_reports.delete_old_reports)
-outlived = _with_words(reports.is_of_no_use)
-own_archive = _with_words(commands.own_archive)
-failing = _with_words(table.failing, "w")
+outlived = _with_words(reports.report_is_obsolete)
+own_archive = _with_words(preconditions.own_archive)
+failing = _with_words(table.first_failed_condition_of_row, "w")
 hook_to_keep = _with_words(loop.hook_to_keep)
-refreshed = _with_words(reports.refreshed)
+refreshed = _with_words(reports.next_report_state)
 settle_light = _with_words(turning.allow_quick_checks)
 bytes_of = overloaded(sizing.bytes_of, renamed(sizing.bytes_of, size="heap"))
 
@@ -86,13 +86,13 @@ def remember(settings: Settings, listed: Catalogue | None) -> None:
 
 
 @_also(commands.carry_out)
-def carry_out(world: World, settings: Settings, say: Say, record: Record) -> None:
+def carry_out(world: World, settings: Settings, say: Say, record: ClusterRecord) -> None:
     commands.carry_out(world, settings, say, record, observe(world, settings, Notes(world)).observation)
 
 
-@_also(commands.follow)
-def follow(world: World, settings: Settings, say: Say, record: Record) -> Turn:
-    return commands.follow(world, settings, say, record, None)
+@_also(member_stop.follow)
+def follow(world: World, settings: Settings, say: Say, record: ClusterRecord) -> Turn:
+    return member_stop.follow(world, settings, say, record, None)
 
 
 @_also(batches.event)

@@ -15,7 +15,7 @@ from zkboot.model import Claim, Decision, Disk, Observation
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.table import Row
 from zkboot.zookeeper import formats
-from zkboot.zookeeper.membership import Session
+from zkboot.zookeeper.client_session import Session
 
 
 def _own_claim(a: ActionContext) -> Claim:

@@ -8,7 +8,7 @@ from zkboot.loop.memory import Notes
 from zkboot.loop.observe import Seen
 from zkboot.loop.turn import prepare
 from zkboot.model import Action, Decision, Observation
-from zkboot.policy import member, plan, rules
+from zkboot.policy import common_rules, member, plan_cycle
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.settings.keys import Settings
 from zkboot.world import World
@@ -29,34 +29,40 @@ def understood(argv: list[str]) -> Command | None:
 
 
 def holding(world: World, cluster: str, notes: Notes, seen: Observation, action: Action) -> pause.Pause | None:
-    return pause.current(world, cluster, notes) if rules.pause(ClusterView(seen), Decision(0, action, "")).pausable else None
+    return (
+        pause.current(world, cluster, notes)
+        if common_rules.wait_if_paused(ClusterView(seen), Decision(0, action, "")).pausable
+        else None
+    )
 
 
 def mended(world: World, settings: Settings, notes: Notes, seen: Observation) -> bool:
-    return plan(seen).action is Action.MEND and not pause.current(world, settings.cluster, notes) and world.disk.mend()
+    return (
+        plan_cycle(seen).action is Action.REPAIR_LOG and not pause.current(world, settings.cluster, notes) and world.disk.mend()
+    )
 
 
 def mark_over(world: World, found: Seen) -> Seen:
-    if not plan(seen := found.observation).marks:
+    if not plan_cycle(seen := found.observation).marks_disk_replaced:
         return found
     world.disk.mark_over()
     return found._replace(observation=seen._replace(disk=seen.disk._replace(over=True)))
 
 
 def register(world: World, settings: Settings, notes: Notes, found: Seen) -> Seen:
-    return prepare(world, settings, notes, found, plan(found.observation))
+    return prepare(world, settings, notes, found, plan_cycle(found.observation))
 
 
 def why_not_started(settings: Settings, notes: Notes, seen: Observation) -> str:
-    return rules.crash_loop(ClusterView(seen), Decision(0, Action.START, "")).reason
+    return common_rules.back_off_in_crash_loop(ClusterView(seen), Decision(0, Action.START, "")).reason
 
 
 def hook_to_keep(settings: Settings, view: ClusterView, decision: Decision) -> str:
-    return rules.keep_hook(view, decision).hook
+    return common_rules.extend_lifecycle_hook(view, decision).hook_to_extend
 
 
 def launching(settings: Settings, seen: Observation) -> str:
-    return settings.aws.launch_hook if (view := ClusterView(seen)).group and member.launching(view) else ""
+    return settings.aws.launch_hook if (view := ClusterView(seen)).group and member.is_waiting_in_launch_hook(view) else ""
 
 
 class Leaving:

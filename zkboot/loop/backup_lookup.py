@@ -1,56 +1,53 @@
 """This module adds the best backup to an observation. The search is slow, so it runs only if it can affect the decision."""
 
 from zkboot.loop.unknown_facts import learn
-from zkboot.model import (
-    Backup,
-    Observation,
-    Record,
-    Unknown,
-)
-from zkboot.policy import losses, plan, reported
+from zkboot.model import BackupSummary, ClusterRecord, Observation, Unknown
+from zkboot.policy import apply_due_report, data_loss, plan_cycle
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.majority_lost import may_lose_writes
-from zkboot.policy.ranking import Rank
-from zkboot.policy.table import BY_NUMBER
+from zkboot.policy.majority_lost import recovery_may_lose_writes
+from zkboot.policy.ranking import DataRank
+from zkboot.policy.table import ROWS_BY_NUMBER
 from zkboot.world import World
 
 
 def with_backup(world: World, seen: Observation) -> Observation:
     """Add the best backup to the observation, if a backup can affect the decision and none was added before."""
     record = seen.record
-    if seen.backup is not None or not isinstance(record, Record) or not backup_decides(seen):
+    if seen.backup is not None or not isinstance(record, ClusterRecord) or not backup_decides(seen):
         return seen
-    seen = seen._replace(moved=world.backups.moved(record.cluster_id))
-    seen = seen._replace(backup=learn(lambda: best_backup(world, ClusterView(reported(seen)[1]), record)))
-    return seen if seen.moved else with_copy(world, seen, record)
+    seen = seen._replace(move_notice=world.backups.moved(record.cluster_id))
+    seen = seen._replace(backup=learn(lambda: best_backup(world, ClusterView(apply_due_report(seen)[1]), record)))
+    return seen if seen.move_notice else with_copy(world, seen, record)
 
 
-def with_copy(world: World, seen: Observation, record: Record) -> Observation:
+def with_copy(world: World, seen: Observation, record: ClusterRecord) -> Observation:
     """Add what the copy bucket holds, if the cycle would otherwise halt, or recover without a proof that nothing is lost."""
-    row = plan(seen).name
-    view = ClusterView(reported(seen)[1])
-    newest_zxid = max([view.backup.zxid if view.backup else 0, *(held.rank[1] for held in view.holdings)])
-    if row in ("reseed", "restore") and may_lose_writes(view):
-        seen = seen._replace(copy_ahead=learn(lambda: world.backups.copy_ahead(record.cluster_id, newest_zxid)))
-        row = plan(seen).name
+    row = plan_cycle(seen).name
+    view = ClusterView(apply_due_report(seen)[1])
+    newest_zxid = max(
+        [view.newest_backup.zxid if view.newest_backup else 0, *(held.rank[1] for held in view.ranked_survivor_data)]
+    )
+    if row in ("reseed", "restore") and recovery_may_lose_writes(view):
+        seen = seen._replace(newer_backup_in_copy=learn(lambda: world.backups.copy_ahead(record.cluster_id, newest_zxid)))
+        row = plan_cycle(seen).name
     if row == "operator_chooses":
-        return seen._replace(copy=world.backups.better_copy(record.cluster_id, newest_zxid))
+        return seen._replace(copy_restore_advice=world.backups.better_copy(record.cluster_id, newest_zxid))
     return seen
 
 
-def best_backup(world: World, view: ClusterView, record: Record) -> Backup | None:
+def best_backup(world: World, view: ClusterView, record: ClusterRecord) -> BackupSummary | None:
     """Return the state in the bucket that provably has every acknowledged write, else the newest state. Raises UnknownFact."""
 
-    def reaching(ends: list[Rank]) -> Backup | None:
+    def reaching(ends: list[DataRank]) -> BackupSummary | None:
         states = ((epoch, world.backups.reaching(record.cluster_id, zxid)) for epoch, zxid in ends)
         return next((found._replace(epoch=epoch) for epoch, found in states if found), None)
 
-    if proved := reaching(losses.wanted_ends(view)):
+    if proved := reaching(data_loss.lossless_log_ends_to_search(view)):
         return proved
     newest = world.backups.newest(record.cluster_id)
     if newest is None:
         return None
-    return reaching(losses.reported_ends(view, newest.zxid)) or newest
+    return reaching(data_loss.reported_log_ends_after(view, newest.zxid)) or newest
 
 
 def backup_decides(seen: Observation) -> bool:
@@ -64,4 +61,4 @@ def backup_decides(seen: Observation) -> bool:
         return False
     if seen.terminating is True and view.group.desired == 0:
         return True
-    return seen.quorum is None and BY_NUMBER[plan(seen).row].compares_backups
+    return seen.quorum is None and ROWS_BY_NUMBER[plan_cycle(seen).row].needs_newest_backup

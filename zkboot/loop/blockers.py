@@ -11,13 +11,14 @@ from zkboot import parallel
 from zkboot.errors import UnknownFact
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import own_identity
-from zkboot.model import Action, Code, Decision, Observation, Server
-from zkboot.policy import blockers
+from zkboot.model import Action, Decision, Observation, ReasonCode, Server
+from zkboot.node_protocols import Probes
+from zkboot.policy import join_blockers
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.table import Awaits, awaiting
-from zkboot.world import Probes, World
+from zkboot.policy.table import AwaitedEvent, row_numbers_awaiting
+from zkboot.world import World
 
-WAITS_FOR_FACTS = awaiting(Awaits.FACTS)
+WAITS_FOR_FACTS = row_numbers_awaiting(AwaitedEvent.FACTS)
 TRYING = (Action.WAIT, Action.START, Action.RESTART, Action.JOIN, Action.REJOIN)
 FIREWALLS = "check the security groups (ingress and egress), network ACLs and firewalls between the instances"
 
@@ -32,15 +33,15 @@ class Blocker(NamedTuple):
 def find_blocker(world: World, notes: Notes, seen: Observation, decision: Decision) -> Blocker:
     """Return what keeps this node from serving, although its cycle has not failed. The node state is not saved."""
     view = ClusterView(seen)
-    if decision.action not in TRYING or seen.pause or seen.terminating is True:
+    if decision.action not in TRYING or seen.pause_notice or seen.terminating is True:
         return Blocker()
-    if blockers.server_ends_at_start(view):
+    if join_blockers.is_in_crash_loop(view):
         output = quote_server_output(world.probes)
         cause = f"its server has ended soon after its last starts{output}"
-        return Blocker(cause, output if decision.code is Code.CRASH_LOOP else f"; {cause}")
+        return Blocker(cause, output if decision.code is ReasonCode.CRASH_LOOP else f"; {cause}")
     if decision.row in WAITS_FOR_FACTS:
         return Blocker(decision.reason)
-    if leader := blockers.unreached_leader(view, was_blocked="blocked" in notes.state):
+    if leader := join_blockers.find_unreachable_leader(view, was_blocked="blocked" in notes.state):
         cause = probe_leader(world.probes, notes, view, leader) or explain_restarts(world.probes, view, leader)
     else:
         cause = probe_members(world.probes, view)
@@ -49,7 +50,7 @@ def find_blocker(world: World, notes: Notes, seen: Observation, decision: Decisi
 
 def probe_leader(probes: Probes, notes: Notes, view: ClusterView, leader: Server) -> str:
     """Describe the leader's quorum and election ports to which this node cannot connect. Return "" if both can be reached."""
-    if notes.since("reached_leader") < view.seen.limits.start:  # the leader logs an error for each probe that arrives
+    if notes.since("reached_leader") < view.observation.limits.start:  # the leader logs an error for each probe that arrives
         return ""
     ports = (leader.quorum_port, leader.election_port)
     errors = parallel.read(lambda port: probes.connect(leader.address, port), ports, len(ports))
@@ -62,11 +63,11 @@ def probe_leader(probes: Probes, notes: Notes, view: ClusterView, leader: Server
 
 def explain_restarts(probes: Probes, view: ClusterView, leader: Server) -> str:
     """Describe a server that does not follow the leader although the leader can be reached. Return "" if it may still follow."""
-    if not blockers.restarts_did_not_help(view):
+    if not join_blockers.restarts_did_not_help(view):
         return ""
     return (
         f"a restart has not made the server follow the leader {leader.address}, and the cause is unknown: check that the members "
-        f"can connect to port {view.seen.limits.ports.election} of this node{quote_server_output(probes)}"
+        f"can connect to port {view.observation.limits.ports.election} of this node{quote_server_output(probes)}"
     )
 
 
@@ -75,8 +76,8 @@ def probe_members(probes: Probes, view: ClusterView) -> str:
 
     A refused connection is no network problem: it only shows that the member's server is stopped.
     """
-    addresses = blockers.unseen_members(view)
-    port = view.seen.limits.ports.client
+    addresses = join_blockers.list_unreachable_member_addresses(view)
+    port = view.observation.limits.ports.client
     if not addresses:
         return ""
     errors = parallel.read(lambda address: probes.connect(address, port), addresses, len(addresses))

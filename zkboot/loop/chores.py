@@ -13,7 +13,7 @@ from zkboot.errors import UnknownFact
 from zkboot.loop.memory import Notes
 from zkboot.model import Action, Unknown
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.terminating import to_be_named
+from zkboot.policy.terminating import members_to_publish_in_dns
 from zkboot.world import World
 
 NAMES = "update the DNS records"
@@ -105,12 +105,12 @@ def may_lack_new_cas(a: ActionContext) -> bool:
     Such a member never becomes healthy with its former CAs, and it goes on accepting the keys that they have signed.
     """
     waits_for_leader = a.decision.action is Action.WAIT and isinstance(a.seen.quorum, Unknown)
-    return waits_for_leader and a.view.serves and a.seen.disk.identity is not None and bool(a.world.tls.level())
+    return waits_for_leader and a.view.is_serving and a.seen.disk.identity is not None and bool(a.world.tls.level())
 
 
 def note_names(notes: Notes, view: ClusterView, failure: str) -> None:
     """Store for the metrics and for `status` why the leader cannot update the DNS records, and since when."""
-    if view.quorum is None or not view.leads:
+    if view.quorum is None or not view.is_leader:
         notes.state.pop("dns_failure", None)
     else:
         if failure and not notes.state.get("dns_failure"):
@@ -125,8 +125,8 @@ def keep_names(world: World, view: ClusterView) -> str:
     Only the leader does this, and a terminating member to which a record still resolves.
     """
     quorum = view.quorum
-    if quorum is None or not (view.leads or view.seen.named is True):
+    if quorum is None or not (view.is_leader or view.observation.listed_in_dns is True):
         return ""
-    addresses = {server.id: server.address for server in to_be_named(view)}
+    addresses = {server.id: server.address for server in members_to_publish_in_dns(view)}
     serving = {server_id: address for server_id, address in addresses.items() if server_id in quorum.serving}
     return world.names.keep(serving, frozenset(addresses))

@@ -4,7 +4,7 @@ import time
 from collections.abc import Callable
 
 from zkboot.host import systemd
-from zkboot.loop.observe import learn
+from zkboot.loop.unknown_facts import learn
 from zkboot.model import Observation, Unknown
 from zkboot.steps import step
 from zkboot.world import World

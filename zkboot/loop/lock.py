@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 
 from zkboot import files
 from zkboot.errors import WAITING, ZkbootError
-from zkboot.world import Clock
+from zkboot.node_protocols import Clock
 
 PAUSE = 0.2
 

@@ -5,7 +5,7 @@ Durations are measured by the clock since boot. So a new boot forgets them, and 
 
 from typing import Any, Literal, TypedDict, cast
 
-from zkboot.model import ConditionAge, Me, Pulse, Scope
+from zkboot.model import ClusterScope, ConditionAge, LocalNode, ProbeResult
 from zkboot.world import World
 
 KEPT_OVER_BOOTS = ("me", "copied", "created", "let_in", "server_id", "address", "version", "went_back")
@@ -63,9 +63,9 @@ class Noted(TypedDict, total=False):
     version: int  # the configuration's version, once two healthy cycles in a row have seen it
 
 
-def last_pulse(state: Noted) -> Pulse | None:
+def last_pulse(state: Noted) -> ProbeResult | None:
     fields = state.get("pulse", {})
-    return Pulse(**fields) if fields.keys() == set(Pulse._fields) else None
+    return ProbeResult(**fields) if fields.keys() == set(ProbeResult._fields) else None
 
 
 class Notes:
@@ -93,12 +93,12 @@ class Notes:
     def is_new(self, conditions: tuple[str, ...]) -> bool:
         return any(name not in self.state.get("held", {}) for name in conditions)
 
-    def me(self) -> Me | None:
+    def me(self) -> LocalNode | None:
         """Return this instance's identity as the instance metadata last gave it."""
         kept = self.state.get("me")
-        return Me(kept[0], kept[1], kept[2], Scope(*kept[3])) if kept else None
+        return LocalNode(kept[0], kept[1], kept[2], ClusterScope(*kept[3])) if kept else None
 
-    def keep_me(self, me: Me) -> None:
+    def keep_me(self, me: LocalNode) -> None:
         """Store this instance's identity.
 
         If the node state belongs to another instance, this disk is a clone of that instance's disk, server id included.

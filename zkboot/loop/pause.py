@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from zkboot.errors import Stale, UnknownFact, ZkbootError
 from zkboot.loop.memory import Notes
-from zkboot.loop.observe import learn
+from zkboot.loop.unknown_facts import learn
 from zkboot.model import Unknown
 from zkboot.record import store as records
 from zkboot.steps import step

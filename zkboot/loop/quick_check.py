@@ -20,15 +20,15 @@ from zkboot.errors import ZkbootError
 from zkboot.host.clock import NodeClock
 from zkboot.loop.lock import Busy, node_lock
 from zkboot.loop.memory import Noted, last_pulse
-from zkboot.model import SERVING, Configuration, Mode, Pulse, Role
+from zkboot.model import SERVING_MODES, Configuration, Mode, ProbeResult, Role
 from zkboot.monitoring import figures
+from zkboot.node_protocols import Peer
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
 from zkboot.settings.loading import load
 from zkboot.stream.purge import purge
 from zkboot.tls.problems import read_secret_failure
 from zkboot.tls.status import is_late
-from zkboot.world import Peer
 from zkboot.zookeeper import configuration, fourletter, own_load, pulse, silence, state_file, tls_folder
 from zkboot.zookeeper.walks import Walks
 
@@ -89,7 +89,7 @@ def doubt(facts: Facts) -> str:
     answer = facts.answer
     if facts.terminating:
         return "Auto Scaling is terminating this instance"
-    if answer is None or answer.mode not in SERVING:
+    if answer is None or answer.mode not in SERVING_MODES:
         return "the server does not serve"
     if state.get("created") is None or state["created"] != facts.generation.get("generation"):
         return "the disk's generation was not seen created"
@@ -117,7 +117,7 @@ def _not_member(facts: Facts, mode: Mode) -> str:
     """
     configuration = facts.configuration
     state = facts.state
-    own = configuration.server(state.get("server_id", 0)) if configuration else None
+    own = configuration.find_server(state.get("server_id", 0)) if configuration else None
     if configuration is None or own is None or own.address != state.get("address") or own.id != facts.generation.get("server_id"):
         return "the configuration does not name this node"
     if configuration.version != state.get("version"):
@@ -178,7 +178,7 @@ def _gather(settings: Settings) -> Facts:
     )
 
 
-def pulses(facts: Facts, take: Callable[[str], Pulse | None]) -> Noted:
+def pulses(facts: Facts, take: Callable[[str], ProbeResult | None]) -> Noted:
     """Probe this node's server, and return the fields to store in the node state. The leader also probes the other members."""
     address = facts.state["address"]
     own = take(address)
@@ -186,7 +186,7 @@ def pulses(facts: Facts, take: Callable[[str], Pulse | None]) -> Noted:
         return {}  # the server refuses this client, and a full check would learn no more
     members = facts.configuration.servers if own.mode is Mode.LEADER else ()
     others = (take(member.address) for member in members if member.address != address)
-    ailing = own.symptom(last_pulse(facts.state)) or any(other and other.symptom(None) for other in others)
+    ailing = own.diagnose(last_pulse(facts.state)) or any(other and other.diagnose(None) for other in others)
     return {"pulse": own._asdict(), "healthy": False} if ailing else {"pulse": own._asdict()}
 
 

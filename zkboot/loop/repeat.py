@@ -4,17 +4,20 @@ from collections import Counter
 from collections.abc import Callable
 
 from zkboot.errors import DONE, FAILED, HALTED, WAITING
-from zkboot.loop.observe import learn
 from zkboot.loop.rest import GLANCE, WAITS_FOR_INSTANCES, rest, waits
 from zkboot.loop.turn import IDLE, Say, Turn, turn
+from zkboot.loop.unknown_facts import learn
 from zkboot.model import Action, Unknown
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.table import Awaits, awaiting
+from zkboot.policy.table import AwaitedEvent, row_numbers_awaiting
 from zkboot.settings.loading import Settings
 from zkboot.world import World
 
 ASK_GROUP = 30.0  # how often the Auto Scaling group's activity log is read
-BEFORE_ALL = (0, *awaiting(Awaits.DISK, Awaits.FACTS, Awaits.INSTANCES))  # these rows create nothing; 0 is an error
+BEFORE_ALL = (
+    0,
+    *row_numbers_awaiting(AwaitedEvent.DISK, AwaitedEvent.FACTS, AwaitedEvent.INSTANCES),
+)  # these rows create nothing; 0 is an error
 
 
 def repeat(world: World, settings: Settings, say: Say, seconds: float, done: Callable[[Turn], bool]) -> Turn:
@@ -46,7 +49,7 @@ def wait(world: World, settings: Settings, say: Say) -> int:
     started_at = world.clock.monotonic()
     log_with_reason = naming_the_missing(world, say)
     while True:
-        latest = turn(world, settings, only=(Action.MEND, Action.ARCHIVE))  # a damaged disk is reported only after these
+        latest = turn(world, settings, only=(Action.REPAIR_LOG, Action.QUARANTINE))  # a damaged disk is reported only after these
         if latest.decision.action is Action.HALT:
             say(latest)
             return HALTED
@@ -156,7 +159,7 @@ def leave(world: World, settings: Settings, say: Say) -> int:
 
 
 def has_left(latest: Turn) -> bool:
-    return latest.decision.action is Action.LET_GO and not latest.nothing_done
+    return latest.decision.action is Action.COMPLETE_TERMINATION_HOOK and not latest.nothing_done
 
 
 def is_healthy(latest: Turn) -> bool:

@@ -4,13 +4,7 @@ from collections.abc import Mapping
 
 from zkboot.errors import UnknownFact
 from zkboot.loop.unknown_facts import learn
-from zkboot.model import (
-    Me,
-    Quorum,
-    Report,
-    Server,
-    Unknown,
-)
+from zkboot.model import LocalNode, Quorum, Report, Server, Unknown
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.world import World
@@ -21,7 +15,7 @@ PASSES = 4  # two listings in a row must agree, and several nodes often report a
 def read_reports(
     world: World,
     settings: Settings,
-    me: Me,
+    me: LocalNode,
     quorum: Quorum | None | Unknown,
     strangers: tuple[Server, ...],
     observes: bool = False,
@@ -42,7 +36,7 @@ def read_reports(
     return learn(lambda: settled_reports(world, settings, me))
 
 
-def settled_reports(world: World, settings: Settings, me: Me) -> dict[str, Report]:
+def settled_reports(world: World, settings: Settings, me: LocalNode) -> dict[str, Report]:
     """Return all reports, once a second listing shows that no other node's report has changed. Raises UnknownFact."""
     listed = records.list_reports(world.store, settings.cluster)
     changed: list[str] = []
@@ -55,18 +49,18 @@ def settled_reports(world: World, settings: Settings, me: Me) -> dict[str, Repor
     raise UnknownFact(f"the reports of {', '.join(changed)} are just being written")
 
 
-def rewritten(reports: Mapping[str, Report], etags: Mapping[str, str], me: Me) -> list[str]:
+def rewritten(reports: Mapping[str, Report], etags: Mapping[str, str], me: LocalNode) -> list[str]:
     """Return the other instances whose reports were created, changed or deleted. `etags` is a listing newer than `reports`."""
     either = etags.keys() | reports.keys()
     return sorted(i for i in either if i != me.instance_id and (i not in reports or etags.get(i) != reports[i].etag))
 
 
-def needs_second_server(me: Me, quorum: Quorum | None | Unknown) -> bool:
+def needs_second_server(me: LocalNode, quorum: Quorum | None | Unknown) -> bool:
     """Whether this node is new and the ensemble has one voter, so that the node must join together with a second new server."""
     return isinstance(quorum, Quorum) and len(quorum.configuration.voters) == 1 and is_new(me, quorum)
 
 
-def is_new(me: Me, quorum: Quorum | None | Unknown) -> bool:
+def is_new(me: LocalNode, quorum: Quorum | None | Unknown) -> bool:
     """Whether a quorum serves whose configuration does not have this node's address."""
     return isinstance(quorum, Quorum) and all(s.address != me.address for s in quorum.configuration.servers)
 

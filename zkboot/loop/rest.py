@@ -3,22 +3,26 @@
 from collections.abc import Callable, Mapping
 from functools import partial
 
-from zkboot.loop.observe import learn, rewritten
+from zkboot.loop.report_reading import rewritten
 from zkboot.loop.turn import IDLE, Turn
+from zkboot.loop.unknown_facts import learn
 from zkboot.model import Action, Group, Mode, Observation, Quorum, Report, Unknown
+from zkboot.node_protocols import Peer
 from zkboot.policy import majority_lost
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.table import Awaits, awaiting
-from zkboot.policy.terms import majority
+from zkboot.policy.table import AwaitedEvent, row_numbers_awaiting
+from zkboot.policy.terms import majority_of
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
-from zkboot.world import Peer, World
+from zkboot.world import World
 
-WATCHED_ROWS = awaiting(Awaits.SERVERS, Awaits.SEED)  # after these rows, the servers are polled during the sleep
-(WAITS_FOR_SEED,) = awaiting(Awaits.SEED)
-(WAITS_FOR_INSTANCES,) = awaiting(Awaits.INSTANCES)
-(WAITS_FOR_REPORTS,) = awaiting(Awaits.REPORTS)
-STARTS = (Action.START, Action.RESTART, Action.JOIN, Action.REJOIN, Action.SEED)  # the servers are polled after these too
+WATCHED_ROWS = row_numbers_awaiting(
+    AwaitedEvent.SERVERS, AwaitedEvent.SEED
+)  # after these rows, the servers are polled during the sleep
+(WAITS_FOR_SEED,) = row_numbers_awaiting(AwaitedEvent.SEED)
+(WAITS_FOR_INSTANCES,) = row_numbers_awaiting(AwaitedEvent.INSTANCES)
+(WAITS_FOR_REPORTS,) = row_numbers_awaiting(AwaitedEvent.REPORTS)
+STARTS = (Action.START, Action.RESTART, Action.JOIN, Action.REJOIN, Action.BUILD_SEED)  # the servers are polled after these too
 GLANCE = 0.05  # the first interval between two polls of the servers; it grows with each poll
 LONGEST_GLANCE = 0.2
 LISTING = 0.15  # the first interval for the bucket, where a listing costs ten times as much
@@ -38,17 +42,17 @@ def grace(latest: Turn) -> float:
     """Return the seconds for which too few voters must still be observed, or infinity if the cycle did not wait for that."""
     if latest.observation is None or latest.decision.row != WAITS_FOR_REPORTS:
         return float("inf")
-    return majority_lost.grace(ClusterView(latest.observation)) or float("inf")
+    return majority_lost.remaining_grace_seconds(ClusterView(latest.observation)) or float("inf")
 
 
 def waits(latest: Turn) -> bool:
     """Whether the next cycle can act only after something outside this node has changed."""
     seen = latest.observation
     action = latest.decision.action
-    if seen is not None and action is Action.PROVE:  # a seed that leads alone waits for the others
+    if seen is not None and action is Action.PROVE_QUORUM:  # a seed that leads alone waits for the others
         view = ClusterView(seen)
-        return view.group is not None and len(view.voters_serving) < majority(view.target)
-    return action in (*IDLE, Action.OBEY) or started(latest)
+        return view.group is not None and len(view.serving_voters) < majority_of(view.target_voter_count)
+    return action in (*IDLE, Action.STOP_FOR_INTENT) or started(latest)
 
 
 def started(latest: Turn) -> bool:
@@ -67,7 +71,7 @@ def rest(world: World, settings: Settings, latest: Turn, times: int) -> None:
     if times > OFTEN and changed():
         world.clock.sleep(min(times * GLANCE, settings.timing.turn_pause))
         return
-    in_bucket = latest.decision.action is Action.OBEY or latest.decision.row == WAITS_FOR_INSTANCES
+    in_bucket = latest.decision.action is Action.STOP_FOR_INTENT or latest.decision.row == WAITS_FOR_INSTANCES
     wait_until(world, changed, settings.timing.turn_pause, LISTING if in_bucket else GLANCE)
 
 
@@ -89,9 +93,9 @@ def watch(world: World, settings: Settings, latest: Turn) -> Callable[[], bool] 
     action = latest.decision.action
     if seen is None or latest.nothing_done:
         return None
-    if action is Action.OBEY:
+    if action is Action.STOP_FOR_INTENT:
         return partial(is_rewritten, world, settings, latest.etag)
-    if started(latest) or action is Action.PROVE or (action is Action.WAIT and row in WATCHED_ROWS):
+    if started(latest) or action is Action.PROVE_QUORUM or (action is Action.WAIT and row in WATCHED_ROWS):
         watched = watch_addresses(seen, action)
         before = glance(latest, {address: latest.peers.get(address) for address in watched})
         return lambda: glance(latest, world.server.ask(watched)) != before
@@ -127,8 +131,8 @@ def watch_addresses(seen: Observation, action: Action) -> frozenset[str]:
     If this node's server joins or leads alone, its own address is enough: the server's mode tells when the next cycle can act.
     """
     view = ClusterView(seen)
-    claims = view.record.members.values() if view.record and action not in (Action.JOIN, Action.PROVE) else ()
-    return frozenset({seen.me.address, *(c.address for c in claims if not view.terminated(c.instance_id))})
+    claims = view.record.members.values() if view.record and action not in (Action.JOIN, Action.PROVE_QUORUM) else ()
+    return frozenset({seen.me.address, *(c.address for c in claims if not view.instance_is_terminated(c.instance_id))})
 
 
 def glance(latest: Turn, answers: Mapping[str, Peer | None]) -> dict[str, tuple[Mode, int, int]]:

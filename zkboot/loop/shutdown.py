@@ -1,15 +1,15 @@
 """`zkboot shutdown` writes a voter's shutdown report and uploads its log tail, before EC2 stops or terminates the instance.
 
-`zkboot.policy.losses` says what the report and the log tail prove. Time is short, so this reads fewer facts than a cycle does.
+`zkboot.policy.data_loss` says what the report and the log tail prove. Time is short, so this reads fewer facts than a cycle does.
 """
 
 from zkboot.actions.writing import put_report
 from zkboot.errors import Denied, Stale, UnknownFact
-from zkboot.loop.observe import learn
-from zkboot.model import Disk, DiskState, Holds, Observation, Process, Unknown
-from zkboot.policy import losses
+from zkboot.loop.unknown_facts import learn
+from zkboot.model import Disk, DiskState, Observation, ReportedState, ServerProcess, Unknown
+from zkboot.policy import data_loss
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.trust import damaged_if_foreign
+from zkboot.policy.trust import mark_damaged_if_foreign_disk
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
@@ -41,28 +41,28 @@ def report_and_send(world: World, settings: Settings, caught_up: float = 0.0) ->
     Until `ec2_lag_deadline` (in seconds since boot), this waits for AWS to confirm that the instance stops or terminates.
     """
     view = look(world, settings)
-    while not losses.is_going(view) and world.clock.monotonic() < caught_up:
+    while not data_loss.instance_is_shutting_down(view) and world.clock.monotonic() < caught_up:
         world.clock.sleep(1.0)
         view = look(world, settings)
-    if losses.is_going(view):
+    if data_loss.instance_is_shutting_down(view):
         with step("stop"):
             world.server.stop()
-        disk = damaged_if_foreign(world.disk.read(), view.record, view.seen.me.instance_id)
-        view = ClusterView(view.seen._replace(disk=disk))
-    end = losses.owed(view)
+        disk = mark_damaged_if_foreign_disk(world.disk.read(), view.record, view.observation.me.instance_id)
+        view = ClusterView(view.observation._replace(disk=disk))
+    end = data_loss.zxid_that_unstarted_seed_must_upload(view)
     if end is not None:
-        assert view.seen.disk.identity is not None
+        assert view.observation.disk.identity is not None
         with step("send rest"):
-            world.backups.send_rest(view.seen.disk.identity, view.seen.disk.server_id or 0, end)
+            world.backups.send_rest(view.observation.disk.identity, view.observation.disk.server_id or 0, end)
         return f"this seed has not started: its log is sent up to transaction {end:#x}, for the next one"
-    if why := losses.why_no_last_report(view):
+    if why := data_loss.why_no_shutdown_report(view):
         return f"no last report is written: {why}"
     with step("report last"):  # the report comes first, because it helps even if no time is left for the log tail
-        report = put_report(world, settings, view.seen, view, Holds.STOPPED, last=True)
+        report = put_report(world, settings, view.observation, view, ReportedState.STOPPED, last=True)
     assert report.identity is not None and report.server_id is not None and report.data is not None
     with step("send rest"):
         world.backups.send_rest(report.identity, report.server_id, report.data.zxid)
-    if losses.ends_for_good(view):
+    if data_loss.is_terminating_without_replacement(view):
         world.backups.hand_over(report)
     return f"server {report.server_id} has stopped at transaction {report.data.zxid:#x}, and its last report is written"
 
@@ -84,7 +84,7 @@ def look(world: World, settings: Settings) -> ClusterView:
         witnesses=(),
         backup=None,
         disk=Disk(DiskState.UNKNOWN),
-        server=Process(),
+        server=ServerProcess(),
         quorum=Unknown("not asked"),
         date=date,
     )

@@ -13,19 +13,21 @@ from zkboot.loop.blockers import Blocker, find_blocker, note_blocker
 from zkboot.loop.chores import do_chores
 from zkboot.loop.hooks import deadline, keep_waiting, keeper
 from zkboot.loop.memory import Notes
-from zkboot.loop.observe import NOBODY, Seen, learn, observe
+from zkboot.loop.observe import NOBODY, Seen, observe
+from zkboot.loop.unknown_facts import learn
 from zkboot.loop.vitals import note_vitals
-from zkboot.model import Action, Code, Decision, Observation, State, Unknown
+from zkboot.model import Action, Decision, GenerationState, Observation, ReasonCode, Unknown
+from zkboot.node_protocols import Peer
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.health import needs_watching
-from zkboot.policy.losses import all_losses
-from zkboot.policy.reports import with_report
-from zkboot.policy.rules import WITHOUT_AWS, starts_server
-from zkboot.policy.terms import TOO_FEW
+from zkboot.policy.common_rules import ACTIONS_ALLOWED_WITHOUT_AWS, decision_starts_server
+from zkboot.policy.data_loss import list_data_losses
+from zkboot.policy.reports import observation_with_report
+from zkboot.policy.server_health import needs_full_check_next
+from zkboot.policy.terms import CONDITION_PREFIX_MAJORITY_LOST
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
-from zkboot.world import Peer, World
+from zkboot.world import World
 
 Say = Callable[["Turn"], None]
 IDLE = (Action.WAIT, Action.HALT, Action.HEALTHY)
@@ -79,7 +81,9 @@ def attempt_turn(world: World, settings: Settings, say: Say, only: Container[Act
             sentence, warns = carry_out(world, settings, notes, found, decision, say)
         else:
             sentence, warns = decision.reason, False
-        return Turn(found.observation, decision, sentence, peers=found.peers, etag=found.etag, warns=warns or decision.warns)
+        return Turn(
+            found.observation, decision, sentence, peers=found.peers, etag=found.etag, warns=warns or decision.has_warning
+        )
     except Stale as e:
         return Turn(found.observation, decision, str(e), nothing_done=True)
     except Halted as e:
@@ -100,7 +104,7 @@ def with_blocker(world: World, settings: Settings, latest: Turn) -> Turn:
     else:
         blocker = find_blocker(world, notes, latest.observation, latest.decision)
     # A crash loop has lasted for a while by the time it is recognized, so it is reported at once.
-    patience = 0.0 if latest.decision.code is Code.CRASH_LOOP else settings.timing.start_limit / 4
+    patience = 0.0 if latest.decision.code is ReasonCode.CRASH_LOOP else settings.timing.start_limit / 4
     lasting = note_blocker(world, notes, blocker.cause.removeprefix("waiting: "), has_failed, patience)
     return latest._replace(sentence=latest.sentence + blocker.addition, blocker=lasting)
 
@@ -117,7 +121,7 @@ def plan(world: World, settings: Settings) -> Turn:
     elif decision.action not in (Action.HEALTHY, Action.HALT):
         failure = f"; the last turn has failed: {notes.state['failure']}" if "failure" in notes.state else ""
         decision = decision._replace(reason=decision.reason + find_blocker(world, notes, seen, decision).addition + failure)
-    deadline_note = deadline(world, decision.hook, seen) if decision.action in IDLE else ""
+    deadline_note = deadline(world, decision.hook_to_extend, seen) if decision.action in IDLE else ""
     return Turn(seen, decision, in_lines(decision, deadline_note))
 
 
@@ -127,13 +131,13 @@ def plan(world: World, settings: Settings) -> Turn:
 def observe_and_decide(world: World, settings: Settings, notes: Notes) -> tuple[Seen, Decision]:
     """Gather the facts and apply the decision table, with the pause if the decision can be paused. Nothing is written."""
     found = observe(world, settings, notes)
-    decision = policy.plan(found.observation)
+    decision = policy.plan_cycle(found.observation)
     if not decision.pausable:
         return found, decision
-    paused = pause.current(world, settings.cluster, notes, decision.action not in WITHOUT_AWS)
+    paused = pause.current(world, settings.cluster, notes, decision.action not in ACTIONS_ALLOWED_WITHOUT_AWS)
     if paused:
-        found = found._replace(observation=found.observation._replace(pause=str(paused)))
-        decision = policy.plan(found.observation)
+        found = found._replace(observation=found.observation._replace(pause_notice=str(paused)))
+        decision = policy.plan_cycle(found.observation)
     return found, decision
 
 
@@ -153,12 +157,12 @@ def prepare(world: World, settings: Settings, notes: Notes, found: Seen, decisio
     """
     seen = found.observation
     view = ClusterView(seen)
-    if decision.marks:
+    if decision.marks_disk_replaced:
         with step("mark over"):
             world.disk.mark_over()
     if decision.report is not None:
         with step("register"):
-            seen = with_report(seen, put_report(world, settings, seen, view, decision.report))
+            seen = observation_with_report(seen, put_report(world, settings, seen, view, decision.report))
         notes.mark("reported")
     note(world, settings, notes, decision)
     if not last_halt(notes, decision):
@@ -166,9 +170,9 @@ def prepare(world: World, settings: Settings, notes: Notes, found: Seen, decisio
     note_vitals(notes, view, decision)
     if decision.action is not Action.HEALTHY:
         notes.state["healthy"] = False
-    if view.serves and view.quorum is not None:
+    if view.is_serving and view.quorum is not None:
         notes.state["restarts"] = 0
-    lost = all_losses(view.record) if view.record is not None else ()
+    lost = list_data_losses(view.record) if view.record is not None else ()
     if lost:
         notes.state["went_back"] = lost[-1].at
     notes.save()
@@ -179,7 +183,7 @@ def carry_out(world: World, settings: Settings, notes: Notes, found: Seen, decis
     """Run the action, extend the lifecycle hook, and do the housekeeping. Return the message, and whether housekeeping warns."""
     seen = found.observation
     view = ClusterView(seen)
-    hook = decision.hook
+    hook = decision.hook_to_extend
     keep = keeper(world, settings.aws.termination_hook if decision.back_up else hook)
 
     def tell(text: str) -> None:
@@ -199,8 +203,8 @@ def carry_out(world: World, settings: Settings, notes: Notes, found: Seen, decis
             notes.state["halted"] = [decision.reason, str(error)]
             notes.save()
         raise
-    if starts_server(view, decision):
-        notes.state["starts"] = 1 + (seen.starts if notes.since("started") < seen.limits.start else 0)
+    if decision_starts_server(view, decision):
+        notes.state["starts"] = 1 + (seen.rapid_starts if notes.since("started") < seen.limits.start else 0)
         notes.mark("started")
         notes.save()
     heartbeat_failure = keep_waiting(world, hook)
@@ -211,7 +215,7 @@ def carry_out(world: World, settings: Settings, notes: Notes, found: Seen, decis
     chores = do_chores(context, notes)
     if decision.action is Action.HEALTHY:
         allow_quick_checks(notes, view)
-        notes.state["healthy"] = chores.all_urgent and not needs_watching(view)
+        notes.state["healthy"] = chores.all_urgent and not needs_full_check_next(view)
         notes.save()
     return sentence + chores.said, chores.warns
 
@@ -222,12 +226,15 @@ def note(world: World, settings: Settings, notes: Notes, decision: Decision) -> 
     The condition that too few voters remain needs a date by S3's clock. If S3 does not answer, the timer of that condition starts
     in the next cycle.
     """
-    if not notes.is_new(tuple(c for c in decision.conditions if c.startswith(TOO_FEW))):
+    if not notes.is_new(tuple(c for c in decision.conditions if c.startswith(CONDITION_PREFIX_MAJORITY_LOST))):
         notes.note(decision.conditions, 0.0)
         return
     found = learn(lambda: world.store.get(records.record_key(settings.cluster)))
     if isinstance(found, Unknown):
-        notes.note(tuple(c for c in decision.conditions if not c.startswith(TOO_FEW) or not notes.is_new((c,))), 0.0)
+        notes.note(
+            tuple(c for c in decision.conditions if not c.startswith(CONDITION_PREFIX_MAJORITY_LOST) or not notes.is_new((c,))),
+            0.0,
+        )
         return
     # Without a record the date does not matter.
     notes.note(decision.conditions, found.date if found else 0.0)
@@ -237,11 +244,11 @@ def allow_quick_checks(notes: Notes, view: ClusterView) -> None:
     """Store the facts that let the next quick checks end without asking AWS."""
     notes.state["healthy"] = True
     record = view.record
-    own = view.own_server
+    own = view.own_server_entry
     group = view.group
-    if record is None or own is None or record.state is not State.CREATED:
+    if record is None or own is None or record.state is not GenerationState.CREATED:
         return
-    instance = group.instances.get(view.seen.me.instance_id) if group else None
+    instance = group.instances.get(view.observation.me.instance_id) if group else None
     assert view.quorum is not None
     notes.state.pop("copied", None)  # the server id on the disk is this node's own by now
     notes.state |= {"created": record.generation, "server_id": own.id, "address": own.address}
@@ -270,6 +277,6 @@ def in_lines(decision: Decision, more: str = "") -> str:
     lines[-1] += more
     if decision.report:
         lines.append(f"first, this node writes its report ({decision.report})")
-    if decision.marks:
+    if decision.marks_disk_replaced:
         lines.append("first, this disk is marked: its generation was replaced")
     return "\n  ".join(lines)

@@ -13,14 +13,16 @@ from zkboot.loop.memory import Notes
 from zkboot.loop.observe import Seen, observe
 from zkboot.loop.repeat import bootstrap
 from zkboot.loop.turn import Say
-from zkboot.model import Claim, Disk, DiskState, Identity, Me, Mode, Record, Scope, State
-from zkboot.operator.commands import Refused, context_for_command, known_record, may_serve
+from zkboot.model import Claim, ClusterIdentity, ClusterRecord, ClusterScope, Disk, DiskState, GenerationState, LocalNode, Mode
+from zkboot.node_protocols import View
+from zkboot.operator.member_wakeup import context_for_command
+from zkboot.operator.preconditions import Refused, known_record, may_serve
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.terms import ADOPTED, id_of
+from zkboot.policy.terms import SOURCE_ADOPTED, server_id_of
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
-from zkboot.world import View, World
+from zkboot.world import World
 from zkboot.zookeeper.zoo_cfg import super_digest
 
 
@@ -34,7 +36,7 @@ def adopt_live(world: World, settings: Settings, say: Say, through: str) -> int:
     disk = world.disk.read()
     found = records.read(world.store, settings.cluster)
     existing_record = found[0] if found else None
-    if existing_record is None or disk.identity != Identity(existing_record.cluster_id, existing_record.generation):
+    if existing_record is None or disk.identity != ClusterIdentity(existing_record.cluster_id, existing_record.generation):
         record = adopt_server(world, settings, me, disk, existing_record, through)
     elif is_of_record(existing_record, me, disk.server_id) and world.server.view(through).identity is None:
         record = existing_record  # an earlier run was interrupted before it wrote the identity znode
@@ -50,28 +52,30 @@ def adopt_live(world: World, settings: Settings, say: Say, through: str) -> int:
             world.server.start()
     await_service(world, settings)
     with step("prove"):
-        world.server.prove(me.address, secret, Identity(record.cluster_id, record.generation))
+        world.server.prove(me.address, secret, ClusterIdentity(record.cluster_id, record.generation))
     return bootstrap(world, settings, say)
 
 
 def end_promise(world: World, settings: Settings) -> None:
     """Withdraw the promise that this disk is empty. The node made it before its server was set up, and the server now starts."""
     found = observe(world, settings, Notes(world))
-    if ClusterView(found.observation).promised:
+    if ClusterView(found.observation).promised_to_stay_stopped:
         withdraw(context_for_command(world, settings, found))
 
 
-def adopt_server(world: World, settings: Settings, me: Me, disk: Disk, known: Record | None, through: str) -> Record:
+def adopt_server(
+    world: World, settings: Settings, me: LocalNode, disk: Disk, known: ClusterRecord | None, through: str
+) -> ClusterRecord:
     """Take over this node's data and id. The first member also writes the cluster record. Raises Refused before any change."""
     if world.server.process().running:
         raise Refused("this node's server runs: stop it first (the others keep running), then run this command again")
     view, server_id = _expect_member(world, settings, me, disk, known, through)
     record = known if known is not None else adopted_record(world, settings, me, view, disk)
     put_secrets(world, settings, record)
-    if id_of(me.instance_id, record) is None:
+    if server_id_of(me.instance_id, record) is None:
         claim_adopted(world, settings, me, server_id)
     with step("take in"):
-        world.disk.adopt(Identity(record.cluster_id, record.generation), server_id, view.configuration)
+        world.disk.adopt(ClusterIdentity(record.cluster_id, record.generation), server_id, view.configuration)
     return record
 
 
@@ -82,7 +86,9 @@ def rehearse(world: World, settings: Settings, through: str) -> None:
     _expect_member(world, settings, world.metadata.me(), world.disk.read(), found[0] if found else None, through)
 
 
-def _expect_member(world: World, settings: Settings, me: Me, disk: Disk, record: Record | None, through: str) -> tuple[View, int]:
+def _expect_member(
+    world: World, settings: Settings, me: LocalNode, disk: Disk, record: ClusterRecord | None, through: str
+) -> tuple[View, int]:
     """Return the ensemble's view, and this node's server id in it.
 
     Raises Refused if the disk, the Auto Scaling group or the cluster record does not fit the ensemble.
@@ -109,14 +115,14 @@ def _expect_member(world: World, settings: Settings, me: Me, disk: Disk, record:
         )
     if record is None:
         return view, own.id
-    identity = Identity(record.cluster_id, record.generation)
+    identity = ClusterIdentity(record.cluster_id, record.generation)
     first = view.identity is None and is_of_record(record, me, own.id)
     if record.scope != me.scope:
         raise Refused(
             f"the record of cluster {settings.cluster} belongs to {'/'.join(record.scope)}, but this node to "
             f"{'/'.join(me.scope)}: nothing was done. Give this group another cluster name"
         )
-    if view.identity is None and not first and record.source == ADOPTED:
+    if view.identity is None and not first and record.source == SOURCE_ADOPTED:
         others = ", ".join(sorted(claim.instance_id for claim in record.members.values()))
         raise Refused(
             f"the ensemble at {through} belongs to no cluster yet, and the record of {settings.cluster}, written by "
@@ -130,25 +136,27 @@ def _expect_member(world: World, settings: Settings, me: Me, disk: Disk, record:
     return view, own.id
 
 
-def is_of_record(record: Record, me: Me, server_id: int | None) -> bool:
+def is_of_record(record: ClusterRecord, me: LocalNode, server_id: int | None) -> bool:
     """Whether the cluster record was written for this member's ensemble, although the ensemble has no identity znode yet.
 
     That is so if this node wrote the record, or if an adoption wrote the record and it has this node with the same server id.
     """
-    return record.seed == me.instance_id or (record.source == ADOPTED and id_of(me.instance_id, record) == server_id)
+    return record.seed == me.instance_id or (
+        record.source == SOURCE_ADOPTED and server_id_of(me.instance_id, record) == server_id
+    )
 
 
-def adopted_record(world: World, settings: Settings, me: Me, view: View, disk: Disk) -> Record:
+def adopted_record(world: World, settings: Settings, me: LocalNode, view: View, disk: Disk) -> ClusterRecord:
     """Write the first cluster record of an ensemble that was built without zkboot."""
     group = world.group.describe(frozenset({me.instance_id}))
     living = {i.address: i for i in group.instances.values() if i.address and i.state in ("pending", "running")}
-    new = Record(
+    new = ClusterRecord(
         revision=0,
         nonce="",
         cluster_id=uuid.uuid4().hex,
         scope=me.scope,
         generation=1,
-        state=State.CREATED,
+        state=GenerationState.CREATED,
         seed=me.instance_id,
         started=True,
         created=(1,),
@@ -158,13 +166,13 @@ def adopted_record(world: World, settings: Settings, me: Me, view: View, disk: D
             for s in view.configuration.servers
             if s.address in living
         },
-        source=ADOPTED,
+        source=SOURCE_ADOPTED,
     )
     with step("adopt"):
         return records.create(world.store, settings.cluster, new)[0]
 
 
-def claim_adopted(world: World, settings: Settings, me: Me, server_id: int) -> None:
+def claim_adopted(world: World, settings: Settings, me: LocalNode, server_id: int) -> None:
     """Write this node's existing server id into the cluster record.
 
     Raises Stale if another node wrote the record meanwhile. The operator must then run the command again.
@@ -197,11 +205,13 @@ def adopt_last_copy(world: World, settings: Settings, found: Seen) -> str:
         raise Refused(f"{serving}: nothing was done. Name a member of it with --through")
     if seen.server.running:
         raise Refused("this node's server runs: stop it first, then run this command again")
-    assert seen.disk.myid is not None and view.newest is not None
-    if id_of(seen.me.instance_id, record) is None:
+    assert seen.disk.myid is not None and view.newest_committed_configuration is not None
+    if server_id_of(seen.me.instance_id, record) is None:
         claim_adopted(world, settings, seen.me, seen.disk.myid)
     with step("take in"):
-        world.disk.adopt(Identity(record.cluster_id, record.generation), seen.disk.myid, view.newest)
+        world.disk.adopt(
+            ClusterIdentity(record.cluster_id, record.generation), seen.disk.myid, view.newest_committed_configuration
+        )
     return f"this disk's data belongs to cluster {settings.cluster} from now on; recovery continues from it"
 
 
@@ -210,11 +220,11 @@ def follow_group(world: World, settings: Settings) -> str:
     found = observe(world, settings, Notes(world))
     record = known_record(found)
     me = found.observation.me
-    if record.scope == me.scope and ClusterView(found.observation).partly_adopted:
+    if record.scope == me.scope and ClusterView(found.observation).is_unadopted_voter:
         return adopt_last_copy(world, settings, found)
     if record.scope == me.scope:
         raise Refused(f"the cluster already belongs to this node's group {me.scope.group}: there is nothing to adopt")
-    if record.scope.region_of_account != me.scope.region_of_account:
+    if record.scope.account_and_region != me.scope.account_and_region:
         raise Refused(
             f"the cluster's record belongs to region {record.scope.region} of account {record.scope.account}. That ensemble may "
             f"still serve, which cannot be seen from {me.scope.region} of {me.scope.account}: nothing was done. Give this "
@@ -239,14 +249,14 @@ def follow_group(world: World, settings: Settings) -> str:
     return f"cluster {settings.cluster} has moved {move}; instances of the new group join from now on"
 
 
-def describe_move(before: Scope, after: Scope) -> str:
+def describe_move(before: ClusterScope, after: ClusterScope) -> str:
     """Name both groups. A stack that is installed again keeps its group's name, so the VPCs are named if they differ."""
     if before.vpc == after.vpc:
         return f"from group {before.group} to {after.group}"
     return f"from group {before.group} in {before.vpc} to group {after.group} in {after.vpc}"
 
 
-def living_elsewhere(world: World, record: Record, me: Me) -> dict[str, str]:
+def living_elsewhere(world: World, record: ClusterRecord, me: LocalNode) -> dict[str, str]:
     """Return the EC2 state of each member that is not terminated and not in this node's group, as far as EC2 knows it here."""
     claimed = frozenset(claim.instance_id for claim in record.members.values())
     found = world.group.describe(claimed | {me.instance_id}).instances

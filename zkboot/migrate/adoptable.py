@@ -15,12 +15,12 @@ from zkboot.migrate import former_server, former_settings, startable
 from zkboot.migrate.former_server import Former
 from zkboot.migrate.former_settings import Compared
 from zkboot.migrate.needs import java_properties
-from zkboot.model import HIGHEST_ID, Configuration, Mode
-from zkboot.operator.commands import Refused
-from zkboot.policy.terms import majority
+from zkboot.model import MAX_SERVER_ID, Configuration, Mode
+from zkboot.operator.preconditions import Refused
+from zkboot.policy.terms import majority_of
 from zkboot.settings.keys import EXTRA, Settings
 from zkboot.settings.loading import DEFAULT_PATH
-from zkboot.zookeeper import configuration, fourletter, membership, service
+from zkboot.zookeeper import client_session, configuration, fourletter, membership, service, zoo_cfg
 
 # Debian writes the machine's own name with 127.0.1.1 into /etc/hosts. 0.0.0.0 is in server lines of containers.
 OWN_MACHINE = ("127.0.0.1", "127.0.1.1", "0.0.0.0", "::1", "::")
@@ -32,7 +32,7 @@ def check(
     through: str,
     given: Callable[[str], bool] = lambda setting: False,
     file: str = DEFAULT_PATH,
-    tls: Mapping[str, Any] = membership.PLAIN_TEXT,
+    tls: Mapping[str, Any] = client_session.PLAIN_TEXT,
 ) -> list[str]:
     """Check that this server can be adopted, and return sentences about what will change for the server.
 
@@ -75,7 +75,7 @@ def while_it_runs(settings: Settings, former: Former, through: str, given: Calla
         serving = [
             at for (at, _), peer in fourletter.ask(others, timing.ask_timeout).items() if peer and peer.mode is not Mode.NONE
         ]
-        if len(serving) < majority(len(members.voters)):
+        if len(serving) < majority_of(len(members.voters)):
             obstacles.append(f"the quorum would end with this server: {len(serving)} of the other {len(others)} voters serve")
         through = through or next(iter(serving), "")
         if through:
@@ -124,7 +124,7 @@ def _of_a_second_server(settings: Settings, members: Configuration) -> Iterator[
     if former:
         yield f"{stop} ({former.how_to_stop}), and make sure that nothing starts it again"
     elif node.service == "process":
-        own = members.server(configuration.own_id(node.data_dir) or 0)
+        own = members.find_server(configuration.own_id(node.data_dir) or 0)
         answers = fourletter.send_word(b"srvr", [(own.address, own.client_port)] if own else [], settings.timing.ask_timeout)
         if own and any(answers.values()) and service.of(settings).age() is None:  # in a container, for example
             yield f"{stop} (it answers at {own.address})"
@@ -172,8 +172,8 @@ def of_the_configuration(settings: Settings, members: Configuration) -> Iterator
             f"{', '.join(here)}, which is this machine for every program on it: if its server line has a host name, remove that"
             " name's line from /etc/hosts; if not, write the private IP address into the line"
         )
-    if high := [str(s.id) for s in members.servers if s.id > HIGHEST_ID]:
-        yield f"server ids {', '.join(high)} are above {HIGHEST_ID}, the highest possible: give these servers lower ids"
+    if high := [str(s.id) for s in members.servers if s.id > MAX_SERVER_ID]:
+        yield f"server ids {', '.join(high)} are above {MAX_SERVER_ID}, the highest possible: give these servers lower ids"
     if elsewhere := [f"server {s.id} at {s.client_port}" for s in members.servers if s.client_port != port]:
         yield (
             f"zookeeper.client_port is {port}, but clients are served by {', '.join(elsewhere)}: give all servers the same port "
@@ -181,7 +181,9 @@ def of_the_configuration(settings: Settings, members: Configuration) -> Iterator
         )
 
 
-def of_the_others(settings: Settings, members: Configuration, tls: Mapping[str, Any] = membership.PLAIN_TEXT) -> Iterator[str]:
+def of_the_others(
+    settings: Settings, members: Configuration, tls: Mapping[str, Any] = client_session.PLAIN_TEXT
+) -> Iterator[str]:
     """Yield the reasons why other servers could not run beside a server that zkboot has started.
 
     A server without reconfigEnabled always shows configuration version 0. Such a server cannot follow a leader that was elected
@@ -209,7 +211,7 @@ def of_the_others(settings: Settings, members: Configuration, tls: Mapping[str, 
     if unfit:
         yield (
             f"server {', '.join(unfit)} could not run beside one that zkboot has started: write reconfigEnabled=true and "
-            f"{fourletter.WHITELIST} into the zoo.cfg of every server, and restart one after the other, the leader last."
+            f"{zoo_cfg.WHITELIST} into the zoo.cfg of every server, and restart one after the other, the leader last."
             " Keep your other four-letter words. With these lines a server starts only if its user may write in that folder"
         )
 

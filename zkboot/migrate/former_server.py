@@ -15,7 +15,7 @@ from typing import NamedTuple
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Configuration
 from zkboot.settings.keys import Node
-from zkboot.zookeeper import configuration, jvm, service
+from zkboot.zookeeper import configuration, jvm, systemd_service
 
 FILES = ("zoo.cfg", "zookeeper.properties")  # Kafka and Confluent use the second name
 UNITS = ("zookeeper", "zookeeper-server", "confluent-zookeeper", "kafka-zookeeper")  # of the usual packages and modules
@@ -129,7 +129,7 @@ def place(former: Former) -> dict[str, str]:
         "node.data_log_dir": os.path.realpath(logs) if os.path.isabs(logs) and logs != data else "",
     }
     listed = members(former.properties)
-    own = listed.server(configuration.own_id(data) or 0) if listed else None
+    own = listed.find_server(configuration.own_id(data) or 0) if listed else None
     if own:
         found |= {f"zookeeper.{name}": str(getattr(own, name) or "") for name in ("client_port", "quorum_port", "election_port")}
     return {name: value for name, value in found.items() if value}
@@ -137,7 +137,7 @@ def place(former: Former) -> dict[str, str]:
 
 def has_own_unit() -> bool:
     """Whether zookeeper.service comes from zkboot's image. Packages have a unit of the same name, which ignores the settings."""
-    return "/java.arguments" in _systemctl("cat", service.UNIT)
+    return "/java.arguments" in _systemctl("cat", systemd_service.UNIT)
 
 
 def units_that_start_it() -> list[str]:
@@ -151,7 +151,7 @@ def _systemctl(*arguments: str) -> str:
     command = ["systemctl", *arguments]
     try:
         return subprocess.run(
-            command, capture_output=True, text=True, timeout=service.SYSTEMCTL_SECONDS, check=False
+            command, capture_output=True, text=True, timeout=systemd_service.SYSTEMCTL_SECONDS, check=False
         ).stdout.strip()
     except FileNotFoundError:
         return ""  # a machine without systemd

@@ -19,7 +19,7 @@ from zkboot.backup.verify import Tell
 from zkboot.errors import UnknownFact
 from zkboot.migrate import loading
 from zkboot.migrate.loading import Asked
-from zkboot.model import Identity
+from zkboot.model import ClusterIdentity
 from zkboot.record import store as records
 from zkboot.restore import drill
 from zkboot.settings.loading import Settings
@@ -69,11 +69,11 @@ def bring(world: World, repository: Repository, settings: Settings, asked: Asked
     return made
 
 
-def _foreign(world: World, settings: Settings, identity: Identity | None) -> Identity:
+def _foreign(world: World, settings: Settings, identity: ClusterIdentity | None) -> ClusterIdentity:
     """Return the identity for the manifest: the data's own identity if another zkboot cluster made the data, else a new identity.
 
     Data of this cluster itself gets a new identity too: the data may be old, and must not count as this cluster's newest backup.
     """
     found = records.read(world.store, settings.cluster)
     own = found[0].cluster_id if found else world.store.secret(settings.aws.witness)
-    return identity if identity is not None and identity.cluster_id != own else Identity(uuid.uuid4().hex, 1)
+    return identity if identity is not None and identity.cluster_id != own else ClusterIdentity(uuid.uuid4().hex, 1)

@@ -19,13 +19,13 @@ from zkboot.backup.verify import Tell
 from zkboot.errors import Damaged, NoRoom, UnknownFact, ZkbootError
 from zkboot.migrate import gaps, inputs, needs
 from zkboot.migrate.inputs import Given
-from zkboot.model import Identity
+from zkboot.model import ClusterIdentity
 from zkboot.restore import drill, scratch
 from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.text import mib
-from zkboot.zookeeper import formats, membership, own_load, tree, txnlog, znodes
+from zkboot.zookeeper import client_session, formats, own_load, tree, txnlog, znodes
 from zkboot.zookeeper.contents import CURRENT_EPOCH
 from zkboot.zookeeper.snapshot import LONG
 from zkboot.zookeeper.transactions import effect_of, header_of
@@ -42,7 +42,7 @@ class Loaded(NamedTuple):
     """The new snapshot, and the identity in its tree if another zkboot cluster made the data."""
 
     survey: Survey
-    identity: Identity | None
+    identity: ClusterIdentity | None
 
 
 @contextmanager
@@ -70,7 +70,9 @@ def loaded(settings: Settings, asked: Asked, tell: Tell) -> Iterator[Loaded]:
         if needed.settings:
             first = "nothing was done, because the data needs other settings. Change them on every node, then run this again:"
             raise ZkbootError("\n  ".join([first, *needed.settings]))
-        marks = [membership.parse_identity(znode.data or b"") for _, znode in _znodes(new, membership.IDENTITY_NODE.encode())]
+        marks = [
+            client_session.parse_identity(znode.data or b"") for _, znode in _znodes(new, client_session.IDENTITY_NODE.encode())
+        ]
         folder = os.path.dirname(new)
         with survey(DataFolders(folder, folder, largest(settings)), -1) as snapshot:
             yield Loaded(snapshot, marks[0] if marks else None)

@@ -15,7 +15,7 @@ from zkboot.migrate.former_settings import HIDDEN
 from zkboot.migrate.needs import java_properties
 from zkboot.settings.keys import Node, Settings
 from zkboot.settings.sasl_properties import JAAS, SASL
-from zkboot.zookeeper import jvm, service
+from zkboot.zookeeper import jvm, service, systemd_service
 
 OLDEST = (3, 9, 5)  # for a server that zkboot starts
 DISTRIBUTION = "unpack Apache's binary distribution, 3.9.5 or newer, and set node.zookeeper_home to its folder"
@@ -36,7 +36,7 @@ def obstacles(settings: Settings, user: int | None) -> Iterator[str]:
     if node.service == "process":
         yield from _of_the_owner(node, user)
     elif not former_server.has_own_unit():
-        yield f'this machine does not have the image\'s {service.UNIT}: set node.service = "process"'
+        yield f'this machine does not have the image\'s {systemd_service.UNIT}: set node.service = "process"'
     for path in named_files(own):
         if _run(user, "test", "-r", path).returncode:
             yield f"the user {_name(user)} cannot read {path}: put the file there, or correct the setting that names it"

@@ -3,7 +3,7 @@
 from enum import IntEnum, StrEnum
 from typing import NamedTuple
 
-HIGHEST_ID = 255  # the highest server id in ZooKeeper
+MAX_SERVER_ID = 255  # the highest server id in ZooKeeper
 
 
 class Role(StrEnum):
@@ -46,16 +46,16 @@ class Configuration(NamedTuple):
     def observers(self) -> tuple[Server, ...]:
         return tuple(s for s in self.servers if s.role is Role.OBSERVER)
 
-    def server(self, server_id: int) -> Server | None:
+    def find_server(self, server_id: int) -> Server | None:
         return next((s for s in self.servers if s.id == server_id), None)
 
 
-def voters_alone(configuration: Configuration | None) -> Configuration | None:
+def without_observers(configuration: Configuration | None) -> Configuration | None:
     """Return the configuration without its observers, or None if it has no voters."""
     return configuration._replace(servers=configuration.voters) if configuration and configuration.voters else None
 
 
-class Change(NamedTuple):
+class Reconfiguration(NamedTuple):
     """One change of the members. ZooKeeper applies it only to the configuration that has `version`."""
 
     joining: tuple[Server, ...]
@@ -73,19 +73,19 @@ class Mode(StrEnum):
     NONE = "none"
 
 
-SERVING = (Mode.LEADER, Mode.FOLLOWER, Mode.OBSERVER)
+SERVING_MODES = (Mode.LEADER, Mode.FOLLOWER, Mode.OBSERVER)
 
 
-class Level(IntEnum):
+class TlsStage(IntEnum):
     """The connections that a member's server accepts, and those that it makes to other members, while TLS is switched on."""
 
     PLAIN = 0  # accepts and makes plain-text connections
-    TAKES = 1  # accepts both, makes plain-text connections
-    SPEAKS = 2  # accepts both, makes TLS connections
-    ALONE = 3  # accepts and makes only TLS connections
+    ACCEPTS_TLS = 1  # accepts both, makes plain-text connections
+    USES_TLS = 2  # accepts both, makes TLS connections
+    TLS_ONLY = 3  # accepts and makes only TLS connections
 
 
-class Identity(NamedTuple):
+class ClusterIdentity(NamedTuple):
     """The cluster and generation that data belongs to. The generation file, the identity znode and the reports state it."""
 
     cluster_id: str
@@ -95,7 +95,7 @@ class Identity(NamedTuple):
         return f"generation {self.generation} of cluster {self.cluster_id}"
 
 
-class Data(NamedTuple):
+class DiskData(NamedTuple):
     """The data on a disk that ZooKeeper can load: its epochs, last zxid and configurations."""
 
     current_epoch: int
@@ -105,22 +105,22 @@ class Data(NamedTuple):
     pending: Configuration | None = None
 
     @property
-    def ids(self) -> tuple[int, ...]:
+    def server_ids(self) -> tuple[int, ...]:
         """The ids of all servers in its configurations."""
         configurations = [c for c in (self.committed, self.pending) if c]
         return tuple(sorted({server.id for c in configurations for server in c.servers}))
 
     @property
-    def for_report(self) -> "Data":
+    def trimmed_for_report(self) -> "DiskData":
         """The data in the form that a report stores.
 
         The configurations have only the voters, so that the reports of large ensembles stay small. On a damaged disk without a
         complete transaction, an epoch or the zxid can be negative. It is reported as 0.
         """
-        return Data(
+        return DiskData(
             current_epoch=max(self.current_epoch, 0),
             accepted_epoch=max(self.accepted_epoch, 0),
             zxid=max(self.zxid, 0),
-            committed=voters_alone(self.committed),
-            pending=voters_alone(self.pending),
+            committed=without_observers(self.committed),
+            pending=without_observers(self.pending),
         )

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import NamedTuple
 
-from zkboot.model.ensemble import Configuration, Data, Identity, Mode, Ports
-from zkboot.model.stored import Archive, Scope
+from zkboot.model.ensemble import ClusterIdentity, Configuration, DiskData, Mode, Ports
+from zkboot.model.stored import ClusterScope, QuarantineEntry
 
 
 class Unknown(NamedTuple):
@@ -14,13 +14,13 @@ class Unknown(NamedTuple):
     why: str
 
 
-class Me(NamedTuple):
+class LocalNode(NamedTuple):
     """This node, as its instance metadata describes it."""
 
     instance_id: str
     address: str
     zone: str
-    scope: Scope
+    scope: ClusterScope
 
 
 class DiskState(StrEnum):
@@ -40,48 +40,48 @@ class Disk(NamedTuple):
 
     state: DiskState
     why: str = ""  # why the disk is unknown or damaged; an empty disk has a reason if the first sync ran out of space
-    identity: Identity | None = None  # from the generation file
+    identity: ClusterIdentity | None = None  # from the generation file
     server_id: int | None = None  # from the generation file
     myid: int | None = None  # from ZooKeeper's own file, if there is no generation file
     seeded: bool = False  # this node built the disk as the seed of its generation
     fenced: bool = False  # this seed has passed the commit point: the record said `started` before its server started
     over: bool = False  # the generation was replaced, so a start needs a record that allows it
     marked: bool = False  # ZooKeeper's `initialize` marker exists
-    data: Data | None = None  # for a damaged disk, the readable part
+    data: DiskData | None = None  # for a damaged disk, the readable part
     promised: bool = False  # the root disk's copy of the promise to keep the server stopped (an `empty` report)
-    archives: tuple[Archive, ...] = ()  # the data in quarantine
+    archives: tuple[QuarantineEntry, ...] = ()  # the data in quarantine
     logged: bool = True  # there is a transaction log; a server creates the first one with its first transaction
-    torn: bool = False  # the damage is a torn log, which can be repaired
+    has_torn_log: bool = False  # the damage is a torn log, which can be repaired
     mismatch: int = 0  # from this transaction on, the tree of the last load did not match the digests in the log
 
 
-class Process(NamedTuple):
+class ServerProcess(NamedTuple):
     """This node's server process: whether it runs, for how many seconds, and its mode."""
 
     running: bool = False
     age: float = 0.0
     mode: Mode = Mode.NONE
-    moved: int = 0  # how many bytes the process has read and written
+    io_bytes: int = 0  # how many bytes the process has read and written
     out_of_memory: bool = False  # the process has ended because it ran out of memory
-    unanswered: bool = False  # the process runs, but did not answer `srvr` in time; the mode is then NONE
+    unresponsive: bool = False  # the process runs, but did not answer `srvr` in time; the mode is then NONE
 
 
 class Symptom(StrEnum):
     """The diagnosis from two successive health probes of a server. Each value ends a sentence that begins with the server."""
 
     NONE = ""
-    LATE = "did not answer a test write in time"
+    PROBE_TIMED_OUT = "did not answer a test write in time"
     OVERLOADED = "answers test writes too late, but works: it is overloaded, and is not restarted"
-    MUTE = "answers no writes"
+    WRITES_UNANSWERED = "answers no writes"
     STALLED = "answers no writes, and commits none"
-    UNFLUSHED = "commits writes, but flushes none to its disk"
-    DEAF = "has closed its election port"
-    SKIPS_READS = "answers writes, but no reads"
-    DIFFERS = "has another tree than the leader (digest mismatch)"
-    OUTVOTED = "leads with another tree than most voters have (digest mismatch)"
+    LOG_NOT_FLUSHED = "commits writes, but flushes none to its disk"
+    ELECTION_PORT_CLOSED = "has closed its election port"
+    READS_UNANSWERED = "answers writes, but no reads"
+    DIVERGED_FROM_LEADER = "has another tree than the leader (digest mismatch)"
+    DIVERGED_FROM_MAJORITY = "leads with another tree than most voters have (digest mismatch)"
 
 
-class Pulse(NamedTuple):
+class ProbeResult(NamedTuple):
     """The result of a health probe through a server that says that it serves, and the server's counters after the probe.
 
     A counter is None if the server does not publish it. The node state stores the fields by their names.
@@ -98,39 +98,39 @@ class Pulse(NamedTuple):
     differs: bool = False  # it counts digest mismatches that the leader does not count, so the two trees differ
     skips_reads: bool = False  # it answered a later request of the session, but not the probe's read
 
-    def symptom(self, earlier: "Pulse | None") -> Symptom:
+    def diagnose(self, previous: "ProbeResult | None") -> Symptom:
         """Return the symptom that this probe and the previous probe show.
 
         The probe's write times out both on an overloaded server and on a server with a stuck thread. Only the counters tell the
         two cases apart.
         """
-        votes = self.mode is not Mode.OBSERVER
-        answers = Symptom.DIFFERS if self.differs else Symptom.NONE
-        if self.deaf and votes:
-            return Symptom.DEAF
+        is_voter = self.mode is not Mode.OBSERVER
+        symptom_if_answered = Symptom.DIVERGED_FROM_LEADER if self.differs else Symptom.NONE
+        if self.deaf and is_voter:
+            return Symptom.ELECTION_PORT_CLOSED
         if self.skips_reads:
-            return Symptom.SKIPS_READS
-        if earlier is None or earlier.zxid >> 32 != self.zxid >> 32:
-            return Symptom.LATE if self.seconds is None else answers
-        if votes and self.zxid > earlier.zxid and self.flushed is not None and self.flushed == earlier.flushed:
-            return Symptom.UNFLUSHED
+            return Symptom.READS_UNANSWERED
+        if previous is None or previous.zxid >> 32 != self.zxid >> 32:
+            return Symptom.PROBE_TIMED_OUT if self.seconds is None else symptom_if_answered
+        if is_voter and self.zxid > previous.zxid and self.flushed is not None and self.flushed == previous.flushed:
+            return Symptom.LOG_NOT_FLUSHED
         if self.seconds is not None:
-            return answers
-        if self.answered is not None and self.answered == earlier.answered:
-            return Symptom.STALLED if self.zxid == earlier.zxid else Symptom.MUTE
-        return Symptom.OVERLOADED if earlier.seconds is None else Symptom.LATE
+            return symptom_if_answered
+        if self.answered is not None and self.answered == previous.answered:
+            return Symptom.STALLED if self.zxid == previous.zxid else Symptom.WRITES_UNANSWERED
+        return Symptom.OVERLOADED if previous.seconds is None else Symptom.PROBE_TIMED_OUT
 
 
-class Vitals(NamedTuple):
+class ServerHealth(NamedTuple):
     """Whether servers really work, whatever mode they state. "Recently" means within ten times `Limits.start`."""
 
     symptom: Symptom = Symptom.NONE  # of this node's server
-    others: Mapping[int, bool] = {}  # by the server id of each other member that was probed
-    cures: int = 0  # how often this node's server was restarted for a symptom, if it had a symptom recently
-    tries: int = 0  # since the server last served
-    idle: float = float("inf")  # progress is loading data, or syncing with the leader
+    peer_probe_succeeded: Mapping[int, bool] = {}  # by the server id of each other member that was probed
+    symptom_restarts: int = 0  # how often this node's server was restarted for a symptom, if it had a symptom recently
+    start_attempts: int = 0  # since the server last served
+    seconds_since_progress: float = float("inf")  # progress is loading data, or syncing with the leader
     out_of_memory: bool = False  # the server has recently ended because it ran out of memory
-    names: int = 0  # see `ProbeResult.names`
+    top_level_znodes: int = 0  # see `ProbeResult.names`
 
 
 class Quorum(NamedTuple):
@@ -145,7 +145,7 @@ class Quorum(NamedTuple):
     znodes: int = 0  # in the leader's tree
 
 
-class Comparison(NamedTuple):
+class CanaryComparison(NamedTuple):
     """The comparison of the canary's server with the leader's, after a client has read from the canary."""
 
     version: str  # of ZooKeeper
@@ -154,7 +154,7 @@ class Comparison(NamedTuple):
     mismatches: int  # digest mismatches during the comparison, if its tree differs from the leader's; no decision uses them
 
 
-class Foreign(NamedTuple):
+class ForeignLeader(NamedTuple):
     """A leader of another cluster whose configuration contains this node's server."""
 
     address: str
@@ -181,23 +181,23 @@ class Group(NamedTuple):
     date: float  # EC2's clock at the answer
     template: str = ""  # the launch template from which this node's group launches now; "" if that is unknown
     observers: frozenset[str] = frozenset()  # the instances of the observers' group, which `desired` does not count
-    zones: int = 0  # in how many zones the voters' group has subnets
+    zone_count: int = 0  # in how many zones the voters' group has subnets
 
 
-class Backup(NamedTuple):
+class BackupSummary(NamedTuple):
     """The facts about a backup that the policy needs."""
 
     name: str
-    identity: Identity
+    identity: ClusterIdentity
     epoch: int
     zxid: int
     age: float | None  # seconds by S3's clock since it was known to contain all writes; None if it never was
     streamed: bool = False  # the stream continues it, up to `zxid`
     adopted: bool = False  # the backup is another cluster's, and the stream is that of `identity`
-    unread: str = ""  # why it is unknown how far the stream continues it
+    stream_read_error: str = ""  # why it is unknown how far the stream continues it
 
     @property
-    def source(self) -> str:
+    def source_name(self) -> str:
         """The name of this backup in the cluster record, after the prefix. See `zkboot.backup.source`."""
         adopter = f"+{self.identity.cluster_id}" if self.adopted else ""
         return f"{self.name}@{self.zxid:#x}{adopter}" if self.streamed else self.name
@@ -223,6 +223,6 @@ class Limits(NamedTuple):
     backups: bool = False  # backups are enabled, and a last one is made when the desired capacity becomes 0
     ports: Ports = Ports()  # for new servers
     canary: float = 60.0  # how long the canary is compared with the others; 0 is off
-    any_age: bool = False  # `auto_restore` is not set, so it does not limit a restore that loses nothing
+    lossless_restore_at_any_age: bool = False  # `auto_restore` is not set, so it does not limit a restore that loses nothing
     replace_after: float = 0.0  # a member that has not served for so long asks for its own replacement; 0 is off
-    named: float = 0.0  # how long DNS may still name a member that has left; 0 without DNS records
+    dns_drain_seconds: float = 0.0  # how long DNS may still name a member that has left; 0 without DNS records

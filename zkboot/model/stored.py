@@ -7,10 +7,10 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import NamedTuple
 
-from zkboot.model.ensemble import Data, Identity
+from zkboot.model.ensemble import ClusterIdentity, DiskData
 
 
-class Scope(NamedTuple):
+class ClusterScope(NamedTuple):
     """The account, region, VPC and group in which a cluster runs. A record with another scope belongs to another cluster."""
 
     account: str
@@ -19,12 +19,12 @@ class Scope(NamedTuple):
     group: str
 
     @property
-    def region_of_account(self) -> tuple[str, str]:
+    def account_and_region(self) -> tuple[str, str]:
         """The account and the region. EC2 lists instances only within one region of one account."""
         return self.account, self.region
 
 
-class State(StrEnum):
+class GenerationState(StrEnum):
     """The state of the record's generation. Only in `created` does zkboot guarantee that no acknowledged write is lost."""
 
     CREATING = "creating"
@@ -52,7 +52,7 @@ class Intent(NamedTuple):
     requested: float
 
 
-class Origin(NamedTuple):
+class GenerationOrigin(NamedTuple):
     """The data from which a generation began, if it has replaced another. `at` is the time by S3's clock."""
 
     at: float
@@ -61,7 +61,7 @@ class Origin(NamedTuple):
     parent: int | None = None  # the generation of that data; 0 for an empty tree or another cluster's; an older zkboot drops it
 
 
-class Loss(NamedTuple):
+class DataLoss(NamedTuple):
     """A generation that lacks, or may lack, the writes after `zxid`. `at` is the time by S3's clock."""
 
     generation: int
@@ -69,29 +69,29 @@ class Loss(NamedTuple):
     zxid: int
 
 
-class Replacement(NamedTuple):
+class ReplacementRequest(NamedTuple):
     """An instance's request for its own replacement. `at` is the time by S3's clock."""
 
     instance_id: str
     at: float
 
 
-class Restart(NamedTuple):
+class RollingRestart(NamedTuple):
     """The progress of a rolling restart, by instance ids. Instances that are not living members are ignored."""
 
     waiting: tuple[str, ...] = ()  # the instances whose restart `zkboot restart` has requested
     current: str = ""  # the only instance that may stop its server now
 
 
-class Record(NamedTuple):
+class ClusterRecord(NamedTuple):
     """The cluster's record (`control/<cluster>/record.json`), changed only by compare-and-set."""
 
     revision: int
     nonce: str
     cluster_id: str
-    scope: Scope
+    scope: ClusterScope
     generation: int
-    state: State
+    state: GenerationState
     seed: str  # instance id
     started: bool  # the commit point: set after the seed's disk is built and before its server starts
     created: tuple[int, ...]  # the generations that were created
@@ -101,13 +101,13 @@ class Record(NamedTuple):
     # seed's quarantine.
     source: str = ""
     intent: Intent | None = None
-    origin: Origin | None = None  # an older zkboot drops it; writes may then have been lost
-    replacement: Replacement | None = None  # the last request; an older zkboot drops it
-    restart: Restart = Restart()  # an older zkboot drops it, which ends the restart
-    losses: tuple[Loss, ...] = ()  # the last losses of earlier generations; an older zkboot drops them
+    origin: GenerationOrigin | None = None  # an older zkboot drops it; writes may then have been lost
+    replacement: ReplacementRequest | None = None  # the last request; an older zkboot drops it
+    restart: RollingRestart = RollingRestart()  # an older zkboot drops it, which ends the restart
+    losses: tuple[DataLoss, ...] = ()  # the last losses of earlier generations; an older zkboot drops them
 
 
-class Holds(StrEnum):
+class ReportedState(StrEnum):
     """The state that a report gives for its node's disk.
 
     STOPPED is a promise: the server stays stopped until the report is replaced. Either the disk is empty, or an operator's
@@ -120,11 +120,11 @@ class Holds(StrEnum):
     UNKNOWN = "unknown"
 
 
-class Archive(NamedTuple):
+class QuarantineEntry(NamedTuple):
     """Former data in a node's quarantine: the folder's name, the data's identity, and its last complete transaction."""
 
     name: str
-    identity: Identity | None
+    identity: ClusterIdentity | None
     current_epoch: int
     zxid: int
     damaged: bool = False  # it failed verification; `zxid` is the last complete transaction before the damage
@@ -135,17 +135,17 @@ class Report(NamedTuple):
 
     instance_id: str
     address: str
-    holds: Holds
-    identity: Identity | None  # None if the data belongs to no cluster
+    holds: ReportedState
+    identity: ClusterIdentity | None  # None if the data belongs to no cluster
     server_id: int | None
     revision: int  # the record's revision when this was written; 0 without a record
-    data: Data | None
-    archives: tuple[Archive, ...]  # the data in quarantine
+    data: DiskData | None
+    archives: tuple[QuarantineEntry, ...]  # the data in quarantine
     read: float = 0.0  # S3's clock before the disk was read; the report may arrive much later
     ids: tuple[int, ...] = ()  # all servers in the disk's configurations; `data` has only the voters
     etag: str = ""
     modified: float = 0.0
     tls: int = 0  # the `TlsStage` of its server
     observers: bool = False  # its zkboot knows the observers' group
-    last: bool = False  # if so, `data` is undamaged, and is all that the server has ever logged
-    tls_wish: int | None = None  # by its settings; None if its zkboot knows no rolling restarts
+    is_shutdown_report: bool = False  # if so, `data` is undamaged, and is all that the server has ever logged
+    desired_tls_stage: int | None = None  # by its settings; None if its zkboot knows no rolling restarts

@@ -20,7 +20,7 @@ from zkboot import __version__, files
 from zkboot.backup import age_file, moved
 from zkboot.errors import UnknownFact
 from zkboot.host import clock, image
-from zkboot.model import SERVING, Mode
+from zkboot.model import SERVING_MODES, Mode
 from zkboot.monitoring import metrics
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
@@ -110,7 +110,7 @@ def measure(settings: Settings, verdict: Verdict, address: str) -> Iterator[tupl
     server = _ask_own(settings, address)
     notes = state_file.read(settings.node)
     mode = server.get("zk_server_state", "")
-    serves = mode in SERVING
+    serves = mode in SERVING_MODES
     # A leader may continue for a while although it can commit nothing. So if the cycle got no session, a server that says that it
     # serves does not prove a quorum.
     quorum = True if serves and verdict.quorum is not None else verdict.quorum
@@ -179,7 +179,7 @@ def _ask_own(settings: Settings, address: str) -> Mapping[str, str]:
     endpoint = (address, settings.zookeeper.client_port)
     timeout = settings.timing.ask_timeout
     mode = fourletter.parse_srvr(fourletter.send_word(b"srvr", [endpoint], timeout)[endpoint] or "").mode
-    answer = fourletter.monitor([endpoint], timeout)[endpoint] if mode in SERVING else None
+    answer = fourletter.monitor([endpoint], timeout)[endpoint] if mode in SERVING_MODES else None
     return {"zk_server_state": mode, **fourletter.parse_mntr(answer or "")}
 
 

@@ -11,8 +11,8 @@ from zkboot.aws.session import clients as aws_clients
 from zkboot.errors import Stale, UnknownFact, UsageError, ZkbootError
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import observe
-from zkboot.model import SERVING, Change, Observation, Unknown
-from zkboot.operator.commands import wake_members
+from zkboot.model import SERVING_MODES, Observation, Reconfiguration, Unknown
+from zkboot.operator.member_wakeup import wake_members
 from zkboot.operator.renewal import overwrite
 from zkboot.settings.forms import NAME
 from zkboot.settings.keys import Settings
@@ -132,12 +132,12 @@ def _wake_through_own_server(world: World, settings: Settings, seen: Observation
     After the CAs were replaced, this member and the leader refuse each other's new connections until both have the new CAs. The
     servers keep their open connection, and this member's server forwards the request over that connection.
     """
-    if not isinstance(seen.quorum, Unknown) or seen.server.mode not in SERVING or seen.disk.identity is None:
+    if not isinstance(seen.quorum, Unknown) or seen.server.mode not in SERVING_MODES or seen.disk.identity is None:
         return False
     with suppress(Stale, UnknownFact):
         if password := world.store.secret(settings.aws.secret):
             members = world.server.view(seen.me.address).configuration
-            world.server.reconfigure(seen.me.address, password, Change(members.voters[:1], (), members.version))
+            world.server.reconfigure(seen.me.address, password, Reconfiguration(members.voters[:1], (), members.version))
             return True
     return False
 

@@ -15,26 +15,22 @@ from zkboot.loop.memory import Notes
 from zkboot.loop.observe import Seen, observe
 from zkboot.loop.repeat import bootstrap
 from zkboot.loop.turn import Say, Turn
-from zkboot.model import Holds, Intent, Observation, Record, State, Unknown
-from zkboot.operator.member_stop import WITHDRAWN as WITHDRAWN  # noqa: PLC0414 MOVED
-from zkboot.operator.member_stop import follow as follow  # noqa: PLC0414 MOVED
-from zkboot.operator.member_stop import following as following  # noqa: PLC0414 MOVED
-from zkboot.operator.member_stop import has_stopped as has_stopped  # noqa: PLC0414 MOVED
-from zkboot.operator.member_stop import have_changed as have_changed  # noqa: PLC0414 MOVED
-from zkboot.operator.member_stop import missing_members as missing_members  # noqa: PLC0414 MOVED
-from zkboot.operator.member_wakeup import context_for_command as context_for_command  # noqa: PLC0414 MOVED
-from zkboot.operator.member_wakeup import wake_members as wake_members  # noqa: PLC0414 MOVED
-from zkboot.operator.preconditions import Refused as Refused  # noqa: PLC0414 MOVED
-from zkboot.operator.preconditions import expect_no_pause as expect_no_pause  # noqa: PLC0414 MOVED
-from zkboot.operator.preconditions import known_record as known_record  # noqa: PLC0414 MOVED
-from zkboot.operator.preconditions import may_serve as may_serve  # noqa: PLC0414 MOVED
-from zkboot.operator.preconditions import own_archive as own_archive  # noqa: PLC0414 MOVED
-from zkboot.operator.preconditions import under_way as under_way  # noqa: PLC0414 MOVED
-from zkboot.operator.preconditions import why_not_a_seed as why_not_a_seed  # noqa: PLC0414 MOVED
+from zkboot.model import ClusterRecord, GenerationState, Intent, Observation, ReportedState, Unknown
+from zkboot.operator.member_stop import WITHDRAWN, follow
+from zkboot.operator.member_wakeup import context_for_command
+from zkboot.operator.preconditions import (
+    Refused,
+    expect_no_pause,
+    known_record,
+    may_serve,
+    own_archive,
+    under_way,
+    why_not_a_seed,
+)
 from zkboot.policy import lost_record
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.losses import loses_nothing
-from zkboot.policy.terms import ACCEPTED, rank
+from zkboot.policy.data_loss import backup_is_lossless
+from zkboot.policy.terms import SOURCE_ACCEPTED_DATA_LOSS, election_rank
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
@@ -61,7 +57,7 @@ def replace(world: World, settings: Settings, say: Say, command: str, live: bool
         return bootstrap(world, settings, say)
 
 
-def carry_out(world: World, settings: Settings, say: Say, record: Record, seen: Observation) -> None:
+def carry_out(world: World, settings: Settings, say: Say, record: ClusterRecord, seen: Observation) -> None:
     """Wait until all members have stopped, then record this node as the seed. Failed reads and writes are retried.
 
     If the backup is damaged, gone or denied by then, the intent is canceled so that the members start again, and CommandRefused
@@ -97,7 +93,7 @@ def say_how_to_cancel(command: str) -> Iterator[None]:
         raise type(error)(str(error), left) from error
 
 
-def intend(world: World, settings: Settings, found: Seen, command: str, live: bool, source: str) -> Record:
+def intend(world: World, settings: Settings, found: Seen, command: str, live: bool, source: str) -> ClusterRecord:
     """Write this command's intent into the record, unless the record has that intent already. Return the record."""
     seen = found.observation
     record = known_record(found)
@@ -113,7 +109,7 @@ def intend(world: World, settings: Settings, found: Seen, command: str, live: bo
     serving = "" if live else may_serve(seen, record)
     if serving:
         raise Refused(f"{serving}: nothing was done. To replace it anyway, add --replace-live")
-    if command != "reseed" and ClusterView(seen).observes:
+    if command != "reseed" and ClusterView(seen).is_in_observer_group:
         raise Refused(f"this instance is an observer: nothing was done. Run it on an instance of the group {seen.me.scope.group}")
     unfit = why_not_a_seed(seen, record) if command == "reseed" else ""
     if unfit:
@@ -131,22 +127,22 @@ def intend(world: World, settings: Settings, found: Seen, command: str, live: bo
     return record
 
 
-def intend_without_record(world: World, settings: Settings, seen: Observation) -> Record:
+def intend_without_record(world: World, settings: Settings, seen: Observation) -> ClusterRecord:
     """Recreate a lost record from the disks, with the intent to reseed.
 
     The quorum was lost before it could recreate the record.
     """
     view = ClusterView(seen)
-    if refusal := lost_record.why_no_reseed(view, world.store.secret(settings.aws.witness)):
+    if refusal := lost_record.why_no_reseed_without_record(view, world.store.secret(settings.aws.witness)):
         raise Refused(f"nothing was done: cluster {settings.cluster} has no record, and {refusal}")
     with step("intend"), say_how_to_cancel("reseed"):
         try:
-            return records.create(world.store, settings.cluster, lost_record.for_reseed(view))[0]
+            return records.create(world.store, settings.cluster, lost_record.rebuild_record_for_reseed(view))[0]
         except Stale as error:
             raise Refused(f"nothing was done, because another node has just written the record ({error})") from error
 
 
-def name_seed(world: World, settings: Settings, intended: Record) -> None:
+def name_seed(world: World, settings: Settings, intended: ClusterRecord) -> None:
     """Start the next generation in the record, with this node as its seed. This write ends the intent."""
     found = observe(world, settings, Notes(world))
     seen = found.observation
@@ -160,18 +156,20 @@ def name_seed(world: World, settings: Settings, intended: Record) -> None:
     command = record.intent.command
     act = context_for_command(world, settings, found)
     with step("report joining"):
-        put_report(world, settings, seen, act.view, Holds.JOINING)
+        put_report(world, settings, seen, act.view, ReportedState.JOINING)
     if command == "restore":
         backup = world.backups.backup(record.intent.source)
-        act = act._replace(decision=act.decision._replace(whole=loses_nothing(act.view, backup)))
+        act = act._replace(decision=act.decision._replace(lossless=backup_is_lossless(act.view, backup)))
         new = restoring(act, backup, record.intent.source)
     elif command == "reseed":
         name = own_archive(act.view)
         archive = next((kept for kept in seen.disk.archives if kept.name == name), None)
         data = archive or seen.disk.data
-        new = next_generation(act, State.RESEEDING, name, max(data.zxid, 0) if data else 0, (archive or seen.disk).identity)
+        new = next_generation(
+            act, GenerationState.RESEEDING, name, max(data.zxid, 0) if data else 0, (archive or seen.disk).identity
+        )
     else:
-        new = next_generation(act, State.CREATING, ACCEPTED)
+        new = next_generation(act, GenerationState.CREATING, SOURCE_ACCEPTED_DATA_LOSS)
     replace_record(act, new, "name seed")
 
 
@@ -180,7 +178,7 @@ def what_is_lost(world: World, latest: Turn, intent: Intent) -> str:
     assert latest.observation is not None
     view = ClusterView(latest.observation)
     kept = (0, 0)
-    reports = (view.reports.get(i) for i in view.living)
+    reports = (view.reports.get(i) for i in view.surviving_instances)
     data_by_instance = {report.instance_id: report.data for report in reports if report is not None and report.data is not None}
     start = "starting with an empty tree"
     if intent.command == "restore":
@@ -188,9 +186,9 @@ def what_is_lost(world: World, latest: Turn, intent: Intent) -> str:
         kept = (backup.epoch, backup.zxid)
         start = f"restoring {backup.name}, up to transaction {backup.zxid:#x}"
     elif intent.command == "reseed":
-        kept = max((rank for rank, holder, _ in view.within_reach if holder == intent.instance_id), default=kept)
+        kept = max((rank for rank, holder, _ in view.data_for_manual_reseed if holder == intent.instance_id), default=kept)
         start = f"continuing from the data of {intent.instance_id}, up to transaction {kept[1]:#x}"
-    newer = [f"{i} ({data.zxid:#x})" for i, data in data_by_instance.items() if rank(data) > kept]
+    newer = [f"{i} ({data.zxid:#x})" for i, data in data_by_instance.items() if election_rank(data) > kept]
     if not newer:
         return f"{start}: no living member has newer data"
     return f"{start}: newer data of {', '.join(newer)} leaves the ensemble; it stays in their archives for at least a week"
@@ -200,7 +198,7 @@ def abort(world: World, settings: Settings) -> str:
     """Cancel the intent that is in progress, and return the message for the operator. The members restart with their own data."""
     found = observe(world, settings, Notes(world))
     record = known_record(found)
-    if record.intent is None and record.state is not State.CREATED:
+    if record.intent is None and record.state is not GenerationState.CREATED:
         raise Refused(
             f"{record.seed} has already begun generation {record.generation}: nothing was canceled. "
             "`zkboot status` shows how far it is"

@@ -4,10 +4,10 @@ from collections.abc import Mapping
 from functools import partial
 
 from zkboot.errors import Halted, UnknownFact
-from zkboot.loop.observe import learn
 from zkboot.loop.rest import LISTING, wait_until
 from zkboot.loop.turn import Say, Turn, turn
-from zkboot.model import Holds, Observation, Record, Report, Unknown
+from zkboot.loop.unknown_facts import learn
+from zkboot.model import ClusterRecord, Observation, Report, ReportedState, Unknown
 from zkboot.operator.member_wakeup import wake_members
 from zkboot.operator.preconditions import Refused
 from zkboot.policy.cluster_view import ClusterView
@@ -18,7 +18,7 @@ from zkboot.world import World
 WITHDRAWN = "the command was canceled or replaced by another; nothing more is done here"
 
 
-def follow(world: World, settings: Settings, say: Say, record: Record, seen: Observation | None) -> Turn:
+def follow(world: World, settings: Settings, say: Say, record: ClusterRecord, seen: Observation | None) -> Turn:
     """Run cycles until every living member has stopped and reported, and return the last cycle.
 
     `observation` is from before the first cycle.
@@ -60,7 +60,7 @@ def following(missing: list[str] | Unknown) -> str:
     return "every living member has stopped and reported"
 
 
-def missing_members(latest: Turn, record: Record) -> list[str] | Unknown:
+def missing_members(latest: Turn, record: ClusterRecord) -> list[str] | Unknown:
     """Return the living members that have not stopped and reported yet. While a quorum serves, return the members that serve."""
     seen = latest.observation
     if seen is None:
@@ -68,19 +68,21 @@ def missing_members(latest: Turn, record: Record) -> list[str] | Unknown:
     unknown = [fact for fact in (seen.record, seen.quorum, seen.reports, seen.group) if isinstance(fact, Unknown)]
     if unknown:
         return unknown[0]
-    if not isinstance(seen.record, Record):
+    if not isinstance(seen.record, ClusterRecord):
         return Unknown(f"cluster {seen.cluster} has no record")
     if seen.record.intent != record.intent:
         raise Refused(WITHDRAWN)
     view = ClusterView(seen)
     if view.quorum is not None:
-        return [view.instance_of(s) or s.address for s in view.quorum.configuration.servers if s.id in view.quorum.serving]
-    return [i for i in view.living if not has_stopped(view.reports.get(i), seen.record)]
+        return [view.instance_id_of(s) or s.address for s in view.quorum.configuration.servers if s.id in view.quorum.serving]
+    return [i for i in view.surviving_instances if not has_stopped(view.reports.get(i), seen.record)]
 
 
-def has_stopped(report: Report | None, record: Record) -> bool:
+def has_stopped(report: Report | None, record: ClusterRecord) -> bool:
     """Whether the report shows that its member has stopped because of the record's intent."""
     assert record.intent is not None
     if report is None or report.revision < record.revision:
         return False
-    return report.holds is Holds.STOPPED or (report.instance_id == record.intent.instance_id and report.holds is Holds.DATA)
+    return report.holds is ReportedState.STOPPED or (
+        report.instance_id == record.intent.instance_id and report.holds is ReportedState.DATA
+    )

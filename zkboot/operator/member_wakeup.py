@@ -6,7 +6,7 @@ from zkboot.actions.context import ActionContext, password
 from zkboot.actions.members import takes_password
 from zkboot.errors import Stale, UnknownFact
 from zkboot.loop.observe import Seen
-from zkboot.model import Action, Change, Decision, Observation, Quorum
+from zkboot.model import Action, Decision, Observation, Quorum, Reconfiguration
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
@@ -22,13 +22,13 @@ def wake_members(world: World, settings: Settings, seen: Observation | None) -> 
     quorum = seen.quorum if seen is not None else None
     if seen is None or not isinstance(quorum, Quorum):
         return False
-    leader = quorum.configuration.server(quorum.leader)
+    leader = quorum.configuration.find_server(quorum.leader)
     assert leader is not None
     with suppress(Stale, UnknownFact):
         secret = password(context_for_command(world, settings, Seen(seen, "")))
         with step("wake"):
             through = seen.me.address if takes_password(ClusterView(seen)) else leader.address
-            world.server.reconfigure(through, secret, Change((leader,), (), quorum.configuration.version))
+            world.server.reconfigure(through, secret, Reconfiguration((leader,), (), quorum.configuration.version))
         return True
     return False
 
@@ -37,5 +37,12 @@ def context_for_command(world: World, settings: Settings, found: Seen) -> Action
     """Build the context that actions need, for an operator's command instead of a cycle."""
     seen = found.observation
     return ActionContext(
-        world, settings, seen, ClusterView(seen), found.etag, Decision(1, Action.OBEY, ""), lambda text: None, lambda: None
+        world,
+        settings,
+        seen,
+        ClusterView(seen),
+        found.etag,
+        Decision(1, Action.STOP_FOR_INTENT, ""),
+        lambda text: None,
+        lambda: None,
     )

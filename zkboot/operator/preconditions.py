@@ -3,7 +3,7 @@
 from zkboot.errors import FAILED, UnknownFact, ZkbootError
 from zkboot.loop import pause
 from zkboot.loop.observe import Seen
-from zkboot.model import DiskState, Observation, Quorum, Record, State, Unknown
+from zkboot.model import ClusterRecord, DiskState, GenerationState, Observation, Quorum, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.settings.loading import Settings
 from zkboot.world import World
@@ -21,10 +21,10 @@ def expect_no_pause(world: World, settings: Settings) -> None:
         raise Refused(f"cluster {settings.cluster} is {paused}: nothing was done. Type `zkboot resume`, then this command again")
 
 
-def known_record(found: Seen) -> Record:
+def known_record(found: Seen) -> ClusterRecord:
     """Return the observed record. Raises CommandRefused if there is no record, and UnknownFact if it cannot be read."""
     record = found.observation.record
-    if isinstance(record, Record):
+    if isinstance(record, ClusterRecord):
         return record
     if record is None:
         raise Refused("the cluster has no record: nothing was done. `zkboot plan` says what to do")
@@ -38,9 +38,9 @@ def under_way(seen: Observation, source: str) -> bool:
     """
     record = seen.record
     if (
-        not isinstance(record, Record)
-        or (record.state, record.source) != (State.RESTORING, source)
-        or ClusterView(seen).seed_gone
+        not isinstance(record, ClusterRecord)
+        or (record.state, record.source) != (GenerationState.RESTORING, source)
+        or ClusterView(seen).seed_cannot_finish
     ):
         return False
     if record.seed != seen.me.instance_id:
@@ -51,7 +51,7 @@ def under_way(seen: Observation, source: str) -> bool:
     return True
 
 
-def may_serve(seen: Observation, record: Record) -> str:
+def may_serve(seen: Observation, record: ClusterRecord) -> str:
     """Return why an ensemble serves, or may serve without being seen from here.
 
     Return "" if too few voters remain for a quorum.
@@ -63,15 +63,15 @@ def may_serve(seen: Observation, record: Record) -> str:
     unknown = [fact.why for fact in (quorum, seen.reports, seen.group) if isinstance(fact, Unknown)]
     if unknown:
         return f"it is unknown whether an ensemble of generation {record.generation} serves ({unknown[0]})"
-    if not view.too_few:
+    if not view.majority_is_lost:
         return (
-            f"{len(view.remaining)} of {len(view.voters)} voters of generation {record.generation} can still vote "
-            f"({view.names(view.remaining)}); they may serve without being seen from here"
+            f"{len(view.remaining_voters)} of {len(view.newest_known_voters)} voters of generation {record.generation} can still vote "
+            f"({view.describe_servers(view.remaining_voters)}); they may serve without being seen from here"
         )
-    return f"this node's own server serves, as {seen.server.mode}" if view.serves else ""
+    return f"this node's own server serves, as {seen.server.mode}" if view.is_serving else ""
 
 
-def why_not_a_seed(seen: Observation, record: Record) -> str:
+def why_not_a_seed(seen: Observation, record: ClusterRecord) -> str:
     """Return why no generation can start from this node's data, or "" if a generation can."""
     disk = seen.disk
     view = ClusterView(seen)
@@ -79,7 +79,7 @@ def why_not_a_seed(seen: Observation, record: Record) -> str:
         return ""
     if disk.state is not DiskState.DATA:
         return f"this node's disk is {disk.state}{': ' + disk.why if disk.why else ''}; run the command on a member that has data"
-    if view.counts(disk.identity):
+    if view.data_is_current(disk.identity):
         return ""
     older = disk.identity is not None and disk.identity.cluster_id == record.cluster_id
     later = f"generation {max(record.created)} was created since" if older else f"the record is of cluster {record.cluster_id}"
@@ -94,7 +94,7 @@ def own_archive(view: ClusterView) -> str:
 
     Quarantined data of an earlier generation is used only if no node has data that counts.
     """
-    if view.seen.disk.state is not DiskState.EMPTY:
+    if view.observation.disk.state is not DiskState.EMPTY:
         return ""
-    me = view.seen.me.instance_id
-    return next((archive.name for _, holder, archive in view.within_reach if holder == me and archive is not None), "")
+    me = view.observation.me.instance_id
+    return next((archive.name for _, holder, archive in view.data_for_manual_reseed if holder == me and archive is not None), "")

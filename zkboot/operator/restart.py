@@ -1,6 +1,6 @@
 """`zkboot restart`: the request for a rolling restart.
 
-The command lists all members in the cluster record. The members then restart by themselves (`zkboot.policy.rolling`).
+The command lists all members in the cluster record. The members then restart by themselves (`zkboot.policy.rolling_restart`).
 """
 
 import math
@@ -11,15 +11,16 @@ from zkboot.errors import Stale, UnknownFact, ZkbootError
 from zkboot.loop import pause
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import observe
-from zkboot.model import Record, Restart
-from zkboot.operator.commands import wake_members
+from zkboot.model import ClusterRecord, RollingRestart
+from zkboot.node_protocols import Peer
+from zkboot.operator.member_wakeup import wake_members
 from zkboot.operator.renewal import overwrite
-from zkboot.policy import rolling
+from zkboot.policy import rolling_restart
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.record import store as records
 from zkboot.settings.keys import Settings
 from zkboot.steps import step
-from zkboot.world import Peer, Store, World
+from zkboot.world import Store, World
 
 LATER = "see `zkboot status`, then run the command again"
 ELECTION = 1.0
@@ -38,13 +39,13 @@ def begin(world: World, settings: Settings, confirm: Callable[[str], None]) -> s
         raise Stale(problem, error.next_step or LATER) from error
     seen, etag, peers = observe(world, settings, Notes(world))
     view = ClusterView(seen)
-    if view.record and view.to_restart.intersection(view.record.restart.waiting):
+    if view.record and view.instances_due_for_restart.intersection(view.record.restart.waiting):
         said = (
-            f"a rolling restart is under way already, with {len(view.to_restart)} to restart; no server restarts twice, so if you"
+            f"a rolling restart is under way already, with {len(view.instances_due_for_restart)} to restart; no server restarts twice, so if you"
             " have taken access away since it began, run the command again after its end"
         )
     else:
-        obstacle = rolling.unsettled(view) or pause.read(world.store, settings.cluster)
+        obstacle = rolling_restart.why_no_member_may_restart(view) or pause.read(world.store, settings.cluster)
         if obstacle:
             raise Stale(f"nothing was done: {obstacle}", LATER)
         assert view.record is not None and view.quorum is not None
@@ -78,14 +79,14 @@ def abort(world: World, settings: Settings) -> str:
     record, etag = records.read(world.store, settings.cluster) or (None, "")
     if record is None or not record.restart.waiting:
         return "no `zkboot restart` is under way; restarts for TLS wait during `zkboot pause`"
-    _write(world, settings, record._replace(restart=Restart((), record.restart.current)), etag)
+    _write(world, settings, record._replace(restart=RollingRestart((), record.restart.current)), etag)
     return "the rolling restart is cancelled; a server that has not restarted keeps its super password"
 
 
 def expect_able(store: Store, cluster: str, members: Iterable[str]) -> None:
     """Raise ZkbootError if a member's zkboot is too old to take part in a rolling restart."""
     reports = records.read_reports(store, cluster)
-    if old := [i for i in members if i not in reports or reports[i].tls_wish is None]:
+    if old := [i for i in members if i not in reports or reports[i].desired_tls_stage is None]:
         raise ZkbootError(f"nothing was done, because zkboot on {', '.join(old)} is too old to restart", "apply a newer image")
 
 
@@ -93,7 +94,7 @@ def replace_password(settings: Settings) -> None:
     overwrite(settings.aws, settings.aws.secret, secrets.token_hex(32))
 
 
-def _write(world: World, settings: Settings, record: Record, etag: str) -> None:
+def _write(world: World, settings: Settings, record: ClusterRecord, etag: str) -> None:
     try:
         with step("ask for restart"):
             records.replace(world.store, settings.cluster, record, etag)

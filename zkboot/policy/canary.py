@@ -3,74 +3,86 @@
 Auto Scaling replaces the other members only after the canary is in service. So its server is compared with the leader's first.
 """
 
-from zkboot.model import Action, Code, Comparison, Decision, Role, State, Unknown
+from zkboot.model import Action, CanaryComparison, Decision, GenerationState, ReasonCode, Role, Unknown
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.shared import lasting, say
-from zkboot.policy.terms import AS_GOOD, in_service, is_canary
+from zkboot.policy.row_helpers import condition_has_lasted, make_decision
+from zkboot.policy.terms import CONDITION_CANARY_HEALTHY, is_canary, launch_templates_in_service
 
 
-def is_compared(w: ClusterView) -> bool:
+def is_canary_under_comparison(view: ClusterView) -> bool:
     """Whether this node is the canary, and its server follows the leader as a member."""
-    if w.record is None or w.record.state is not State.CREATED or w.group is None or not w.seen.limits.canary:
+    if (
+        view.record is None
+        or view.record.state is not GenerationState.CREATED
+        or view.group is None
+        or not view.observation.limits.canary
+    ):
         return False
-    follows = w.own_server is not None and w.serves and not w.leads
-    return follows and is_canary(w.group, w.seen.me.instance_id)
+    follows = view.own_server_entry is not None and view.is_serving and not view.is_leader
+    return follows and is_canary(view.group, view.observation.me.instance_id)
 
 
-def shortcoming(found: Comparison | None | Unknown) -> str:
+def describe_canary_defect(comparison: CanaryComparison | None | Unknown) -> str:
     """Return what is worse on the canary than on the leader, or "" if nothing is."""
-    if found is None:
+    if comparison is None:
         return "it was not compared yet"
-    if isinstance(found, Unknown):
-        return found.why
-    if found.behind is None:
+    if isinstance(comparison, Unknown):
+        return comparison.why
+    if comparison.behind is None:
         return "a leader was elected during the comparison"
-    return f"it is {found.behind} transactions behind the leader" if found.behind else ""
+    return f"it is {comparison.behind} transactions behind the leader" if comparison.behind else ""
 
 
-def still_compared(w: ClusterView) -> Decision | None:
+def wait_for_comparison(view: ClusterView) -> Decision | None:
     """Return the wait that keeps the canary out of service, or None if the canary has passed or this node is not the canary."""
-    if not is_compared(w):
+    if not is_canary_under_comparison(view):
         return None
-    assert w.own_server is not None
-    comparison = w.seen.comparison
-    subject = f"server {w.own_server.id} is the first with a new image or setting"
-    if worse := shortcoming(comparison):
-        return say(
+    assert view.own_server_entry is not None
+    comparison = view.observation.comparison
+    subject = f"server {view.own_server_entry.id} is the first with a new image or setting"
+    if defect := describe_canary_defect(comparison):
+        return make_decision(
             Action.WAIT,
-            f"waiting: {subject}, and not as good as the others: {worse}. "
+            f"waiting: {subject}, and not as good as the others: {defect}. "
             "It stays out of service, and no other member is replaced. To go back, apply the former image or setting",
-        )._replace(code=Code.BAD_CANARY, detail=worse)
-    if lasting(w, AS_GOOD, w.seen.limits.canary):
+        )._replace(code=ReasonCode.BAD_CANARY, detail=defect)
+    if condition_has_lasted(view, CONDITION_CANARY_HEALTHY, view.observation.limits.canary):
         return None
-    assert isinstance(comparison, Comparison)
+    assert isinstance(comparison, CanaryComparison)
     if comparison.version != comparison.leaders_version:
         subject += f" (ZooKeeper {comparison.version}, the leader has {comparison.leaders_version})"
-    return say(Action.WAIT, f"waiting: {subject}, and is compared with the others for {w.seen.limits.canary:g} s")
+    return make_decision(
+        Action.WAIT, f"waiting: {subject}, and is compared with the others for {view.observation.limits.canary:g} s"
+    )
 
 
-def about_others(w: ClusterView) -> str:
+def describe_waiting_canary(view: ClusterView) -> str:
     """Return the suffix of a healthy member's message while another instance is the canary, or "" if there is no canary."""
-    if w.group is None:
+    if view.group is None:
         return ""
-    canary_id = next((i for i in sorted(w.group.instances) if is_canary(w.group, i)), "")
+    canary_id = next((i for i in sorted(view.group.instances) if is_canary(view.group, i)), "")
     status = "is the first with a new image or setting, and not in service yet"
     return f"; {canary_id} {status}: `zkboot logs --instance {canary_id}` says why" if canary_id else ""
 
 
-def no_longer_wanted(w: ClusterView) -> Decision | None:
+def abandon_if_superseded(view: ClusterView) -> Decision | None:
     """Abandon the canary's launch if its group has a third launch template version by now, or else return None.
 
     A canceled instance refresh waits until that launch has ended. If the group has the other members' version, the canary stays:
     a refresh with a desired configuration changes the group only at its end.
     """
-    if w.record is None or w.record.state is not State.CREATED or w.group is None or not w.group.template:
+    if view.record is None or view.record.state is not GenerationState.CREATED or view.group is None or not view.group.template:
         return None
-    me = w.seen.me.instance_id
-    votes = w.own_server is not None and w.own_server.role is Role.PARTICIPANT
-    if votes or not is_canary(w.group, me) or w.group.template in in_service(w.group, me) | {w.group.instances[me].template}:
+    own_instance_id = view.observation.me.instance_id
+    is_voter = view.own_server_entry is not None and view.own_server_entry.role is Role.PARTICIPANT
+    if (
+        is_voter
+        or not is_canary(view.group, own_instance_id)
+        or view.group.template
+        in launch_templates_in_service(view.group, own_instance_id) | {view.group.instances[own_instance_id].template}
+    ):
         return None
-    return say(
-        Action.ABANDON,
-        f"{me} was the first with a new image or setting, and the group has another one by now: Auto Scaling terminates it",
+    return make_decision(
+        Action.ABANDON_LAUNCH,
+        f"{own_instance_id} was the first with a new image or setting, and the group has another one by now: Auto Scaling terminates it",
     )

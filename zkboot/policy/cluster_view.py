@@ -7,47 +7,52 @@ that.
 
 from functools import cached_property
 
-from zkboot.model import Claim, Holds, Server
-from zkboot.policy.survivors import Survivors
+from zkboot.model import Claim, ReportedState, Server
+from zkboot.policy.survivor_view import SurvivorView
 
 
-class ClusterView(Survivors):
+class ClusterView(SurvivorView):
     """One observation, and all facts that the policy derives from it."""
 
     # --- with a quorum
 
     @cached_property
-    def voters_serving(self) -> tuple[Server, ...]:
+    def serving_voters(self) -> tuple[Server, ...]:
         assert self.quorum is not None
-        return tuple(s for s in self.quorum.configuration.voters if s.id in self.quorum.serving and not self.server_terminated(s))
+        return tuple(
+            s for s in self.quorum.configuration.voters if s.id in self.quorum.serving and not self.server_is_terminated(s)
+        )
 
     @cached_property
     def terminated_voters(self) -> tuple[Server, ...]:
         assert self.quorum is not None
-        return tuple(s for s in self.quorum.configuration.voters if self.server_terminated(s))
+        return tuple(s for s in self.quorum.configuration.voters if self.server_is_terminated(s))
 
     @cached_property
-    def spares(self) -> tuple[Server, ...]:
+    def promotable_spares(self) -> tuple[Server, ...]:
         """The serving observers that may become voters, first those in the zone with the fewest voters.
 
         An instance of the observers' group never becomes a voter.
         """
         assert self.quorum is not None
-        zones = [self.zone(v) for v in self.quorum.configuration.voters if not self.server_terminated(v)]
+        zones = [self.zone_of(v) for v in self.quorum.configuration.voters if not self.server_is_terminated(v)]
         ready = (
             s
             for s in self.quorum.configuration.observers
-            if s.id in self.quorum.serving and not self.leaving(s) and not self.server_terminated(s) and not self.never_votes(s)
+            if s.id in self.quorum.serving
+            and not self.server_is_terminating(s)
+            and not self.server_is_terminated(s)
+            and not self.server_is_in_observer_group(s)
         )
-        return tuple(sorted(ready, key=lambda s: (zones.count(self.zone(s)), s.id)))
+        return tuple(sorted(ready, key=lambda s: (zones.count(self.zone_of(s)), s.id)))
 
-    def zone(self, server: Server) -> str:
+    def zone_of(self, server: Server) -> str:
         """Return the availability zone in that server's claim, or "" if the record has no claim for the server."""
         claim = self.record.members.get(server.id) if self.record else None
         return claim.zone if claim else ""
 
     @cached_property
-    def claimants(self) -> tuple[Server, ...]:
+    def other_synced_joiners(self) -> tuple[Server, ...]:
         """The other joining servers that can become voters: they are synced, and the configuration lacks their id and address.
 
         They must report `joining`: a former member that only follows the new leader still has the disk of an older generation. If
@@ -55,69 +60,76 @@ class ClusterView(Survivors):
         """
         assert self.quorum is not None and self.record is not None
         claims = sorted(self.record.members.items())
-        last = {claim.address: server_id for server_id, claim in claims}
-        strangers = self.quorum.synced - {s.address for s in self.quorum.configuration.servers}
+        last_id_by_address = {claim.address: server_id for server_id, claim in claims}
+        synced_non_members = self.quorum.synced - {s.address for s in self.quorum.configuration.servers}
         return tuple(
-            self.line(server_id, claim.address)
+            self.make_voter_entry(server_id, claim.address)
             for server_id, claim in claims
-            if claim.instance_id != self.seen.me.instance_id
-            and last[claim.address] == server_id
-            and self.quorum.configuration.server(server_id) is None
-            and claim.address in strangers
-            and self.joins(claim.instance_id)
-            and not self.terminated(claim.instance_id)
-            and not self.leaving(self.line(server_id, claim.address))
-            and not self.never_votes(self.line(server_id, claim.address))
+            if claim.instance_id != self.observation.me.instance_id
+            and last_id_by_address[claim.address] == server_id
+            and self.quorum.configuration.find_server(server_id) is None
+            and claim.address in synced_non_members
+            and self.instance_reports_joining(claim.instance_id)
+            and not self.instance_is_terminated(claim.instance_id)
+            and not self.server_is_terminating(self.make_voter_entry(server_id, claim.address))
+            and not self.server_is_in_observer_group(self.make_voter_entry(server_id, claim.address))
         )
 
-    def joins(self, instance_id: str) -> bool:
+    def instance_reports_joining(self, instance_id: str) -> bool:
         report = self.reports.get(instance_id)
-        return report is not None and report.holds is Holds.JOINING
+        return report is not None and report.holds is ReportedState.JOINING
 
-    def in_step(self, address: str) -> bool:
+    def joiner_is_synced(self, address: str) -> bool:
         """Whether a server that is not a member yet follows the leader from that address, and has all data.
 
         If a member has the same address, that member must be terminated: EC2 reuses addresses.
         """
         assert self.quorum is not None
-        held = [s for s in self.quorum.configuration.servers if s.address == address]
-        return address in self.quorum.synced and all(self.server_terminated(s) for s in held)
+        members_at_address = [s for s in self.quorum.configuration.servers if s.address == address]
+        return address in self.quorum.synced and all(self.server_is_terminated(s) for s in members_at_address)
 
     # --- rolling restarts
 
     @cached_property
     def living_claims(self) -> dict[int, Claim]:
         """The claims of instances that are not terminated, by server id."""
-        return {i: c for i, c in self.record.members.items() if not self.terminated(c.instance_id)} if self.record else {}
+        return (
+            {i: c for i, c in self.record.members.items() if not self.instance_is_terminated(c.instance_id)}
+            if self.record
+            else {}
+        )
 
     @cached_property
-    def wishes_other_tls(self) -> bool:
+    def needs_tls_stage_change(self) -> bool:
         """Whether this member's TLS stage differs from the stage that its settings ask for."""
-        return self.claimed_id is not None and self.living_claims[self.claimed_id].tls != self.seen.tls_wish
+        return (
+            self.claimed_server_id is not None
+            and self.living_claims[self.claimed_server_id].tls != self.observation.desired_tls_stage
+        )
 
     @cached_property
-    def behind_in_tls(self) -> frozenset[str]:
+    def instances_due_for_tls_step(self) -> frozenset[str]:
         """The instances that are farthest from the desired TLS stage, if all members desire the same stage.
 
         These instances take the next step, so that all members stay at most one stage apart.
         """
-        wish = self.seen.tls_wish
-        steps = {claim.instance_id: abs(wish - claim.tls) for claim in self.living_claims.values()}
-        agreed = all(i in self.reports and self.reports[i].tls_wish == wish for i in steps)
-        return frozenset(i for i, count in steps.items() if agreed and 0 < count == max(steps.values()))
+        desired_stage = self.observation.desired_tls_stage
+        steps_left = {claim.instance_id: abs(desired_stage - claim.tls) for claim in self.living_claims.values()}
+        agreed = all(i in self.reports and self.reports[i].desired_tls_stage == desired_stage for i in steps_left)
+        return frozenset(i for i, count in steps_left.items() if agreed and 0 < count == max(steps_left.values()))
 
     @cached_property
-    def to_restart(self) -> frozenset[str]:
+    def instances_due_for_restart(self) -> frozenset[str]:
         """The instances whose restart is due: an operator has requested it, it was interrupted, or a TLS step needs it."""
-        named = {*self.record.restart.waiting, self.record.restart.current} if self.record else set()
-        return self.behind_in_tls | (named & {claim.instance_id for claim in self.living_claims.values()})
+        requested = {*self.record.restart.waiting, self.record.restart.current} if self.record else set()
+        return self.instances_due_for_tls_step | (requested & {claim.instance_id for claim in self.living_claims.values()})
 
     # --- for messages
 
-    def name(self, server: Server) -> str:
+    def describe_server(self, server: Server) -> str:
         """Return the server's name for a message, such as `server 2 (i-0abc, 10.0.0.2)`."""
-        holder = self.instance_of(server)
-        return f"server {server.id} ({holder + ', ' if holder else ''}{server.address})"
+        instance_id = self.instance_id_of(server)
+        return f"server {server.id} ({instance_id + ', ' if instance_id else ''}{server.address})"
 
-    def names(self, servers: tuple[Server, ...]) -> str:
-        return ", ".join(self.name(s) for s in servers) or "none"
+    def describe_servers(self, servers: tuple[Server, ...]) -> str:
+        return ", ".join(self.describe_server(s) for s in servers) or "none"

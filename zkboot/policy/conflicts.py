@@ -2,59 +2,59 @@
 
 from zkboot.model import Action, Decision
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.shared import say
+from zkboot.policy.row_helpers import make_decision
 
 
-def commanded(w: ClusterView) -> bool:
+def has_operator_intent(view: ClusterView) -> bool:
     """Whether an operator's command stands in the cluster record."""
-    return w.record is not None and w.record.intent is not None
+    return view.record is not None and view.record.intent is not None
 
 
-def halt_or_obey(w: ClusterView) -> Decision:
+def halt_or_stop_for_intent(view: ClusterView) -> Decision:
     """Halt for a conflict of identities. Without a conflict, keep the server stopped until the operator's command has ended."""
-    found = conflict(w)
-    if found:
-        return say(Action.HALT, f"halted: {found}")
-    assert w.record is not None and w.record.intent is not None
-    intent = w.record.intent
-    ended = ", which is terminated" if w.terminated(intent.instance_id) else ""
-    text = f"operator command `{intent.command}` (from {intent.instance_id}{ended}) is in progress; "
+    conflict_text = describe_identity_conflict(view)
+    if conflict_text:
+        return make_decision(Action.HALT, f"halted: {conflict_text}")
+    assert view.record is not None and view.record.intent is not None
+    intent = view.record.intent
+    terminated_note = ", which is terminated" if view.instance_is_terminated(intent.instance_id) else ""
+    text = f"operator command `{intent.command}` (from {intent.instance_id}{terminated_note}) is in progress; "
     text += "this server is stopped until it ends"
-    return say(Action.OBEY, f"{text}; `zkboot {intent.command} --abort` on any node cancels it")
+    return make_decision(Action.STOP_FOR_INTENT, f"{text}; `zkboot {intent.command} --abort` on any node cancels it")
 
 
-def conflict(w: ClusterView) -> str:
+def describe_identity_conflict(view: ClusterView) -> str:
     """Return a message about two things that belong to different clusters, scopes or generations, or "" if all agree."""
-    disk = w.seen.disk.identity
-    record = w.record
-    foreign = w.seen.foreign
-    if record is not None and record.scope != w.seen.me.scope:
-        near = record.scope.region_of_account == w.seen.me.scope.region_of_account
+    disk_identity = view.observation.disk.identity
+    record = view.record
+    foreign = view.observation.foreign
+    if record is not None and record.scope != view.observation.me.scope:
+        same_region = record.scope.account_and_region == view.observation.me.scope.account_and_region
         return (
-            f"the record of cluster {w.seen.cluster} belongs to {'/'.join(record.scope)}, this node to "
-            f"{'/'.join(w.seen.me.scope)}; give this group another cluster name"
-            + (", or take the cluster over with `zkboot adopt`" if near else ", or a bucket of its own")
+            f"the record of cluster {view.observation.cluster} belongs to {'/'.join(record.scope)}, this node to "
+            f"{'/'.join(view.observation.me.scope)}; give this group another cluster name"
+            + (", or take the cluster over with `zkboot adopt`" if same_region else ", or a bucket of its own")
         )
-    if record is not None and disk is not None and disk.cluster_id != record.cluster_id:
+    if record is not None and disk_identity is not None and disk_identity.cluster_id != record.cluster_id:
         return (
-            f"this disk holds cluster {disk.cluster_id}, the record is of cluster {record.cluster_id}; "
+            f"this disk holds cluster {disk_identity.cluster_id}, the record is of cluster {record.cluster_id}; "
             f"attach the right disk, or move its data away"
         )
-    if record is not None and disk is not None and disk.generation > record.generation:
+    if record is not None and disk_identity is not None and disk_identity.generation > record.generation:
         return (
-            f"this disk is of generation {disk.generation}, but the record only of generation {record.generation}: an "
-            f"old version of the record was put back. Put back the version that it replaced: {versions(w)}"
+            f"this disk is of generation {disk_identity.generation}, but the record only of generation {record.generation}: an "
+            f"old version of the record was put back. Put back the version that it replaced: {advise_listing_record_versions(view)}"
         )
     if foreign is not None:
-        mine = record or disk
+        own_cluster = record or disk_identity
         return (
             f"the leader at {foreign.address} serves cluster {foreign.cluster_id} and has this node's address in its "
-            f"configuration, but this node belongs to {f'cluster {mine.cluster_id}' if mine else 'no cluster'}. Remove this "
+            f"configuration, but this node belongs to {f'cluster {own_cluster.cluster_id}' if own_cluster else 'no cluster'}. Remove this "
             f"address from the configuration there, or terminate this instance: its replacement has another address"
         )
     return ""
 
 
-def versions(w: ClusterView) -> str:
-    place = f"--bucket {w.seen.bucket} --prefix control/{w.seen.cluster}/record.json"
-    return f"`aws s3api list-object-versions {place}` lists all versions"
+def advise_listing_record_versions(view: ClusterView) -> str:
+    location = f"--bucket {view.observation.bucket} --prefix control/{view.observation.cluster}/record.json"
+    return f"`aws s3api list-object-versions {location}` lists all versions"

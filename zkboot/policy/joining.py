@@ -1,160 +1,184 @@
 """The decisions of a node that joins a serving quorum."""
 
-from zkboot.model import Action, Change, Decision, Disk, DiskState, Role, Server, Unknown
-from zkboot.policy.canary import no_longer_wanted
+from zkboot.model import Action, Decision, Disk, DiskState, Reconfiguration, Role, Server, Unknown
+from zkboot.policy.canary import abandon_if_superseded
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.pending import without_lost_proposal
-from zkboot.policy.shared import (
-    hung,
-    lasting,
-    not_adopted,
-    not_serving_for,
-    say,
-    to_be_adopted,
-    why_it_cannot_follow,
-    why_it_goes,
+from zkboot.policy.pending_reconfiguration import set_aside_obsolete_proposal
+from zkboot.policy.row_helpers import (
+    condition_has_lasted,
+    describe_epoch_conflict,
+    find_own_unadopted_server,
+    make_decision,
+    seconds_without_serving,
+    server_start_has_timed_out,
+    termination_reason,
+    wait_for_adoption,
 )
-from zkboot.policy.terms import ALONE, REGISTERED
+from zkboot.policy.terms import ACTIVE_LIFECYCLE_STATES, CONDITION_AWAITING_SECOND_JOINER
 
 
-def wait_for_fact(w: ClusterView) -> Decision:
-    return say(Action.WAIT, f"waiting: an ensemble serves, but it is unknown {undecided(w)}")
+def wait_for_unknown_join_fact(view: ClusterView) -> Decision:
+    return make_decision(Action.WAIT, f"waiting: an ensemble serves, but it is unknown {describe_unknown_join_fact(view)}")
 
 
-def undecided(w: ClusterView) -> str:
+def describe_unknown_join_fact(view: ClusterView) -> str:
     """Return the first unknown fact that this node needs before it can join, in words, or "" if all are known."""
-    if isinstance(w.seen.record, Unknown):
-        return f"what the record says ({w.seen.record.why})"
-    if w.seen.disk.state is DiskState.UNKNOWN:
-        return f"what this node's disk holds ({w.seen.disk.why})"
-    if isinstance(w.seen.group, Unknown):
-        return f"which instances are terminated ({w.seen.group.why})"
-    if isinstance(w.seen.terminating, Unknown):
-        return f"whether Auto Scaling is terminating this instance ({w.seen.terminating.why})"
-    if isinstance(w.seen.reports, Unknown):
-        return f"what this node last reported ({w.seen.reports.why})"
+    if isinstance(view.observation.record, Unknown):
+        return f"what the record says ({view.observation.record.why})"
+    if view.observation.disk.state is DiskState.UNKNOWN:
+        return f"what this node's disk holds ({view.observation.disk.why})"
+    if isinstance(view.observation.group, Unknown):
+        return f"which instances are terminated ({view.observation.group.why})"
+    if isinstance(view.observation.terminating, Unknown):
+        return f"whether Auto Scaling is terminating this instance ({view.observation.terminating.why})"
+    if isinstance(view.observation.reports, Unknown):
+        return f"what this node last reported ({view.observation.reports.why})"
     return ""
 
 
-def is_in_the_way(w: ClusterView, disk: Disk) -> bool:
+def must_quarantine_before_join(view: ClusterView, disk: Disk) -> bool:
     """Whether the data on this disk must go into quarantine before the node joins. `disk` may be newer than the observation."""
-    usable = w.of_generation and not w.epoch_ahead
+    usable = view.disk_is_of_current_generation and not view.accepted_epoch_is_ahead_of_leader
     return disk.state is DiskState.DAMAGED or (disk.state is DiskState.DATA and not usable)
 
 
-def what_is_archived(w: ClusterView) -> str:
-    identity = w.seen.disk.identity
-    if w.seen.disk.state is DiskState.DAMAGED:
+def describe_data_to_quarantine(view: ClusterView) -> str:
+    identity = view.observation.disk.identity
+    if view.observation.disk.state is DiskState.DAMAGED:
         return "its damaged disk"
     return f"its data of generation {identity.generation}" if identity else "what its disk holds"
 
 
-def join(w: ClusterView) -> Decision:
+def decide_join_step(view: ClusterView) -> Decision:
     """Return the next step of joining: start the server, wait until it is synced, or add it to the ensemble."""
-    assert w.quorum is not None and w.record is not None
-    if (member := not_adopted(w)) is not None:
-        return to_be_adopted(w, member)
-    if w.seen.terminating is True:
-        return say(Action.WAIT, f"waiting: {why_it_goes(w)}, so it does not join")
-    if (end := no_longer_wanted(w)) is not None:
-        return end
-    older = older_members(w) if w.observes else ()
-    if older:
-        text = f"{w.names(older)} may run an older zkboot, which could make this observer a voter"
-        return say(Action.WAIT, f"waiting: {text}; it joins when all members are upgraded and have reported")
-    if not runs_as_joiner(w):
-        return begin(w, f"joining the ensemble led by server {w.quorum.leader}")
-    if not w.in_step(w.seen.me.address):
-        if hung(w):
-            seconds = not_serving_for(w)
-            return begin(w, f"server {w.own_id} has run {seconds:.0f} s without following: set up again and restarted")
-        return say(Action.WAIT, f"waiting: server {w.own_id} does not follow server {w.quorum.leader} yet")
-    if waits_alone(w) and not patience_over(w):
-        return say(
+    assert view.quorum is not None and view.record is not None
+    if (member := find_own_unadopted_server(view)) is not None:
+        return wait_for_adoption(view, member)
+    if view.observation.terminating is True:
+        return make_decision(Action.WAIT, f"waiting: {termination_reason(view)}, so it does not join")
+    if (abandonment := abandon_if_superseded(view)) is not None:
+        return abandonment
+    older_servers = members_unaware_of_observer_group(view) if view.is_in_observer_group else ()
+    if older_servers:
+        text = f"{view.describe_servers(older_servers)} may run an older zkboot, which could make this observer a voter"
+        return make_decision(Action.WAIT, f"waiting: {text}; it joins when all members are upgraded and have reported")
+    if not server_runs_as_joiner(view):
+        return start_joining(view, f"joining the ensemble led by server {view.quorum.leader}")
+    if not view.joiner_is_synced(view.observation.me.address):
+        if server_start_has_timed_out(view):
+            seconds = seconds_without_serving(view)
+            return start_joining(
+                view, f"server {view.own_server_id} has run {seconds:.0f} s without following: set up again and restarted"
+            )
+        return make_decision(Action.WAIT, f"waiting: server {view.own_server_id} does not follow server {view.quorum.leader} yet")
+    if needs_second_joiner(view) and not should_stop_awaiting_second_joiner(view):
+        return make_decision(
             Action.WAIT,
-            f"waiting: server {w.own_id} has all data; a second new server joins with it, so that one voter becomes three",
+            f"waiting: server {view.own_server_id} has all data; a second new server joins with it, so that one voter becomes three",
         )
-    return enter(w)
+    return add_self_to_ensemble(view)
 
 
-def older_members(w: ClusterView) -> tuple[Server, ...]:
+def members_unaware_of_observer_group(view: ClusterView) -> tuple[Server, ...]:
     """Return the members whose report does not show a zkboot that knows the observers' group.
 
     As the leader, such a member could make this observer a voter.
     """
-    assert w.quorum is not None
-    reports = {s: w.reports.get(w.instance_of(s) or "") for s in w.quorum.configuration.servers if not w.never_votes(s)}
-    return tuple(s for s, report in reports.items() if not w.server_terminated(s) and (report is None or not report.observers))
+    assert view.quorum is not None
+    reports = {
+        s: view.reports.get(view.instance_id_of(s) or "")
+        for s in view.quorum.configuration.servers
+        if not view.server_is_in_observer_group(s)
+    }
+    return tuple(
+        s for s, report in reports.items() if not view.server_is_terminated(s) and (report is None or not report.observers)
+    )
 
 
-def begin(w: ClusterView, text: str) -> Decision:
+def start_joining(view: ClusterView, reason: str) -> Decision:
     """Start this node's server as a joiner. If this disk has accepted a later epoch, the leader must first prove its quorum."""
-    if is_in_the_way(w, w.seen.disk):
-        text += f"; {what_is_archived(w)} is archived first"
-    if w.epoch_ahead:
-        return say(Action.REJOIN, f"{text}; {why_it_cannot_follow(w)}")
-    found = say(Action.JOIN, text)
-    return without_lost_proposal(w, found) if w.of_generation else found
+    if must_quarantine_before_join(view, view.observation.disk):
+        reason += f"; {describe_data_to_quarantine(view)} is archived first"
+    if view.accepted_epoch_is_ahead_of_leader:
+        return make_decision(Action.REJOIN, f"{reason}; {describe_epoch_conflict(view)}")
+    decision = make_decision(Action.JOIN, reason)
+    return set_aside_obsolete_proposal(view, decision) if view.disk_is_of_current_generation else decision
 
 
-def runs_as_joiner(w: ClusterView) -> bool:
+def server_runs_as_joiner(view: ClusterView) -> bool:
     """Whether the server already runs as a joiner.
 
     The disk is not checked, because it looks damaged while the server syncs.
     """
-    return w.seen.server.running and w.claimed_id is not None and w.of_generation
+    return view.observation.server.running and view.claimed_server_id is not None and view.disk_is_of_current_generation
 
 
-def waits_alone(w: ClusterView) -> bool:
+def needs_second_joiner(view: ClusterView) -> bool:
     """Whether this node needs a second joining server, so that both join a single voter in one reconfiguration.
 
     An ensemble of two voters would lose its quorum with either of them.
     """
-    assert w.quorum is not None
-    if w.record is None or w.group is None or w.own_server is not None or w.observes:
+    assert view.quorum is not None
+    if view.record is None or view.group is None or view.own_server_entry is not None or view.is_in_observer_group:
         return False
-    return len(w.quorum.configuration.voters) == 1 and not w.terminated_voters and w.target >= 3 and not w.claimants
-
-
-def patience_over(w: ClusterView) -> bool:
-    """Whether no second joining server exists, or that server was not ready within the time that a start may take."""
-    assert w.group is not None and w.quorum is not None
-    members = {s.address for s in w.quorum.configuration.servers} | {w.seen.me.address}
-    others = any(
-        i.lifecycle in REGISTERED and i.state in ("pending", "running") and i.address not in members
-        for i in w.group.instances.values()
-        if i.id not in w.observers
+    return (
+        len(view.quorum.configuration.voters) == 1
+        and not view.terminated_voters
+        and view.target_voter_count >= 3
+        and not view.other_synced_joiners
     )
-    return lasting(w, ALONE, w.seen.limits.start) or not others
 
 
-def enter(w: ClusterView) -> Decision:
+def should_stop_awaiting_second_joiner(view: ClusterView) -> bool:
+    """Whether no second joining server exists, or that server was not ready within the time that a start may take."""
+    assert view.group is not None and view.quorum is not None
+    known_addresses = {s.address for s in view.quorum.configuration.servers} | {view.observation.me.address}
+    has_other_joiner = any(
+        i.lifecycle in ACTIVE_LIFECYCLE_STATES and i.state in ("pending", "running") and i.address not in known_addresses
+        for i in view.group.instances.values()
+        if i.id not in view.observer_group_instances
+    )
+    return condition_has_lasted(view, CONDITION_AWAITING_SECOND_JOINER, view.observation.limits.start) or not has_other_joiner
+
+
+def add_self_to_ensemble(view: ClusterView) -> Decision:
     """Return the reconfiguration that makes this node a member, or a wait while a living server has its id or address."""
-    assert w.quorum is not None and w.own_id is not None
-    configuration = w.quorum.configuration
-    terminated = w.terminated_voters
-    me = w.line(w.own_id, w.seen.me.address)
-    alive = sum(v not in terminated and not w.leaving(v) and not w.never_votes(v) for v in configuration.voters)
-    out = tuple(s.id for s in configuration.servers if s.address == me.address and s.id != me.id)
-    if not all(w.server_terminated(v) for v in configuration.voters if v.id in out):
-        displaced = w.names(tuple(s for s in configuration.servers if s.id in out))
-        return say(Action.WAIT, f"waiting: {displaced} has this node's address and is not known to be terminated")
-    before = configuration.server(me.id)
-    if before is not None and not w.server_terminated(before):
-        owner = w.name(before)
-        return say(Action.WAIT, f"waiting: this node's id {me.id} is still that of {owner}, which is not known to be terminated")
-    if w.observes or alive >= w.target:
-        spare = f"a spare: {alive} voters serve the target of {w.target}"
-        return say(
-            Action.RECONFIGURE,
-            f"joined as server {me.id}, {'an observer that never votes' if w.observes else spare}",
-            Change((me._replace(role=Role.OBSERVER),), out, configuration.version),
+    assert view.quorum is not None and view.own_server_id is not None
+    configuration = view.quorum.configuration
+    terminated = view.terminated_voters
+    own_entry = view.make_voter_entry(view.own_server_id, view.observation.me.address)
+    staying_voters = sum(
+        v not in terminated and not view.server_is_terminating(v) and not view.server_is_in_observer_group(v)
+        for v in configuration.voters
+    )
+    displaced_ids = tuple(s.id for s in configuration.servers if s.address == own_entry.address and s.id != own_entry.id)
+    if not all(view.server_is_terminated(v) for v in configuration.voters if v.id in displaced_ids):
+        displaced = view.describe_servers(tuple(s for s in configuration.servers if s.id in displaced_ids))
+        return make_decision(Action.WAIT, f"waiting: {displaced} has this node's address and is not known to be terminated")
+    server_with_own_id = configuration.find_server(own_entry.id)
+    if server_with_own_id is not None and not view.server_is_terminated(server_with_own_id):
+        owner = view.describe_server(server_with_own_id)
+        return make_decision(
+            Action.WAIT, f"waiting: this node's id {own_entry.id} is still that of {owner}, which is not known to be terminated"
         )
-    if len(configuration.voters) == 1 and not terminated and w.target >= 3 and w.claimants:
-        second = w.claimants[0]
-        change = Change((me, second), out, configuration.version)
-        return say(Action.RECONFIGURE, f"joined as server {me.id}, together with {w.name(second)}", change)
-    replaced = next((v for v in terminated if v.id in out), terminated[0] if terminated else None)
-    leaving = tuple(sorted({*out, replaced.id})) if replaced else out
-    text = f", replacing {replaced.id} ({w.instance_of(replaced)} is terminated)" if replaced else ""
-    return say(Action.RECONFIGURE, f"joined as server {me.id}{text}", Change((me,), leaving, configuration.version))
+    if view.is_in_observer_group or staying_voters >= view.target_voter_count:
+        spare = f"a spare: {staying_voters} voters serve the target of {view.target_voter_count}"
+        return make_decision(
+            Action.RECONFIGURE,
+            f"joined as server {own_entry.id}, {'an observer that never votes' if view.is_in_observer_group else spare}",
+            Reconfiguration((own_entry._replace(role=Role.OBSERVER),), displaced_ids, configuration.version),
+        )
+    if len(configuration.voters) == 1 and not terminated and view.target_voter_count >= 3 and view.other_synced_joiners:
+        second = view.other_synced_joiners[0]
+        change = Reconfiguration((own_entry, second), displaced_ids, configuration.version)
+        return make_decision(
+            Action.RECONFIGURE, f"joined as server {own_entry.id}, together with {view.describe_server(second)}", change
+        )
+    replaced = next((v for v in terminated if v.id in displaced_ids), terminated[0] if terminated else None)
+    leaving = tuple(sorted({*displaced_ids, replaced.id})) if replaced else displaced_ids
+    text = f", replacing {replaced.id} ({view.instance_id_of(replaced)} is terminated)" if replaced else ""
+    return make_decision(
+        Action.RECONFIGURE,
+        f"joined as server {own_entry.id}{text}",
+        Reconfiguration((own_entry,), leaving, configuration.version),
+    )

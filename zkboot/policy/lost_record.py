@@ -2,20 +2,31 @@
 
 from collections.abc import Collection
 
-from zkboot.model import Claim, DiskState, Holds, Intent, Level, Quorum, Record, Report, State, Unknown
+from zkboot.model import (
+    Claim,
+    ClusterRecord,
+    DiskState,
+    GenerationState,
+    Intent,
+    Quorum,
+    Report,
+    ReportedState,
+    TlsStage,
+    Unknown,
+)
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.ranking import Holding, newest_first
-from zkboot.policy.terms import majority, rank
+from zkboot.policy.ranking import DataCopy, sort_newest_first
+from zkboot.policy.terms import election_rank, majority_of
 
 
-def of_ensemble(w: ClusterView, reports: Collection[Report], level: Level) -> Record:
+def rebuild_record_from_ensemble(view: ClusterView, reports: Collection[Report], own_tls_stage: TlsStage) -> ClusterRecord:
     """Return the record of the live ensemble. The ids and addresses are from its configuration, the instances found by address.
 
     A member that has not reported its TLS stage gets `own_tls_stage`, because its stage is at most one step away.
     """
-    quorum = w.quorum
-    group = w.group
-    identity = w.seen.disk.identity
+    quorum = view.quorum
+    group = view.group
+    identity = view.observation.disk.identity
     assert quorum is not None and group is not None and identity is not None
     living = {i.address: i for i in group.instances.values() if i.address and i.state in ("pending", "running")}
     members = {}
@@ -23,83 +34,95 @@ def of_ensemble(w: ClusterView, reports: Collection[Report], level: Level) -> Re
         # A server's own report names its instance, even if that is gone; else the address does, which only living instances
         # have. Ids and addresses are reused, so the report of a living instance counts first.
         instance = living.get(server.address)
-        own = [r for r in reports if (r.server_id, r.address) == (server.id, server.address)]
-        of_living = next((r for r in own if instance is not None and r.instance_id == instance.id), None)
-        report = of_living or max(own, key=lambda r: r.modified, default=None)
+        server_reports = [r for r in reports if (r.server_id, r.address) == (server.id, server.address)]
+        living_report = next((r for r in server_reports if instance is not None and r.instance_id == instance.id), None)
+        report = living_report or max(server_reports, key=lambda r: r.modified, default=None)
         if report is not None:
-            tls = report.tls if report.holds is Holds.DATA else level
-            members[server.id] = Claim(report.instance_id, server.address, instance.zone if instance else "", group.date, tls)
+            tls_stage = report.tls if report.holds is ReportedState.DATA else own_tls_stage
+            members[server.id] = Claim(
+                report.instance_id, server.address, instance.zone if instance else "", group.date, tls_stage
+            )
         elif instance is not None:
-            members[server.id] = Claim(instance.id, server.address, instance.zone, group.date, level)
-    epochs = (w.seen.disk.data.current_epoch, w.seen.disk.data.accepted_epoch) if w.seen.disk.data else (0,)
+            members[server.id] = Claim(instance.id, server.address, instance.zone, group.date, own_tls_stage)
+    epochs = (
+        (view.observation.disk.data.current_epoch, view.observation.disk.data.accepted_epoch)
+        if view.observation.disk.data
+        else (0,)
+    )
     # The generation counts as created only if enough voters serve; else a later cycle sets that.
-    whole = len(w.voters_serving) >= majority(w.target)
-    return Record(
+    is_created = len(view.serving_voters) >= majority_of(view.target_voter_count)
+    return ClusterRecord(
         revision=max((r.revision for r in reports), default=0),
         nonce="",
         cluster_id=identity.cluster_id,
-        scope=w.seen.me.scope,
+        scope=view.observation.me.scope,
         generation=identity.generation,
-        state=State.CREATED if whole else State.RESEEDING,
-        seed=w.seen.me.instance_id,
+        state=GenerationState.CREATED if is_created else GenerationState.RESEEDING,
+        seed=view.observation.me.instance_id,
         started=True,
-        created=(identity.generation,) if whole else (),
+        created=(identity.generation,) if is_created else (),
         zk_epoch=max(*epochs, quorum.configuration.version >> 32),
         members=members,
     )
 
 
-def newest_disk(w: ClusterView) -> str:
+def find_instance_with_newest_data(view: ClusterView) -> str:
     """Return the id of the living instance whose disk has the newest data of a cluster, or "" if no instance has data."""
-    disk = w.seen.disk
-    disks = {i: (report.identity, report.data) for i, report in w.reports.items() if not w.terminated(i)}
-    disks[w.seen.me.instance_id] = disk.identity, disk.data if disk.state is DiskState.DATA else None
-    found = [(identity, Holding(rank(data), i, None)) for i, (identity, data) in disks.items() if identity and data]
-    return newest_first(found, None, w.observers)[0].instance_id if found else ""
+    disk = view.observation.disk
+    disks = {i: (report.identity, report.data) for i, report in view.reports.items() if not view.instance_is_terminated(i)}
+    disks[view.observation.me.instance_id] = disk.identity, disk.data if disk.state is DiskState.DATA else None
+    candidates = [
+        (identity, DataCopy(election_rank(data), i, None)) for i, (identity, data) in disks.items() if identity and data
+    ]
+    return sort_newest_first(candidates, None, view.observer_group_instances)[0].instance_id if candidates else ""
 
 
-def why_no_reseed(w: ClusterView, witness: str | None) -> str:
+def why_no_reseed_without_record(view: ClusterView, marker_cluster_id: str | None) -> str:
     """Return why this node's disk cannot be the seed without a record, or "" if it can. `marker_cluster_id` is from SSM."""
-    seen = w.seen
-    own = w.seen.disk.identity
-    if isinstance(seen.quorum, Quorum):
+    observation = view.observation
+    identity = view.observation.disk.identity
+    if isinstance(observation.quorum, Quorum):
         return "an ensemble serves: its members write the record again by themselves"
-    unknown = [fact.why for fact in (seen.quorum, seen.reports, seen.group) if isinstance(fact, Unknown)]
+    unknown = [fact.why for fact in (observation.quorum, observation.reports, observation.group) if isinstance(fact, Unknown)]
     if unknown:
         return f"it is unknown what the other instances hold ({unknown[0]}): run the command again later"
-    if seen.disk.state is not DiskState.DATA or own is None:
+    if observation.disk.state is not DiskState.DATA or identity is None:
         return "this disk has no data of it: `zkboot plan` says what to do"
-    if witness not in (None, own.cluster_id):
-        return f"this disk holds cluster {own.cluster_id}, not {witness}: run the command on another instance"
-    for i, report in sorted(w.reports.items()):
-        later = report.identity is not None and report.identity.generation > own.generation
-        if later and not w.terminated(i):
-            return f"{i} has data of a later generation: run the command there"
-    assert w.group is not None
-    others = (i for i in w.group.instances if i != seen.me.instance_id and not w.terminated(i))
-    silent = ", ".join(sorted(i for i in others if i not in w.reports))
-    return f"no report came from {silent} yet: wait for it, start the instance, or terminate it" if silent else ""
+    if marker_cluster_id not in (None, identity.cluster_id):
+        return f"this disk holds cluster {identity.cluster_id}, not {marker_cluster_id}: run the command on another instance"
+    for instance_id, report in sorted(view.reports.items()):
+        is_later = report.identity is not None and report.identity.generation > identity.generation
+        if is_later and not view.instance_is_terminated(instance_id):
+            return f"{instance_id} has data of a later generation: run the command there"
+    assert view.group is not None
+    others = (
+        instance_id
+        for instance_id in view.group.instances
+        if instance_id != observation.me.instance_id and not view.instance_is_terminated(instance_id)
+    )
+    unreported = ", ".join(sorted(instance_id for instance_id in others if instance_id not in view.reports))
+    return f"no report came from {unreported} yet: wait for it, start the instance, or terminate it" if unreported else ""
 
 
-def for_reseed(w: ClusterView) -> Record:
+def rebuild_record_for_reseed(view: ClusterView) -> ClusterRecord:
     """Return the record of this disk's generation, with the members that have reported, and with this node's intent to reseed."""
-    me = w.seen.me
-    disk = w.seen.disk
-    group = w.group
+    me = view.observation.me
+    disk = view.observation.disk
+    group = view.group
     assert disk.identity is not None and disk.data is not None and group is not None
-    reports = (r for r in w.reports.values() if r.identity == disk.identity and r.instance_id in group.instances)
+    reports = (r for r in view.reports.values() if r.identity == disk.identity and r.instance_id in group.instances)
     members = {
         r.server_id: Claim(r.instance_id, r.address, group.instances[r.instance_id].zone, group.date, r.tls)
         for r in sorted(reports, key=lambda r: r.modified)
         if r.server_id is not None
     }
-    return Record(
-        revision=max((r.revision for r in w.reports.values()), default=0),
+    return ClusterRecord(
+        revision=max((r.revision for r in view.reports.values()), default=0),
         nonce="",
         cluster_id=disk.identity.cluster_id,
         scope=me.scope,
         generation=disk.identity.generation,
-        state=State.CREATED,
+        state=GenerationState.CREATED,
         seed=me.instance_id,
         started=True,
         created=(disk.identity.generation,),

@@ -6,209 +6,235 @@
 from functools import cached_property
 
 from zkboot.model import (
-    Backup,
+    BackupSummary,
+    ClusterIdentity,
+    ClusterRecord,
     Configuration,
     DiskState,
     Group,
-    Holds,
-    Identity,
     Instance,
     Mode,
     Observation,
     Quorum,
-    Record,
     Report,
+    ReportedState,
     Role,
     Server,
     Unknown,
 )
-from zkboot.policy.terms import REGISTERED, UNCOUNTED, absent, id_of, target
+from zkboot.policy.terms import (
+    ACTIVE_LIFECYCLE_STATES,
+    LIFECYCLE_STATES_OUTSIDE_CAPACITY,
+    server_id_of,
+    unlisted_condition_name,
+    voter_count_for_capacity,
+)
 
 
 class NodeView:
     """One observation, and the facts that follow from it for this node and for the instances."""
 
-    def __init__(self, seen: Observation) -> None:
-        self.seen = seen
+    def __init__(self, observation: Observation) -> None:
+        self.observation = observation
 
     # --- facts, or None if they are unknown
 
     @cached_property
-    def record(self) -> Record | None:
+    def record(self) -> ClusterRecord | None:
         """The cluster record, or None if it is absent or could not be read."""
-        return self.seen.record if isinstance(self.seen.record, Record) else None
+        return self.observation.record if isinstance(self.observation.record, ClusterRecord) else None
 
     @cached_property
     def quorum(self) -> Quorum | None:
-        return self.seen.quorum if isinstance(self.seen.quorum, Quorum) else None
+        return self.observation.quorum if isinstance(self.observation.quorum, Quorum) else None
 
     @cached_property
     def group(self) -> Group | None:
-        return self.seen.group if isinstance(self.seen.group, Group) else None
+        return self.observation.group if isinstance(self.observation.group, Group) else None
 
     @cached_property
-    def backup(self) -> Backup | None:
+    def newest_backup(self) -> BackupSummary | None:
         """The newest verified backup, or None if there is none or it is unknown."""
-        return self.seen.backup if isinstance(self.seen.backup, Backup) else None
+        return self.observation.backup if isinstance(self.observation.backup, BackupSummary) else None
 
     @cached_property
     def reports(self) -> dict[str, Report]:
-        return {} if isinstance(self.seen.reports, Unknown) else dict(self.seen.reports)
+        return {} if isinstance(self.observation.reports, Unknown) else dict(self.observation.reports)
 
     @cached_property
     def own_report(self) -> Report | None:
-        return self.reports.get(self.seen.me.instance_id)
+        return self.reports.get(self.observation.me.instance_id)
 
     @cached_property
-    def promised(self) -> bool:
+    def promised_to_stay_stopped(self) -> bool:
         """Whether this node has promised to keep its server stopped (an `empty` report), and the promise has not ended yet.
 
         The promise is in the node's report, with a copy on the root disk. It ends with a `joining` report and a higher revision
         of the record. For a seed, the commit point is that higher revision.
         """
-        if self.own_report is not None and self.own_report.holds is Holds.STOPPED:
+        if self.own_report is not None and self.own_report.holds is ReportedState.STOPPED:
             return True
-        disk = self.seen.disk
-        built = self.is_seed and self.of_generation and disk.seeded and not disk.fenced
-        raised = built and self.record is not None and self.record.started
-        return disk.promised and not (raised and self.own_report is not None)
+        disk = self.observation.disk
+        is_built_seed = self.is_seed and self.disk_is_of_current_generation and disk.seeded and not disk.fenced
+        revision_was_raised = is_built_seed and self.record is not None and self.record.started
+        return disk.promised and not (revision_was_raised and self.own_report is not None)
 
     @cached_property
-    def patience(self) -> float:
+    def start_timeout_seconds(self) -> float:
         """The time that a server may take to start or to sync. It doubles with each restart until the server serves."""
-        return self.seen.limits.start * float(1 << min(self.seen.restarts, 6))
+        return self.observation.limits.start * float(1 << min(self.observation.restarts, 6))
 
     @cached_property
-    def serves(self) -> bool:
+    def is_serving(self) -> bool:
         """Whether this node's server serves. A server that leads with an outdated configuration does not count."""
-        return self.seen.server.running and self.seen.server.mode is not Mode.NONE and not self.leads_by_old_configuration
+        return (
+            self.observation.server.running
+            and self.observation.server.mode is not Mode.NONE
+            and not self.leads_with_outdated_configuration
+        )
 
     @cached_property
-    def leads(self) -> bool:
+    def is_leader(self) -> bool:
         """Whether this node's server leads the quorum."""
-        return self.quorum is not None and self.quorum.leader == self.own_id
+        return self.quorum is not None and self.quorum.leader == self.own_server_id
 
     @cached_property
-    def leads_by_old_configuration(self) -> bool:
+    def leads_with_outdated_configuration(self) -> bool:
         """Whether this server leads beside the real leader, by an outdated configuration in which it is the only voter."""
-        return self.own_server is not None and self.seen.server.mode is Mode.LEADER and not self.leads
+        return self.own_server_entry is not None and self.observation.server.mode is Mode.LEADER and not self.is_leader
 
     # --- this node
 
     @cached_property
     def is_seed(self) -> bool:
-        return self.record is not None and self.record.seed == self.seen.me.instance_id
+        return self.record is not None and self.record.seed == self.observation.me.instance_id
 
     @cached_property
-    def claimed_id(self) -> int | None:
+    def claimed_server_id(self) -> int | None:
         """This node's server id in the record."""
-        return id_of(self.seen.me.instance_id, self.record) if self.record else None
+        return server_id_of(self.observation.me.instance_id, self.record) if self.record else None
 
     @cached_property
-    def own_id(self) -> int | None:
+    def own_server_id(self) -> int | None:
         """This node's server id: from the record, else from the generation file on its disk.
 
         The generation file counts if the record cannot be read or names no instance for that id. It also counts if an old record
         was restored that names a former instance for the id, while the members know this node by it.
         """
-        held = self.seen.disk.server_id
-        if self.claimed_id is not None or held is None or self.record is None:
-            return self.claimed_id or held
-        claim = self.record.members.get(held)
-        old = claim is not None and (claim.address != self.seen.me.address or self.seen.server.running)
-        return held if claim is None or (old and self.known_as(held)) else None
+        id_on_disk = self.observation.disk.server_id
+        if self.claimed_server_id is not None or id_on_disk is None or self.record is None:
+            return self.claimed_server_id or id_on_disk
+        claim = self.record.members.get(id_on_disk)
+        claim_is_outdated = claim is not None and (
+            claim.address != self.observation.me.address or self.observation.server.running
+        )
+        return id_on_disk if claim is None or (claim_is_outdated and self.node_is_configured_as(id_on_disk)) else None
 
-    def known_as(self, server_id: int) -> bool:
+    def node_is_configured_as(self, server_id: int) -> bool:
         """Whether the configuration has this node's address for that id: the quorum's, or without a quorum the one on disk."""
-        data = self.seen.disk.data
+        data = self.observation.disk.data
         on_disk = data.committed if data is not None else None
         configuration = self.quorum.configuration if self.quorum is not None else on_disk
-        server = configuration.server(server_id) if configuration is not None else None
-        return server is not None and server.address == self.seen.me.address
+        server = configuration.find_server(server_id) if configuration is not None else None
+        return server is not None and server.address == self.observation.me.address
 
     @cached_property
-    def own_server(self) -> Server | None:
+    def own_server_entry(self) -> Server | None:
         """This node's entry in the quorum's configuration, with its own id and address, or None if this node is no member."""
-        if self.quorum is None or self.own_id is None:
+        if self.quorum is None or self.own_server_id is None:
             return None
-        return self.is_own(self.quorum.configuration)
+        return self.find_own_server_entry(self.quorum.configuration)
 
-    def is_own(self, configuration: Configuration | None) -> Server | None:
+    def find_own_server_entry(self, configuration: Configuration | None) -> Server | None:
         """Return this node's entry in that configuration, or None."""
-        if configuration is None or self.own_id is None:
+        if configuration is None or self.own_server_id is None:
             return None
-        server = configuration.server(self.own_id)
-        return server if server is not None and server.address == self.seen.me.address else None
+        server = configuration.find_server(self.own_server_id)
+        return server if server is not None and server.address == self.observation.me.address else None
 
-    def line(self, server_id: int, address: str) -> Server:
+    def make_voter_entry(self, server_id: int, address: str) -> Server:
         """Return the entry for a new voter. A server that is already in the configuration keeps its entry and ports."""
-        return Server(server_id, address, Role.PARTICIPANT, *self.seen.limits.ports)
+        return Server(server_id, address, Role.PARTICIPANT, *self.observation.limits.ports)
 
     @cached_property
-    def of_generation(self) -> bool:
+    def disk_is_of_current_generation(self) -> bool:
         """Whether this disk belongs to the record's cluster and generation."""
-        identity = self.seen.disk.identity
-        return self.record is not None and identity == Identity(self.record.cluster_id, self.record.generation)
+        identity = self.observation.disk.identity
+        return self.record is not None and identity == ClusterIdentity(self.record.cluster_id, self.record.generation)
 
     @cached_property
-    def generation_replaced(self) -> bool:
+    def disk_generation_was_replaced(self) -> bool:
         """Whether the record has a later generation of this disk's cluster."""
         record = self.record
-        identity = self.seen.disk.identity
-        if record is None or identity is None or record.scope != self.seen.me.scope:
+        identity = self.observation.disk.identity
+        if record is None or identity is None or record.scope != self.observation.me.scope:
             return False
         return identity.cluster_id == record.cluster_id and identity.generation < record.generation
 
     @cached_property
-    def fenced_creation(self) -> bool:
+    def is_empty_seed_past_commit_point(self) -> bool:
         """Whether this node is a seed with a new, empty disk, and the record is marked as started (the commit point)."""
-        disk = self.seen.disk
-        started = disk.fenced or (self.of_generation and self.is_seed and self.record is not None and self.record.started)
+        disk = self.observation.disk
+        started = disk.fenced or (
+            self.disk_is_of_current_generation and self.is_seed and self.record is not None and self.record.started
+        )
         return disk.state is DiskState.EMPTY and disk.marked and disk.seeded and started
 
     @cached_property
-    def epoch_ahead(self) -> bool:
+    def accepted_epoch_is_ahead_of_leader(self) -> bool:
         """Whether this disk has accepted a later epoch than the leader's, so that its server refuses to follow that leader.
 
         That happens after failed elections, for example of servers that could not write.
         """
-        data = self.seen.disk.data
-        return self.quorum is not None and self.of_generation and data is not None and data.accepted_epoch > self.quorum.epoch
+        data = self.observation.disk.data
+        return (
+            self.quorum is not None
+            and self.disk_is_of_current_generation
+            and data is not None
+            and data.accepted_epoch > self.quorum.epoch
+        )
 
     # --- instances
 
     @cached_property
-    def observers(self) -> frozenset[str]:
+    def observer_group_instances(self) -> frozenset[str]:
         """The ids of the instances in the observers' group, which must not become voters."""
         return self.group.observers if self.group else frozenset()
 
     @cached_property
-    def observes(self) -> bool:
+    def is_in_observer_group(self) -> bool:
         """Whether this instance is in the observers' group."""
-        return self.seen.me.instance_id in self.observers
+        return self.observation.me.instance_id in self.observer_group_instances
 
-    def never_votes(self, server: Server) -> bool:
-        return self.instance_of(server) in self.observers
+    def server_is_in_observer_group(self, server: Server) -> bool:
+        return self.instance_id_of(server) in self.observer_group_instances
 
-    def terminated(self, instance_id: str) -> bool:
+    def instance_is_terminated(self, instance_id: str) -> bool:
         """Whether that instance is terminated: EC2 says so, or no longer lists it.
 
         EC2 lists a new instance late. So a missing instance counts as terminated only if EC2 lists this node, has not listed the
         missing instance for a while, and the claim of that instance (or its report, if it has no claim) is old enough.
         """
-        if self.group is None or instance_id == self.seen.me.instance_id:
+        if self.group is None or instance_id == self.observation.me.instance_id:
             return False
         instance = self.group.instances.get(instance_id)
         if instance is not None:
             return instance.state == "terminated"
-        held = self.seen.condition_ages.get(absent(instance_id))
+        unlisted_age = self.observation.condition_ages.get(unlisted_condition_name(instance_id))
         claims = self.record.members.values() if self.record else ()
         report = self.reports.get(instance_id)
-        known = [claim.claimed for claim in claims if claim.instance_id == instance_id] or ([report.read] if report else [])
-        old_enough = all(self.group.date - at > self.seen.limits.consistency for at in known)
-        return self.group.lists_me and old_enough and held is not None and held.seconds > self.seen.limits.staleness
+        last_known_times = [claim.claimed for claim in claims if claim.instance_id == instance_id] or (
+            [report.read] if report else []
+        )
+        old_enough = all(self.group.date - at > self.observation.limits.consistency for at in last_known_times)
+        return (
+            self.group.lists_me
+            and old_enough
+            and unlisted_age is not None
+            and unlisted_age.seconds > self.observation.limits.staleness
+        )
 
-    def instance_of(self, server: Server) -> str | None:
+    def instance_id_of(self, server: Server) -> str | None:
         """Return the id of that server's instance, matched by server id and address in the record or in the instance's report.
 
         A member of an adopted ensemble may have no claim in the record. Neither has a new server that was terminated before it
@@ -218,49 +244,49 @@ class NodeView:
         claim = self.record.members.get(server.id) if self.record else None
         if claim is not None and claim.address == server.address:
             return claim.instance_id
-        there = [r for r in self.reports.values() if r.address == server.address]
-        found = next((r for r in there if r.server_id == server.id), None)
-        return found.instance_id if found else self.newcomer_at(server.address, there)
+        reports_at_address = [r for r in self.reports.values() if r.address == server.address]
+        report = next((r for r in reports_at_address if r.server_id == server.id), None)
+        return report.instance_id if report else self.find_unclaimed_instance_at(server.address, reports_at_address)
 
-    def newcomer_at(self, address: str, there: list[Report]) -> str | None:
+    def find_unclaimed_instance_at(self, address: str, reports_at_address: list[Report]) -> str | None:
         """Return the id of the instance without a claim that reported from that address before it had a server id.
 
         Return None if an instance without a claim may live at that address now.
         """
         claimed = {c.instance_id for c in self.record.members.values()} if self.record else set()
         instances = self.group.instances.values() if self.group else ()
-        there_now = (i for i in instances if i.state == "unknown" or (i.address == address and i.state != "terminated"))
-        if any(i.id not in claimed for i in there_now):
+        possible_occupants = (i for i in instances if i.state == "unknown" or (i.address == address and i.state != "terminated"))
+        if any(i.id not in claimed for i in possible_occupants):
             return None
-        return next((r.instance_id for r in there if r.server_id is None and r.instance_id not in claimed), None)
+        return next((r.instance_id for r in reports_at_address if r.server_id is None and r.instance_id not in claimed), None)
 
-    def server_terminated(self, server: Server) -> bool:
-        holder = self.instance_of(server)
-        return holder is not None and self.terminated(holder)
+    def server_is_terminated(self, server: Server) -> bool:
+        instance_id = self.instance_id_of(server)
+        return instance_id is not None and self.instance_is_terminated(instance_id)
 
-    def leaving(self, server: Server) -> bool:
+    def server_is_terminating(self, server: Server) -> bool:
         """Whether that server's instance is terminating or terminated."""
-        holder = self.instance_of(server)
-        instance = self.group.instances.get(holder) if self.group and holder else None
+        instance_id = self.instance_id_of(server)
+        instance = self.group.instances.get(instance_id) if self.group and instance_id else None
         return instance is not None and (
             instance.lifecycle.startswith("Terminating") or instance.state in ("shutting-down", "terminated")
         )
 
     @cached_property
-    def registered(self) -> tuple[Instance, ...]:
+    def registered_instances(self) -> tuple[Instance, ...]:
         """The living instances of the voters' group that have written their report."""
         assert self.group is not None
         return tuple(
             i
             for i in sorted(self.group.instances.values())
-            if i.lifecycle in REGISTERED
+            if i.lifecycle in ACTIVE_LIFECYCLE_STATES
             and i.state in ("pending", "running")
             and i.id in self.reports
-            and i.id not in self.observers
+            and i.id not in self.observer_group_instances
         )
 
     @cached_property
-    def target(self) -> int:
+    def target_voter_count(self) -> int:
         """The number of voters that the ensemble should have.
 
         The desired capacity does not count members in standby or detached ones. They still run, so they are added here. Otherwise
@@ -268,5 +294,10 @@ class NodeView:
         """
         assert self.group is not None
         claimed = {claim.instance_id for claim in self.record.members.values()} if self.record else set()
-        running = (i for i in self.group.instances.values() if i.id in claimed - self.observers and i.state == "running")
-        return target(self.group.desired + sum(i.lifecycle in UNCOUNTED for i in running), self.seen.limits.max_voters)
+        running = (
+            i for i in self.group.instances.values() if i.id in claimed - self.observer_group_instances and i.state == "running"
+        )
+        return voter_count_for_capacity(
+            self.group.desired + sum(i.lifecycle in LIFECYCLE_STATES_OUTSIDE_CAPACITY for i in running),
+            self.observation.limits.max_voters,
+        )

@@ -3,75 +3,95 @@
 from collections.abc import Callable, Container, Iterable, Sequence
 from typing import NamedTuple
 
-from zkboot.model import Archive, Configuration, Data, Identity, Record, Report, Server
-from zkboot.policy.terms import majority, rank
+from zkboot.model import ClusterIdentity, ClusterRecord, Configuration, DiskData, QuarantineEntry, Report, Server
+from zkboot.policy.terms import election_rank, majority_of
 
-Rank = tuple[int, int]  # epoch and zxid: the higher, the newer
+DataRank = tuple[int, int]  # epoch and zxid: the higher, the newer
 
 
-class Holding(NamedTuple):
+class DataCopy(NamedTuple):
     """One replica of the data on an instance, on its disk or in its quarantine."""
 
-    rank: Rank
+    rank: DataRank
     instance_id: str
-    archive: Archive | None  # None for the disk itself
+    quarantined: QuarantineEntry | None  # None for the disk itself
 
 
-Candidate = tuple[Identity, Holding]
+ReseedCandidate = tuple[ClusterIdentity, DataCopy]
 
 
-def on_disk(report: Report) -> list[Candidate]:
+def candidates_on_disk(report: Report) -> list[ReseedCandidate]:
     """Return the cluster data on the reported disk as a list of one candidate, or an empty list if there is none."""
-    return [(report.identity, Holding(rank(report.data), report.instance_id, None))] if report.identity and report.data else []
+    return (
+        [(report.identity, DataCopy(election_rank(report.data), report.instance_id, None))]
+        if report.identity and report.data
+        else []
+    )
 
 
-def in_archives(report: Report) -> list[Candidate]:
+def candidates_in_quarantine(report: Report) -> list[ReseedCandidate]:
     """Return the undamaged cluster data in the reported quarantine."""
-    whole = (kept for kept in report.archives if not kept.damaged)
-    return [(a.identity, Holding((a.current_epoch, a.zxid), report.instance_id, a)) for a in whole if a.identity]
+    undamaged = (quarantined for quarantined in report.archives if not quarantined.damaged)
+    return [
+        (entry.identity, DataCopy((entry.current_epoch, entry.zxid), report.instance_id, entry))
+        for entry in undamaged
+        if entry.identity
+    ]
 
 
-def newest_first(found: Iterable[Candidate], record: Record | None, observers: Container[str]) -> tuple[Holding, ...]:
+def sort_newest_first(
+    candidates: Iterable[ReseedCandidate], record: ClusterRecord | None, observers: Container[str]
+) -> tuple[DataCopy, ...]:
     """Return the data in the order in which a reseed prefers it.
 
     From the last created generation on, only epoch and zxid decide, as in an election. Older generations follow, the latest
     first. Of equal data, a voter's comes before an observer's, then a disk before a quarantine, then the lowest instance id.
     """
 
-    def place(candidate: Candidate) -> tuple[int, int, int, bool, bool, str]:
-        identity, ((epoch, zxid), instance, archive) = candidate
+    def sort_key(candidate: ReseedCandidate) -> tuple[int, int, int, bool, bool, str]:
+        identity, ((epoch, zxid), instance, quarantined) = candidate
         generation = min(identity.generation, max(record.created, default=0)) if record else identity.generation
-        return -generation, -epoch, -zxid, instance in observers, archive is not None, instance
+        return -generation, -epoch, -zxid, instance in observers, quarantined is not None, instance
 
-    return tuple(held for _, held in sorted(found, key=place))
+    return tuple(data_copy for _, data_copy in sorted(candidates, key=sort_key))
 
 
-def wins(held: Rank, known: Iterable[Rank], voters: int) -> bool:
+def no_majority_can_be_newer(data_rank: DataRank, final_ranks: Iterable[DataRank], voter_count: int) -> bool:
     """Whether no majority of the voters can have had data newer than `data_rank`. `final_ranks` are those of some of the voters.
 
     The voters without newer data must intersect every majority: two of three voters do, and so do two of four.
     """
-    return sum(held >= theirs and held[1] >= theirs[1] for theirs in known) > voters - majority(voters)
+    return sum(
+        data_rank >= final_rank and data_rank[1] >= final_rank[1] for final_rank in final_ranks
+    ) > voter_count - majority_of(voter_count)
 
 
-def with_proposals(newest: Configuration, disks: Iterable[Data]) -> list[Configuration]:
+def with_later_proposals(newest: Configuration, disks: Iterable[DiskData]) -> list[Configuration]:
     """Return the newest committed configuration and each later proposal. A majority of any may have acknowledged a write."""
     return [newest, *(data.pending for data in disks if data.pending and data.pending.version > newest.version)]
 
 
-def has_every_write(held: Rank, electorates: Sequence[Configuration], final: Callable[[Server], Rank | None]) -> bool:
+def has_every_acknowledged_write(
+    data_rank: DataRank, configurations: Sequence[Configuration], final_rank_of: Callable[[Server], DataRank | None]
+) -> bool:
     """Whether data of that rank provably has every write that a majority of any of the configurations has acknowledged.
 
     The module `data_loss` explains the proof. `final_rank_of` returns the rank of a voter's final data, or None if it is unknown.
     """
-    return bool(electorates) and all(wins(held, filter(None, map(final, c.voters)), len(c.voters)) for c in electorates)
+    return bool(configurations) and all(
+        no_majority_can_be_newer(data_rank, filter(None, map(final_rank_of, c.voters)), len(c.voters)) for c in configurations
+    )
 
 
-def proved(reports: Sequence[Report]) -> list[int]:
+def lossless_zxids_from_shutdown_reports(reports: Sequence[Report]) -> list[int]:
     """Return the zxids of the log ends that these shutdown reports prove to have every acknowledged write, newest first."""
     disks = {(report.server_id, report.address): report.data for report in reports if report.data and report.data.committed}
     newest = max((data.committed for data in disks.values() if data.committed), key=lambda c: c.version, default=None)
-    electorates = with_proposals(newest, disks.values()) if newest else []
-    final = {server: rank(data) for server, data in disks.items()}
-    ends = sorted(set(final.values()), reverse=True)
-    return [end[1] for end in ends if has_every_write(end, electorates, lambda voter: final.get((voter.id, voter.address)))]
+    configurations = with_later_proposals(newest, disks.values()) if newest else []
+    final_ranks = {server: election_rank(data) for server, data in disks.items()}
+    ends = sorted(set(final_ranks.values()), reverse=True)
+    return [
+        end[1]
+        for end in ends
+        if has_every_acknowledged_write(end, configurations, lambda voter: final_ranks.get((voter.id, voter.address)))
+    ]

@@ -1,191 +1,255 @@
 """The decisions of an instance that Auto Scaling is terminating."""
 
-from zkboot.model import Action, Change, Decision, DiskState, Role, Server, State, Unknown
+from zkboot.model import Action, Decision, DiskState, GenerationState, Reconfiguration, Role, Server, Unknown
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.leader import next_change
-from zkboot.policy.shared import as_voters, lasting, not_adopted, say, why_it_goes
-from zkboot.policy.terms import LEFT, NO_QUORUM, majority
+from zkboot.policy.leader_reconfiguration import decide_next_reconfiguration
+from zkboot.policy.row_helpers import (
+    as_voters,
+    condition_has_lasted,
+    find_own_unadopted_server,
+    make_decision,
+    termination_reason,
+)
+from zkboot.policy.terms import CONDITION_LEFT_ENSEMBLE, CONDITION_NO_QUORUM, majority_of
 
 
-def can_go(w: ClusterView) -> bool:
+def termination_may_continue(view: ClusterView) -> bool:
     """Whether the termination may continue: nothing is lost by it, or nothing more can be saved."""
-    if holds_nothing(w):
+    if node_has_no_cluster_data(view):
         return True
-    going_to_zero = w.group is not None and w.group.desired == 0
-    if w.quorum is not None and w.record is not None and w.record.state is State.CREATED and w.group is not None:
-        own = place(w)
-        return own is None or own.role is Role.OBSERVER or stands_without_me(w) is not None or going_to_zero
-    return going_to_zero and w.seen.quorum is None and lasting(w, NO_QUORUM, w.seen.limits.staleness)
-
-
-def is_dispensable(w: ClusterView) -> bool:
-    """Whether this instance is terminating, and a quorum continues without it. Its disk then needs no repair."""
-    return w.seen.terminating is True and w.quorum is not None and w.group is not None and w.group.desired > 0 and can_go(w)
-
-
-def asks_dns(w: ClusterView) -> bool:
-    """Whether the decision depends on whether a DNS record resolves to this instance."""
-    return w.seen.terminating is True and w.seen.limits.named > 0 and LEFT not in w.seen.condition_ages
-
-
-def is_still_named(w: ClusterView) -> bool:
-    """Whether DNS records may still send clients to this instance, which can serve them, or at least refuse them at once."""
-    goes_on = w.quorum is not None and w.group is not None and w.group.desired > 0
-    return w.seen.named is not False and goes_on and ((w.serves and place(w) is not None) or is_outside(w))
-
-
-def to_be_named(w: ClusterView) -> tuple[Server, ...]:
-    """Return the members that get DNS records: those that are not terminating, or all members if none of those serves."""
-    assert w.quorum is not None
-    members = w.quorum.configuration.servers
-    me = w.seen.me.address if w.seen.terminating is True else ""
-    staying = tuple(server for server in members if server.address != me and not w.leaving(server))
-    return staying if any(server.id in w.quorum.serving for server in staying) else members
-
-
-def has_left(w: ClusterView) -> bool:
-    """Whether this former member is in no DNS record. From then on only the caches of clients have its address."""
-    return is_outside(w) and w.seen.named is False
-
-
-def is_outside(w: ClusterView) -> bool:
-    """Whether Auto Scaling waits for this former member, whose server is stopped, while the other members serve."""
-    own = w.group.instances.get(w.seen.me.instance_id) if w.group and w.group.desired else None
-    if own is None or own.lifecycle != "Terminating:Wait" or w.quorum is None:
-        return False
-    return w.seen.disk.state is DiskState.DATA and not w.seen.server.running and place(w) is None
-
-
-def go(w: ClusterView) -> Decision:
-    """Return the next step of the termination: wait for DNS, leave the ensemble, or complete the termination hook."""
-    if holds_nothing(w):
-        return say(Action.LET_GO, f"{why_it_goes(w)}. It holds no cluster data, so it may go")
-    if is_still_named(w):
-        return stay_for_clients(w)
-    own = place(w)
-    if w.quorum is None:
-        return to_zero(w, "no quorum serves")
-    if own is None:
-        return say(
-            Action.LET_GO,
-            f"{why_it_goes(w)}. It is not in the configuration, so its server is stopped, and it may go",
+    going_to_zero = view.group is not None and view.group.desired == 0
+    if (
+        view.quorum is not None
+        and view.record is not None
+        and view.record.state is GenerationState.CREATED
+        and view.group is not None
+    ):
+        own_entry = own_entry_even_if_unadopted(view)
+        return (
+            own_entry is None or own_entry.role is Role.OBSERVER or plan_removal_keeping_quorum(view) is not None or going_to_zero
         )
-    change = way_out(w, own)
+    return (
+        going_to_zero
+        and view.observation.quorum is None
+        and condition_has_lasted(view, CONDITION_NO_QUORUM, view.observation.limits.staleness)
+    )
+
+
+def quorum_survives_termination(view: ClusterView) -> bool:
+    """Whether this instance is terminating, and a quorum continues without it. Its disk then needs no repair."""
+    return (
+        view.observation.terminating is True
+        and view.quorum is not None
+        and view.group is not None
+        and view.group.desired > 0
+        and termination_may_continue(view)
+    )
+
+
+def needs_dns_lookup(view: ClusterView) -> bool:
+    """Whether the decision depends on whether a DNS record resolves to this instance."""
+    return (
+        view.observation.terminating is True
+        and view.observation.limits.dns_drain_seconds > 0
+        and CONDITION_LEFT_ENSEMBLE not in view.observation.condition_ages
+    )
+
+
+def must_wait_for_dns_removal(view: ClusterView) -> bool:
+    """Whether DNS records may still send clients to this instance, which can serve them, or at least refuse them at once."""
+    ensemble_continues = view.quorum is not None and view.group is not None and view.group.desired > 0
+    return (
+        view.observation.listed_in_dns is not False
+        and ensemble_continues
+        and ((view.is_serving and own_entry_even_if_unadopted(view) is not None) or has_left_ensemble(view))
+    )
+
+
+def members_to_publish_in_dns(view: ClusterView) -> tuple[Server, ...]:
+    """Return the members that get DNS records: those that are not terminating, or all members if none of those serves."""
+    assert view.quorum is not None
+    members = view.quorum.configuration.servers
+    terminating_address = view.observation.me.address if view.observation.terminating is True else ""
+    staying = tuple(
+        server for server in members if server.address != terminating_address and not view.server_is_terminating(server)
+    )
+    return staying if any(server.id in view.quorum.serving for server in staying) else members
+
+
+def has_left_ensemble_and_dns(view: ClusterView) -> bool:
+    """Whether this former member is in no DNS record. From then on only the caches of clients have its address."""
+    return has_left_ensemble(view) and view.observation.listed_in_dns is False
+
+
+def has_left_ensemble(view: ClusterView) -> bool:
+    """Whether Auto Scaling waits for this former member, whose server is stopped, while the other members serve."""
+    instance = view.group.instances.get(view.observation.me.instance_id) if view.group and view.group.desired else None
+    if instance is None or instance.lifecycle != "Terminating:Wait" or view.quorum is None:
+        return False
+    return (
+        view.observation.disk.state is DiskState.DATA
+        and not view.observation.server.running
+        and own_entry_even_if_unadopted(view) is None
+    )
+
+
+def decide_termination_step(view: ClusterView) -> Decision:
+    """Return the next step of the termination: wait for DNS, leave the ensemble, or complete the termination hook."""
+    if node_has_no_cluster_data(view):
+        return make_decision(
+            Action.COMPLETE_TERMINATION_HOOK, f"{termination_reason(view)}. It holds no cluster data, so it may go"
+        )
+    if must_wait_for_dns_removal(view):
+        return wait_for_dns_removal(view)
+    own_entry = own_entry_even_if_unadopted(view)
+    if view.quorum is None:
+        return terminate_last_member(view, "no quorum serves")
+    if own_entry is None:
+        return make_decision(
+            Action.COMPLETE_TERMINATION_HOOK,
+            f"{termination_reason(view)}. It is not in the configuration, so its server is stopped, and it may go",
+        )
+    change = plan_own_removal(view, own_entry)
     if change is None:
-        return to_zero(w, "no other voter is left")
-    return before_leaving(w) or leave(w, why_it_goes(w), own, change)
+        return terminate_last_member(view, "no other voter is left")
+    return demote_other_terminating_voter(view) or leave_ensemble(view, termination_reason(view), own_entry, change)
 
 
-def before_leaving(w: ClusterView) -> Decision | None:
+def demote_other_terminating_voter(view: ClusterView) -> Decision | None:
     """Return the reconfiguration that a terminating leader makes first if another voter is terminating too, or else None.
 
     The other voter might be elected next, and would cause another election when it leaves. If the ensemble has no surplus voter,
     a spare is promoted before that voter is demoted.
     """
-    assert w.quorum is not None
-    configuration = w.quorum.configuration
-    if not (w.leads and w.own_server and w.group and w.group.desired) or w.voters_serving != configuration.voters:
+    assert view.quorum is not None
+    configuration = view.quorum.configuration
+    if (
+        not (view.is_leader and view.own_server_entry and view.group and view.group.desired)
+        or view.serving_voters != configuration.voters
+    ):
         return None
-    other = next((v for v in configuration.voters if v != w.own_server and w.leaving(v)), None)
+    other = next((v for v in configuration.voters if v != view.own_server_entry and view.server_is_terminating(v)), None)
     if other is None:
         return None
-    if len(configuration.voters) <= w.target:
-        return next_change(w) if w.spares else None  # a spare becomes a voter
-    demoted = w.name(other)
-    text = f"{why_it_goes(w)}. First {demoted} loses its vote: it is terminating too, and must not lead next"
-    return say(Action.RECONFIGURE, text, Change((other._replace(role=Role.OBSERVER),), (), configuration.version))
+    if len(configuration.voters) <= view.target_voter_count:
+        return decide_next_reconfiguration(view) if view.promotable_spares else None  # a spare becomes a voter
+    demoted = view.describe_server(other)
+    text = f"{termination_reason(view)}. First {demoted} loses its vote: it is terminating too, and must not lead next"
+    return make_decision(
+        Action.RECONFIGURE, text, Reconfiguration((other._replace(role=Role.OBSERVER),), (), configuration.version)
+    )
 
 
-def stay_for_clients(w: ClusterView) -> Decision:
+def wait_for_dns_removal(view: ClusterView) -> Decision:
     """Wait until no DNS record resolves to this instance.
 
     The wait lasts as long as Route 53 is unavailable, so a leader continues with its reconfigurations.
     """
-    if w.leads and w.own_server is not None:
-        step = next_change(w)
-        if step.action is Action.RECONFIGURE:
-            return step
-    unknown = f"; they cannot be read: {w.seen.named.why}" if isinstance(w.seen.named, Unknown) else ""
-    return say(Action.WAIT, f"waiting: {why_it_goes(w)}, which stays until the DNS records no longer lead to it{unknown}")
+    if view.is_leader and view.own_server_entry is not None:
+        leader_decision = decide_next_reconfiguration(view)
+        if leader_decision.action is Action.RECONFIGURE:
+            return leader_decision
+    unknown = (
+        f"; they cannot be read: {view.observation.listed_in_dns.why}"
+        if isinstance(view.observation.listed_in_dns, Unknown)
+        else ""
+    )
+    return make_decision(
+        Action.WAIT, f"waiting: {termination_reason(view)}, which stays until the DNS records no longer lead to it{unknown}"
+    )
 
 
-def leave(w: ClusterView, why: str, own: Server, change: Change) -> Decision:
-    other_changes = described(w, change, own)
-    return say(Action.LEAVE, f"{why}: server {own.id} leaves the configuration{other_changes}", change)
+def leave_ensemble(view: ClusterView, reason: str, own_entry: Server, reconfiguration: Reconfiguration) -> Decision:
+    other_changes = describe_other_member_changes(view, reconfiguration, own_entry)
+    return make_decision(
+        Action.LEAVE, f"{reason}: server {own_entry.id} leaves the configuration{other_changes}", reconfiguration
+    )
 
 
-def place(w: ClusterView) -> Server | None:
+def own_entry_even_if_unadopted(view: ClusterView) -> Server | None:
     """Return this node's entry in the quorum's configuration, even if its server is not adopted yet."""
-    return w.own_server or not_adopted(w)
+    return view.own_server_entry or find_own_unadopted_server(view)
 
 
-def to_zero(w: ClusterView, left: str) -> Decision:
+def terminate_last_member(view: ClusterView, situation: str) -> Decision:
     """Let one of the last members of a group that scales to zero terminate, after a final backup if backups are enabled.
 
     Whether an older backup already holds everything is checked after the server has stopped: until then it accepts writes. A
     backup that fails is tried again until the termination hook ends.
     """
-    disk = w.seen.disk
-    known = w.backup
+    disk = view.observation.disk
+    backup = view.newest_backup
     # If the record is unknown, the backup itself checks whether the data is current.
-    counts = isinstance(w.seen.record, Unknown) or w.counts(disk.identity)
-    held = disk.state is DiskState.UNKNOWN or (disk.state is not DiskState.EMPTY and counts)
-    due = w.seen.limits.backups and held
-    if due:
-        goes = "the server is stopped, a last backup is made, then termination continues"
-    elif known is not None:
-        goes = (
-            f"the server is stopped, then termination continues; the backup {known.name} holds everything up to {known.zxid:#x}"
+    is_current = isinstance(view.observation.record, Unknown) or view.data_is_current(disk.identity)
+    may_have_data = disk.state is DiskState.UNKNOWN or (disk.state is not DiskState.EMPTY and is_current)
+    needs_backup = view.observation.limits.backups and may_have_data
+    if needs_backup:
+        steps = "the server is stopped, a last backup is made, then termination continues"
+    elif backup is not None:
+        steps = (
+            f"the server is stopped, then termination continues; the backup {backup.name} holds everything up to {backup.zxid:#x}"
         )
     else:
-        goes = (
+        steps = (
             "the server is stopped, then termination continues. "
-            f"WARNING: no backup of cluster {w.seen.cluster} is known; this instance's copy is deleted with it"
+            f"WARNING: no backup of cluster {view.observation.cluster} is known; this instance's copy is deleted with it"
         )
-    return say(Action.LET_GO, f"the group's desired capacity is 0 and {left}: {goes}")._replace(back_up=due)
+    return make_decision(
+        Action.COMPLETE_TERMINATION_HOOK, f"the group's desired capacity is 0 and {situation}: {steps}"
+    )._replace(back_up=needs_backup)
 
 
-def holds_nothing(w: ClusterView) -> bool:
+def node_has_no_cluster_data(view: ClusterView) -> bool:
     """Whether this node has an empty disk, an empty quarantine, and no entry in the quorum's configuration.
 
     Its server may run only as a joiner that never became a member.
     """
-    disk = w.seen.disk
-    if disk.state is not DiskState.EMPTY or disk.seeded or disk.archives or isinstance(w.seen.quorum, Unknown):
+    disk = view.observation.disk
+    if disk.state is not DiskState.EMPTY or disk.seeded or disk.archives or isinstance(view.observation.quorum, Unknown):
         return False
-    return place(w) is None and (not w.seen.server.running or joiner(w))
+    return own_entry_even_if_unadopted(view) is None and (not view.observation.server.running or is_not_a_known_voter(view))
 
 
-def joiner(w: ClusterView) -> bool:
+def is_not_a_known_voter(view: ClusterView) -> bool:
     """Whether no configuration of the generation is known to have this node as a voter."""
-    if w.quorum is not None:
+    if view.quorum is not None:
         return True
-    return w.record is not None and not isinstance(w.seen.reports, Unknown) and all(v.id != w.own_id for v in w.voters)
+    return (
+        view.record is not None
+        and not isinstance(view.observation.reports, Unknown)
+        and all(v.id != view.own_server_id for v in view.newest_known_voters)
+    )
 
 
-def way_out(w: ClusterView, own: Server) -> Change | None:
+def plan_own_removal(view: ClusterView, own_entry: Server) -> Reconfiguration | None:
     """Return the reconfiguration by which this node leaves, or None if the ensemble would have no quorum without it."""
-    assert w.quorum is not None
-    return stands_without_me(w) if own.role is Role.PARTICIPANT else Change((), (own.id,), w.quorum.configuration.version)
+    assert view.quorum is not None
+    return (
+        plan_removal_keeping_quorum(view)
+        if own_entry.role is Role.PARTICIPANT
+        else Reconfiguration((), (own_entry.id,), view.quorum.configuration.version)
+    )
 
 
-def stands_without_me(w: ClusterView) -> Change | None:
+def plan_removal_keeping_quorum(view: ClusterView) -> Reconfiguration | None:
     """Return a reconfiguration that removes this node and the terminated voters, and promotes a spare if the target needs one.
 
     Return None if no such reconfiguration leaves a quorum and a majority of the target serving.
     """
-    own = place(w)
-    assert w.quorum is not None and own is not None
-    gone = {own.id} | {v.id for v in w.terminated_voters}
-    stay = [v for v in w.quorum.configuration.voters if v.id not in gone]
-    serving = sum(v in w.voters_serving for v in stay)
-    wanted = w.spares[:1] if len(stay) < w.target and serving >= majority(len(stay) + 1) else ()
-    if not stay or serving < majority(len(stay)) or serving + len(wanted) < majority(w.target):
+    own_entry = own_entry_even_if_unadopted(view)
+    assert view.quorum is not None and own_entry is not None
+    removed_ids = {own_entry.id} | {v.id for v in view.terminated_voters}
+    staying = [v for v in view.quorum.configuration.voters if v.id not in removed_ids]
+    serving = sum(v in view.serving_voters for v in staying)
+    promoted = (
+        view.promotable_spares[:1] if len(staying) < view.target_voter_count and serving >= majority_of(len(staying) + 1) else ()
+    )
+    if not staying or serving < majority_of(len(staying)) or serving + len(promoted) < majority_of(view.target_voter_count):
         return None
-    return Change(as_voters(wanted), tuple(sorted(gone)), w.quorum.configuration.version)
+    return Reconfiguration(as_voters(promoted), tuple(sorted(removed_ids)), view.quorum.configuration.version)
 
 
-def described(w: ClusterView, change: Change, own: Server) -> str:
-    terminated = tuple(v for v in w.terminated_voters if v.id in change.leaving and v.id != own.id)
-    spare = f", server {change.joining[0].id} becomes a voter" if change.joining else ""
-    return (f", with the terminated {w.names(terminated)}" if terminated else "") + spare
+def describe_other_member_changes(view: ClusterView, reconfiguration: Reconfiguration, own_entry: Server) -> str:
+    terminated = tuple(v for v in view.terminated_voters if v.id in reconfiguration.leaving and v.id != own_entry.id)
+    spare = f", server {reconfiguration.joining[0].id} becomes a voter" if reconfiguration.joining else ""
+    return (f", with the terminated {view.describe_servers(terminated)}" if terminated else "") + spare

@@ -15,23 +15,23 @@ from typing import Any
 
 from zkboot.errors import NewerSchema, UnknownFact, Unsupported
 from zkboot.model import (
-    HIGHEST_ID,
-    Archive,
+    MAX_SERVER_ID,
     Claim,
+    ClusterIdentity,
+    ClusterRecord,
+    ClusterScope,
     Configuration,
-    Data,
-    Holds,
-    Identity,
+    DataLoss,
+    DiskData,
+    GenerationOrigin,
+    GenerationState,
     Intent,
-    Level,
-    Loss,
-    Origin,
-    Record,
-    Replacement,
+    QuarantineEntry,
+    ReplacementRequest,
     Report,
-    Restart,
-    Scope,
-    State,
+    ReportedState,
+    RollingRestart,
+    TlsStage,
 )
 from zkboot.record.fields import HIGHEST_COUNT, Field, T, Wrong
 from zkboot.zookeeper.configuration import parse, server_line
@@ -45,7 +45,7 @@ COMMANDS = ("reseed", "restore", "create")  # the operator's commands that an in
 Json = dict[str, Any]
 
 
-def record_to_json(record: Record) -> bytes:
+def record_to_json(record: ClusterRecord) -> bytes:
     document = {name: value for name, value in record._asdict().items() if name not in OPTIONAL}
     if record.origin:
         document["origin"] = _with_zxid(record.origin)
@@ -65,7 +65,7 @@ def record_to_json(record: Record) -> bytes:
     return _dump(document, max(SCHEMA, WITH_TLS) if uses_tls else SCHEMA)
 
 
-def record_of_json(body: bytes, key: str) -> Record:
+def record_of_json(body: bytes, key: str) -> ClusterRecord:
     """Parse a cluster record.
 
     Raises UnknownFact, which names `key` and the invalid field, and NewerSchema if a newer zkboot wrote the record.
@@ -89,8 +89,8 @@ def report_to_json(report: Report) -> bytes:
             "ids": _ranges(report.ids),
             **({"tls": report.tls} if report.tls else {}),
             **({"observers": True} if report.observers else {}),
-            **({"last": True} if report.last else {}),
-            **({} if report.tls_wish is None else {"tls_wish": report.tls_wish}),
+            **({"last": True} if report.is_shutdown_report else {}),
+            **({} if report.desired_tls_stage is None else {"tls_wish": report.desired_tls_stage}),
         },
         SCHEMA,
     )
@@ -108,7 +108,7 @@ def _dump(document: Json, schema: int) -> bytes:
     return (json.dumps({"schema": schema, **document}, indent=1, sort_keys=True) + "\n").encode()
 
 
-def _with_zxid(told: Origin | Loss) -> Json:
+def _with_zxid(told: GenerationOrigin | DataLoss) -> Json:
     return {name: value for name, value in told._asdict().items() if value is not None} | {"zxid": hex(told.zxid)}
 
 
@@ -116,11 +116,11 @@ def _claim_to_json(claim: Claim) -> Json:
     return {name: value for name, value in claim._asdict().items() if name != "tls" or value}
 
 
-def _identity_to_json(identity: Identity | None) -> Json | None:
+def _identity_to_json(identity: ClusterIdentity | None) -> Json | None:
     return identity._asdict() if identity else None
 
 
-def _data_to_json(data: Data) -> Json:
+def _data_to_json(data: DiskData) -> Json:
     return data._asdict() | {
         "zxid": hex(data.zxid),
         "committed": _configuration_to_json(data.committed),
@@ -145,7 +145,7 @@ def _ranges(ids: tuple[int, ...]) -> str:
     return ",".join("-".join(map(str, run)) for run in runs)
 
 
-def _archive_to_json(archive: Archive) -> Json:
+def _archive_to_json(archive: QuarantineEntry) -> Json:
     return archive._asdict() | {"identity": _identity_to_json(archive.identity), "zxid": hex(archive.zxid)}
 
 
@@ -174,15 +174,15 @@ def _parse_json(body: bytes) -> Any:
         raise Wrong(f"the document must be JSON: {error} ({len(body)} bytes)") from error
 
 
-def _record(document: Field) -> Record:
-    f = document.fields("schema", *(name for name in Record._fields if name not in OPTIONAL))
-    return Record(
+def _record(document: Field) -> ClusterRecord:
+    f = document.fields("schema", *(name for name in ClusterRecord._fields if name not in OPTIONAL))
+    return ClusterRecord(
         revision=f["revision"].number(1, HIGHEST_COUNT),
         nonce=f["nonce"].text(),
         cluster_id=f["cluster_id"].text(),
         scope=_scope(f["scope"]),
         generation=f["generation"].generation(),
-        state=f["state"].one_of(State),
+        state=f["state"].one_of(GenerationState),
         seed=f["seed"].text_or_empty(),
         started=f["started"].truth(),
         created=tuple(entry.generation() for entry in f["created"].items()),
@@ -192,41 +192,43 @@ def _record(document: Field) -> Record:
         intent=f["intent"].optional(_intent),
         origin=f["origin"].optional(_origin) if "origin" in f else None,
         replacement=f["replacement"].optional(_replacement) if "replacement" in f else None,
-        restart=_restart(f["restart"]) if "restart" in f else Restart(),
+        restart=_restart(f["restart"]) if "restart" in f else RollingRestart(),
         losses=tuple(_loss(entry) for entry in f["losses"].items()) if "losses" in f else (),
     )
 
 
-def _restart(restart: Field) -> Restart:
-    f = restart.fields(*Restart._fields)
-    return Restart(tuple(entry.text() for entry in f["waiting"].items()), f["current"].text_or_empty())
+def _restart(restart: Field) -> RollingRestart:
+    f = restart.fields(*RollingRestart._fields)
+    return RollingRestart(tuple(entry.text() for entry in f["waiting"].items()), f["current"].text_or_empty())
 
 
-def _replacement(replacement: Field) -> Replacement:
-    f = replacement.fields(*Replacement._fields)
-    return Replacement(f["instance_id"].text(), f["at"].instant())
+def _replacement(replacement: Field) -> ReplacementRequest:
+    f = replacement.fields(*ReplacementRequest._fields)
+    return ReplacementRequest(f["instance_id"].text(), f["at"].instant())
 
 
-def _origin(origin: Field) -> Origin:
+def _origin(origin: Field) -> GenerationOrigin:
     f = origin.fields("at", "zxid", "whole")
-    return Origin(f["at"].instant(), f["zxid"].zxid(), f["whole"].truth(), f["parent"].whole() if "parent" in f else None)
+    return GenerationOrigin(
+        f["at"].instant(), f["zxid"].zxid(), f["whole"].truth(), f["parent"].whole() if "parent" in f else None
+    )
 
 
-def _loss(loss: Field) -> Loss:
-    f = loss.fields(*Loss._fields)
-    return Loss(f["generation"].generation(), f["at"].instant(), f["zxid"].zxid())
+def _loss(loss: Field) -> DataLoss:
+    f = loss.fields(*DataLoss._fields)
+    return DataLoss(f["generation"].generation(), f["at"].instant(), f["zxid"].zxid())
 
 
-def _scope(scope: Field) -> Scope:
-    f = scope.fields(*Scope._fields)
-    return Scope(f["account"].text(), f["region"].text(), f["vpc"].text(), f["group"].text())
+def _scope(scope: Field) -> ClusterScope:
+    f = scope.fields(*ClusterScope._fields)
+    return ClusterScope(f["account"].text(), f["region"].text(), f["vpc"].text(), f["group"].text())
 
 
 def _id_of(name: str, claim: Field) -> int:
     """Parse a member's server id, which is the name of the member's field."""
     server_id = int(name) if name.isdecimal() and name.isascii() else 0
     if str(server_id) != name:
-        raise claim.wrong(f"must be named by a server id from 1 to {HIGHEST_ID}")
+        raise claim.wrong(f"must be named by a server id from 1 to {MAX_SERVER_ID}")
     return Field(claim.name, server_id).server_id()
 
 
@@ -237,7 +239,7 @@ def _claim(claim: Field) -> Claim:
 
 def _tls(f: dict[str, Field]) -> int:
     """Parse the server's TLS stage. The stage for plain text is not written, so that an older zkboot finds only known fields."""
-    return f["tls"].number(1, max(Level)) if "tls" in f else 0
+    return f["tls"].number(1, max(TlsStage)) if "tls" in f else 0
 
 
 def _intent(intent: Field) -> Intent:
@@ -255,7 +257,7 @@ def _report(document: Field) -> Report:
     return Report(
         instance_id=f["instance_id"].text(),
         address=f["address"].text(),
-        holds=f["holds"].one_of(Holds),
+        holds=f["holds"].one_of(ReportedState),
         identity=f["identity"].optional(_identity),
         server_id=f["server_id"].optional(Field.server_id),
         revision=f["revision"].whole(),
@@ -265,8 +267,8 @@ def _report(document: Field) -> Report:
         ids=_ids(f["ids"]),
         tls=_tls(f),
         observers="observers" in f and f["observers"].truth(),
-        last="last" in f and f["last"].truth(),
-        tls_wish=f["tls_wish"].number(0, max(Level)) if "tls_wish" in f else None,
+        is_shutdown_report="last" in f and f["last"].truth(),
+        desired_tls_stage=f["tls_wish"].number(0, max(TlsStage)) if "tls_wish" in f else None,
     )
 
 
@@ -282,14 +284,14 @@ def _ids(ids: Field) -> tuple[int, ...]:
     return tuple(found)
 
 
-def _identity(identity: Field) -> Identity:
-    f = identity.fields(*Identity._fields)
-    return Identity(f["cluster_id"].text(), f["generation"].generation())
+def _identity(identity: Field) -> ClusterIdentity:
+    f = identity.fields(*ClusterIdentity._fields)
+    return ClusterIdentity(f["cluster_id"].text(), f["generation"].generation())
 
 
-def _data(data: Field) -> Data:
-    f = data.fields(*Data._fields)
-    return Data(
+def _data(data: Field) -> DiskData:
+    f = data.fields(*DiskData._fields)
+    return DiskData(
         current_epoch=f["current_epoch"].whole(),
         accepted_epoch=f["accepted_epoch"].whole(),
         zxid=f["zxid"].zxid(),
@@ -298,10 +300,10 @@ def _data(data: Field) -> Data:
     )
 
 
-def _archive(archive: Field) -> Archive:
-    f = archive.fields(*Archive._fields)
+def _archive(archive: Field) -> QuarantineEntry:
+    f = archive.fields(*QuarantineEntry._fields)
     identity = f["identity"].optional(_identity)
-    return Archive(f["name"].text(), identity, f["current_epoch"].whole(), f["zxid"].zxid(), f["damaged"].truth())
+    return QuarantineEntry(f["name"].text(), identity, f["current_epoch"].whole(), f["zxid"].zxid(), f["damaged"].truth())
 
 
 def _configuration(configuration: Field) -> Configuration:

@@ -4,7 +4,7 @@ import json
 from collections.abc import Callable
 from typing import Any, NamedTuple, TypeVar
 
-from zkboot.model import HIGHEST_ID
+from zkboot.model import MAX_SERVER_ID
 
 HIGHEST_COUNT = (1 << 63) - 1
 HIGHEST_ZXID = (1 << 64) - 1
@@ -61,7 +61,7 @@ class Field(NamedTuple):
         return self.number(0, HIGHEST_COUNT)
 
     def server_id(self) -> int:
-        return self.number(1, HIGHEST_ID)
+        return self.number(1, MAX_SERVER_ID)
 
     def generation(self) -> int:
         return self.number(1, HIGHEST_COUNT)

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 from zkboot import parallel
 from zkboot.errors import Stale, UnknownFact
-from zkboot.model import Record, Report
+from zkboot.model import ClusterRecord, Report
 from zkboot.record import documents
 from zkboot.world import Listed, Store, Stored
 
@@ -26,13 +26,13 @@ def report_key(cluster: str, instance_id: str) -> str:
     return f"control/{cluster}/reports/{instance_id}.json"
 
 
-def read(store: Store, cluster: str) -> tuple[Record, str] | None:
+def read(store: Store, cluster: str) -> tuple[ClusterRecord, str] | None:
     """Return the record and its ETag, or None if there is no record. Raises UnknownFact, NewerSchema."""
     found = read_dated(store, cluster)
     return found[:2] if found else None
 
 
-def read_dated(store: Store, cluster: str) -> tuple[Record, str, float] | None:
+def read_dated(store: Store, cluster: str) -> tuple[ClusterRecord, str, float] | None:
     """Return the record, its ETag and the time of the answer by the store's clock, or None if there is no record."""
     key = record_key(cluster)
     stored = store.get(key)
@@ -50,12 +50,12 @@ def etag_of(store: Store, cluster: str) -> str | None:
     return next((entry.etag for entry in store.list(key) if entry.key == key), None)
 
 
-def create(store: Store, cluster: str, record: Record) -> tuple[Record, str]:
+def create(store: Store, cluster: str, record: ClusterRecord) -> tuple[ClusterRecord, str]:
     """Write the first record. If a record exists already, this fails as `replace_record` does."""
     return _write(store, cluster, record, None)
 
 
-def replace(store: Store, cluster: str, record: Record, etag: str) -> tuple[Record, str]:
+def replace(store: Store, cluster: str, record: ClusterRecord, etag: str) -> tuple[ClusterRecord, str]:
     """Replace the record with that ETag by a new revision, and return the stored record and its ETag.
 
     Raises StaleState if another node wrote the record first, and UnknownFact if the outcome of the write is unknown.
@@ -63,7 +63,7 @@ def replace(store: Store, cluster: str, record: Record, etag: str) -> tuple[Reco
     return _write(store, cluster, record, etag)
 
 
-def _write(store: Store, cluster: str, record: Record, etag: str | None) -> tuple[Record, str]:
+def _write(store: Store, cluster: str, record: ClusterRecord, etag: str | None) -> tuple[ClusterRecord, str]:
     key = record_key(cluster)
     new = record._replace(revision=record.revision + 1, nonce=secrets.token_hex(8))
     body = documents.record_to_json(new)
@@ -75,8 +75,8 @@ def _write(store: Store, cluster: str, record: Record, etag: str | None) -> tupl
 
 
 def _resolve(
-    error: Stale | UnknownFact, new: Record, etag: str | None, found: tuple[Record, str] | None, key: str
-) -> tuple[Record, str]:
+    error: Stale | UnknownFact, new: ClusterRecord, etag: str | None, found: tuple[ClusterRecord, str] | None, key: str
+) -> tuple[ClusterRecord, str]:
     """Find out from the stored record whether a refused or unanswered write has succeeded."""
     if found is None:
         if isinstance(error, UnknownFact) and etag is None:
@@ -153,4 +153,6 @@ def _report(stored: Stored, key: str) -> Report:
         raise UnknownFact(f"{key} is the report of another instance, {report.instance_id}:", "delete the object")
     # A bucket that was copied back may be older than the server's last start. So a copied shutdown report proves nothing.
     copied = 0 < report.read < stored.modified - COPIED
-    return report._replace(etag=stored.etag, modified=stored.modified, last=report.last and not copied)
+    return report._replace(
+        etag=stored.etag, modified=stored.modified, is_shutdown_report=report.is_shutdown_report and not copied
+    )

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 
 from zkboot.errors import UsageError, ZkbootError
-from zkboot.model import Report, State
-from zkboot.policy.ranking import in_archives, newest_first, on_disk
+from zkboot.model import GenerationState, Report
+from zkboot.policy.ranking import candidates_in_quarantine, candidates_on_disk, sort_newest_first
 from zkboot.remote.facts import FRESH, Facts, Member
 
 
@@ -27,7 +27,7 @@ def suitable(facts: Facts) -> list[Member]:
         raise ZkbootError(f"cluster {facts.cluster} has no instance that could do this", "raise the group's desired capacity")
     record = facts.record
     begun = ""
-    if record and (record.intent or record.state is not State.CREATED):
+    if record and (record.intent or record.state is not GenerationState.CREATED):
         begun = record.intent.instance_id if record.intent else record.seed
 
     def merit(one: Member) -> tuple[bool, ...]:
@@ -47,11 +47,11 @@ def with_newest_data(facts: Facts, reports: Mapping[str, Report]) -> str:
     if not (halted or fresh) or facts.record is None:
         raise UsageError("it is not known which instance has the newest data", "name one with --instance; see `zkboot plan`")
     reported = (reports[member.id] for member in members if member.id in reports)
-    found = (held for report in reported for held in on_disk(report) + in_archives(report))
+    found = (held for report in reported for held in candidates_on_disk(report) + candidates_in_quarantine(report))
     ours = [(identity, held) for identity, held in found if identity.cluster_id == facts.record.cluster_id]
     if not ours:
         raise UsageError("no instance has reported data to continue from", "`zkboot restore` continues from the backups")
-    return newest_first(ours, facts.record, {member.id for member in members if member.observer})[0].instance_id
+    return sort_newest_first(ours, facts.record, {member.id for member in members if member.observer})[0].instance_id
 
 
 def _staying(facts: Facts) -> list[Member]:

@@ -17,7 +17,7 @@ from zkboot.aws.session import asking, clients
 from zkboot.errors import UnknownFact
 from zkboot.loop import pause
 from zkboot.loop.pause import Pause
-from zkboot.model import Record
+from zkboot.model import ClusterRecord
 from zkboot.monitoring.logs.journal import METRICS
 from zkboot.record import store as records
 from zkboot.remote import discovery
@@ -83,7 +83,7 @@ class Facts(NamedTuple):
     now: float
     desired: int
     members: tuple[Member, ...]
-    record: Record | None = None
+    record: ClusterRecord | None = None
     pause: Pause | None = None
     refreshes: tuple[Refresh, ...] = ()
     activities: tuple[Activity, ...] = ()  # the newest first
@@ -169,7 +169,9 @@ def gather(settings: Settings) -> Facts:
         refreshes=tuple(refresh for name in names for refresh in _refresh(settings, name)),
         activities=_fetch_activities_newest_first(settings, names),
         tls_steps=tls.refreshes,
-        tls_holdouts=tuple(i for i, report in reports.items() if i in members and report.tls_wish != WANTED_LEVEL[tls.wish]),
+        tls_holdouts=tuple(
+            i for i, report in reports.items() if i in members and report.desired_tls_stage != WANTED_LEVEL[tls.wish]
+        ),
         rebalances=not any(
             process["ProcessName"] == "AZRebalance" and not group["AutoScalingGroupName"].endswith(OBSERVERS)
             for group in found[cluster]

@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from zkboot.errors import ZkbootError
-from zkboot.model import Code
+from zkboot.model import ReasonCode
 from zkboot.remote import reasons
 from zkboot.remote.facts import FRESH, Facts, Member
 
-BLOCKING = (Code.BLOCKED, Code.CRASH_LOOP)
+BLOCKING = (ReasonCode.BLOCKED, ReasonCode.CRASH_LOOP)
 
 
 class Holdup(NamedTuple):

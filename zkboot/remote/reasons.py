@@ -7,14 +7,14 @@ changes.
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from zkboot.model import Code
+from zkboot.model import ReasonCode
 
 
 class Reason(NamedTuple):
     """The reason in a member's metrics, with the fields of its `Decision`. A later zkboot may send further codes."""
 
     text: str = ""
-    code: str = Code.NONE
+    code: str = ReasonCode.NONE
     detail: str = ""
     choices: tuple[str, ...] = ()
 
@@ -23,7 +23,7 @@ def of_metrics(metrics: Mapping[str, Any]) -> Reason:
     text = str(metrics.get("Reason", ""))
     choices = metrics.get("Choices")
     if metrics.get("RecordUnknown") and not metrics.get("Code"):  # the only blocker that images up to 0.10.0 mark
-        return Reason(text, Code.BLOCKED)
+        return Reason(text, ReasonCode.BLOCKED)
     if "Code" not in metrics:
         return _of_old_image(text)
     listed = tuple(map(str, choices)) if isinstance(choices, list) else ()  # any program on the instance can write metrics
@@ -32,9 +32,9 @@ def of_metrics(metrics: Mapping[str, Any]) -> Reason:
 
 def _of_old_image(text: str) -> Reason:
     if worse := text.partition("not as good as the others: ")[2]:
-        return Reason(text, Code.BAD_CANARY, worse.partition(". It stays")[0])
+        return Reason(text, ReasonCode.BAD_CANARY, worse.partition(". It stays")[0])
     if "the server has ended soon after" in text:
-        return Reason(text, Code.CRASH_LOOP)
+        return Reason(text, ReasonCode.CRASH_LOOP)
     first, *others = text.partition(" must choose: ")[2].split("; `")
     return Reason(text, choices=(first, *(f"`{other}" for other in others)) if first else ())
 

@@ -10,7 +10,7 @@ from itertools import takewhile
 from typing import Any
 
 from zkboot.errors import DONE, HALTED, WAITING, Halted, ZkbootError
-from zkboot.model import Code, State
+from zkboot.model import GenerationState, ReasonCode
 from zkboot.remote import reasons
 from zkboot.remote.facts import Facts, Member
 from zkboot.remote.holdups import BLOCKING, failing_launches, find_holdups
@@ -83,7 +83,7 @@ def _health_of_members(facts: Facts) -> Health:
 
 
 def _differs(member: Member) -> bool:
-    return bool(member.metrics.get("Code") == Code.OTHER_TREE)
+    return bool(member.metrics.get("Code") == ReasonCode.DIVERGENCE)
 
 
 def of_ensemble(facts: Facts) -> dict[str, Any]:
@@ -126,7 +126,7 @@ def changes(facts: Facts) -> Iterator[str]:
     if facts.record and facts.desired:
         if facts.record.intent:
             yield f"{facts.record.intent.command} on {facts.record.intent.instance_id}"
-        if facts.record.state is not State.CREATED:
+        if facts.record.state is not GenerationState.CREATED:
             yield f"{facts.record.state} generation {facts.record.generation}"
         due = {*facts.record.restart.waiting, facts.record.restart.current} & {member.id for member in facts.members}
         if due:
@@ -229,14 +229,14 @@ def _is_in_crash_loop(member: Member) -> bool:
     too.
     """
     telling = [*(reason for reason in member.reasons if not reason.detail), *member.reasons[-1:]]
-    return not member.outdated and not member.serves and any(reason.code == Code.CRASH_LOOP for reason in telling)
+    return not member.outdated and not member.serves and any(reason.code == ReasonCode.CRASH_LOOP for reason in telling)
 
 
 def _failed_launches(facts: Facts, since: float, patience: float, logs: str) -> Iterator[ZkbootError]:
     for new in (member for member in facts.members if member.lifecycle.startswith("Pending") and not member.outdated):
         codes = [reason.code for reason in new.reasons]
         its_logs = f"{logs} --instance {new.id}"
-        if codes[-IN_A_ROW:] == [Code.BAD_CANARY] * IN_A_ROW:
+        if codes[-IN_A_ROW:] == [ReasonCode.BAD_CANARY] * IN_A_ROW:
             problem = f"the canary {new.id} is bad, so no member is replaced: {new.reasons[-1].detail}"
             yield ZkbootError(problem, _go_back(its_logs))
         elif _is_in_crash_loop(new):

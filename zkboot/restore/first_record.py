@@ -12,9 +12,19 @@ from zkboot.backup.source import source_of
 from zkboot.errors import Stale
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import Seen, observe
-from zkboot.model import DiskState, Holds, Identity, Observation, Quorum, Record, Report, State, Unknown
-from zkboot.operator import commands
-from zkboot.operator.commands import Refused
+from zkboot.model import (
+    ClusterIdentity,
+    ClusterRecord,
+    DiskState,
+    GenerationState,
+    Observation,
+    Quorum,
+    Report,
+    ReportedState,
+    Unknown,
+)
+from zkboot.operator import member_wakeup, preconditions
+from zkboot.operator.preconditions import Refused
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
@@ -28,13 +38,13 @@ def begin(world: World, settings: Settings, source: str, whole: bool = False) ->
     `lossless` says that the source provably has every acknowledged write. The record is written only if no live node has data of
     the cluster. Raises Refused before anything was changed.
     """
-    commands.expect_no_pause(world, settings)
+    preconditions.expect_no_pause(world, settings)
     seen = observe(world, settings, Notes(world)).observation
     reports = ClusterView(seen).reports
     refusal = why_not_now(seen) or who_has_data(world, seen, reports)
     if refusal:
         raise Refused(f"nothing was done: cluster {settings.cluster} has no record, and {refusal}")
-    identities: list[Identity] = []
+    identities: list[ClusterIdentity] = []
     for r in reports.values():
         reported = (r.identity, *(quarantined.identity for quarantined in r.archives))
         identities += [identity for identity in reported if identity is not None]
@@ -45,23 +55,23 @@ def begin(world: World, settings: Settings, source: str, whole: bool = False) ->
     # includes a margin for a bucket that cannot be read.
     generation, epoch = world.backups.highest(known) if known else (0, 0)
     unseen = backup.identity.generation + LEAP if known and source_of(source).place else 0
-    former = Record(
+    former = ClusterRecord(
         revision=max((r.revision for r in reports.values()), default=0),
         nonce="",
         cluster_id=known or uuid.uuid4().hex,
         scope=seen.me.scope,
         generation=max([unseen, generation, *(identity.generation for identity in identities)]),
-        state=State.RESTORING,
+        state=GenerationState.RESTORING,
         seed="",
         started=False,
         created=(),
         zk_epoch=epoch,
         members={},
     )
-    act = commands.context_for_command(world, settings, Seen(seen._replace(record=former), ""))
-    new = restoring(act._replace(decision=act.decision._replace(whole=whole)), backup, source)
+    act = member_wakeup.context_for_command(world, settings, Seen(seen._replace(record=former), ""))
+    new = restoring(act._replace(decision=act.decision._replace(lossless=whole)), backup, source)
     with step("report joining"):
-        put_report(world, settings, seen, ClusterView(seen), Holds.JOINING)
+        put_report(world, settings, seen, ClusterView(seen), ReportedState.JOINING)
     try:
         with step("begin"):
             records.create(
@@ -93,7 +103,9 @@ def who_has_data(world: World, seen: Observation, reports: dict[str, Report]) ->
         return f"this node has an archive of earlier data: {back}"
     group = world.group.describe(frozenset({me, *reports}))
     living = {i.id for i in group.instances.values() if i.state != "terminated"} - {me}
-    holders = [r for r in reports.values() if r.instance_id in living and (r.holds is not Holds.STOPPED or r.data or r.archives)]
+    holders = [
+        r for r in reports.values() if r.instance_id in living and (r.holds is not ReportedState.STOPPED or r.data or r.archives)
+    ]
     if holders:
         names = ", ".join(sorted(f"{r.instance_id} ({r.holds})" for r in holders))
         return f"{names} may have data of the cluster: {back}, or terminate the instances that have none"
@@ -101,7 +113,7 @@ def who_has_data(world: World, seen: Observation, reports: dict[str, Report]) ->
     return f"no report came from {', '.join(silent)} yet: wait for it, or terminate the instance" if silent else ""
 
 
-def cluster_id(world: World, settings: Settings, identities: list[Identity]) -> str | None:
+def cluster_id(world: World, settings: Settings, identities: list[ClusterIdentity]) -> str | None:
     """Return the cluster id in the reports or in the cluster id marker; else None. Raises Refused if there are two ids."""
     witness = world.store.secret(settings.aws.witness)
     known = {i.cluster_id for i in identities} | ({witness} if witness else set())

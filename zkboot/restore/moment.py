@@ -10,26 +10,7 @@ from zkboot.backup.compressed import FAST
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import Repository
 from zkboot.errors import Damaged
-from zkboot.restore.coverage import earliest as earliest  # noqa: PLC0414 MOVED
-from zkboot.restore.restore_point_parser import point_of as point_of  # noqa: PLC0414 MOVED
-from zkboot.restore.restore_point_parser import up_to as up_to  # noqa: PLC0414 MOVED
 from zkboot.stream import point_in_time
-from zkboot.stream.cutoff_search import Target as Target  # noqa: PLC0414 MOVED
-from zkboot.stream.cutoff_search import target as target  # noqa: PLC0414 MOVED
-from zkboot.stream.log_tails import reaching as reaching  # noqa: PLC0414 MOVED
-from zkboot.stream.point_in_time import END as END  # noqa: PLC0414 MOVED
-from zkboot.stream.point_in_time import Moment as Moment  # noqa: PLC0414 MOVED
-from zkboot.stream.point_in_time import Point as Point  # noqa: PLC0414 MOVED
-from zkboot.stream.point_in_time import behind as behind  # noqa: PLC0414 MOVED
-from zkboot.stream.point_in_time import missing as missing  # noqa: PLC0414 MOVED
-from zkboot.stream.point_in_time import not_yet as not_yet  # noqa: PLC0414 MOVED
-from zkboot.stream.point_in_time import of_backup_alone as of_backup_alone  # noqa: PLC0414 MOVED
-from zkboot.stream.point_in_time import records as records  # noqa: PLC0414 MOVED
-from zkboot.stream.search import AHEAD as AHEAD  # noqa: PLC0414 MOVED
-from zkboot.stream.search import DOUBT as DOUBT  # noqa: PLC0414 MOVED
-from zkboot.stream.search import SETTLED as SETTLED  # noqa: PLC0414 MOVED
-from zkboot.stream.search import TooEarly as TooEarly  # noqa: PLC0414 MOVED
-from zkboot.stream.search import find as find  # noqa: PLC0414 MOVED
 from zkboot.zookeeper import blocks, formats
 from zkboot.zookeeper.transactions import effect_of
 from zkboot.zookeeper.znodes import Depth, Subtree, Znode, parent_of

@@ -13,7 +13,7 @@ from zkboot.backup.repository import Repository
 from zkboot.backup.source import Source, source_of
 from zkboot.backup.verify import Tell
 from zkboot.errors import Damaged, UnknownFact, ZkbootError
-from zkboot.model import Backup, Identity, Origin, Record, Report
+from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationOrigin, Report
 from zkboot.restore import succession, traces, unpack
 from zkboot.restore.unpack import of_manifest, streamed
 from zkboot.settings.loading import Settings
@@ -47,10 +47,10 @@ class NodeBackups:
     def traces(self) -> str:
         return traces.in_buckets(self._buckets, self._settings)
 
-    def newest(self, cluster_id: str) -> Backup | None:
+    def newest(self, cluster_id: str) -> BackupSummary | None:
         return newest_in(self._first, cluster_id)
 
-    def reaching(self, cluster_id: str, zxid: int) -> Backup | None:
+    def reaching(self, cluster_id: str, zxid: int) -> BackupSummary | None:
         end = log_tails.reaching(self._first, cluster_id, zxid)
         return of_moment(end) if end is not None and end.cluster_id == cluster_id else None
 
@@ -68,7 +68,7 @@ class NodeBackups:
         age = "" if newest.age is None else f", {span(newest.age)} old"
         return f"{command} goes back to {newest.zxid:#x}{age}: the copy has the newest data"
 
-    def copy_ahead(self, cluster_id: str, zxid: int) -> Backup | None:
+    def copy_ahead(self, cluster_id: str, zxid: int) -> BackupSummary | None:
         copy = self._buckets.copy
         if copy is None:
             return None
@@ -115,17 +115,19 @@ class NodeBackups:
 
     # A new generation
 
-    def begin(self, identity: Identity, origin: Origin, source: str) -> None:
+    def begin(self, identity: ClusterIdentity, origin: GenerationOrigin, source: str) -> None:
         if origin.parent is not None:
             wanted = source_of(source)
             adopted = wanted.name if not origin.parent and wanted.prefix == self._first.prefix else ""
             self._buckets.begin(identity.cluster_id, Beginning(identity.generation, origin.zxid, origin.parent, adopted))
 
-    def backup(self, source: str) -> Backup:
+    def backup(self, source: str) -> BackupSummary:
         wanted = source_of(source)
         return unpack.find(self._repository(wanted), wanted).backup
 
-    def unpack(self, source: str, name: str, identity: Identity, server_id: int, tell: Tell, keep: Callable[[], None]) -> None:
+    def unpack(
+        self, source: str, name: str, identity: ClusterIdentity, server_id: int, tell: Tell, keep: Callable[[], None]
+    ) -> None:
         wanted = source_of(source)
         own = wanted.prefix == self._first.prefix  # this node must not write under another cluster's prefix
         try:
@@ -141,7 +143,7 @@ class NodeBackups:
                 self._first.mark_damaged(wanted.name, os.uname().nodename, damage)
             raise
 
-    def announce(self, record: Record, now: float, tell: Tell) -> None:
+    def announce(self, record: ClusterRecord, now: float, tell: Tell) -> None:
         succession.announce(self._buckets, self._settings, record, now, tell)
 
     def _repository(self, wanted: Source) -> Repository:
@@ -151,7 +153,7 @@ class NodeBackups:
 
     # A shutdown
 
-    def send_rest(self, identity: Identity, server_id: int, zxid: int) -> None:
+    def send_rest(self, identity: ClusterIdentity, server_id: int, zxid: int) -> None:
         self._buckets.send_rest(self._logs(), identity, server_id, zxid)
 
     def hand_over(self, report: Report) -> None:
@@ -166,7 +168,7 @@ class NodeBackups:
         return ship.logs_of(self._settings)
 
 
-def newest_in(repository: Repository, cluster_id: str) -> Backup | None:
+def newest_in(repository: Repository, cluster_id: str) -> BackupSummary | None:
     """Return a cluster's newest restorable data: a backup and the stream after it, or the newest usable backup alone."""
     try:
         end = search.find(repository, END, cluster_id)
@@ -176,16 +178,16 @@ def newest_in(repository: Repository, cluster_id: str) -> Backup | None:
         return of_moment(end)
     alone = newest_alone(repository, cluster_id)
     if alone and end.stream.whose.refused and end.gap:
-        return alone._replace(age=None, unread=end.gap)
+        return alone._replace(age=None, stream_read_error=end.gap)
     return alone
 
 
-def newest_with_writes_after(repository: Repository, cluster_id: str, zxid: int) -> Backup | None:
+def newest_with_writes_after(repository: Repository, cluster_id: str, zxid: int) -> BackupSummary | None:
     """Return a cluster's newest restorable data; None if only sessions and refused writes follow `zxid`. Raises ZkbootError."""
     newest = newest_in(repository, cluster_id)
     if newest is None or newest.zxid <= zxid:
-        if newest and newest.unread:
-            raise UnknownFact(newest.unread)
+        if newest and newest.stream_read_error:
+            raise UnknownFact(newest.stream_read_error)
         return None
     with suppress(Damaged, TooEarly):  # transactions that cannot be examined count as writes
         end = search.find(repository, END, cluster_id)
@@ -195,21 +197,21 @@ def newest_with_writes_after(repository: Repository, cluster_id: str, zxid: int)
     return newest
 
 
-def _write_note(path: str, state: Backup) -> None:
+def _write_note(path: str, state: BackupSummary) -> None:
     with suppress(OSError):
         files.make_folder(os.path.dirname(path))
         files.write(path, json.dumps([state.name, *state.identity, state.epoch, state.zxid]))
 
 
-def _read_note(path: str) -> Backup | None:
+def _read_note(path: str) -> BackupSummary | None:
     try:
         name, cluster_id, generation, epoch, zxid = json.loads(files.read_text(path) or "")
-        return Backup(name, Identity(cluster_id, int(generation)), int(epoch), int(zxid), age=None)
+        return BackupSummary(name, ClusterIdentity(cluster_id, int(generation)), int(epoch), int(zxid), age=None)
     except (OSError, ValueError, TypeError):
         return None
 
 
-def newest_alone(repository: Repository, cluster_id: str) -> Backup | None:
+def newest_alone(repository: Repository, cluster_id: str) -> BackupSummary | None:
     """Return the newest usable backup, even if it was never read back, because `seed_files.unpack` verifies it.
 
     A backup that was made without a quorum counts as old as the last backup that is known to hold all data. A backup that failed
@@ -224,7 +226,7 @@ def newest_alone(repository: Repository, cluster_id: str) -> Backup | None:
     return newest or next((of_manifest(manifest, None) for _, manifest in repository.usable(listed, cluster_id)), None)
 
 
-def of_moment(state: Moment) -> Backup:
+def of_moment(state: Moment) -> BackupSummary:
     """Return the facts about a restore chain that the decision table needs."""
     if not state.parts:
         return of_manifest(state.manifest, state.age)

@@ -7,7 +7,7 @@ from zkboot.backup.catalogue import Catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import Repository
 from zkboot.errors import Damaged
-from zkboot.model import Identity
+from zkboot.model import ClusterIdentity
 from zkboot.stream import replay, segments
 from zkboot.stream.point_in_time import missing
 from zkboot.stream.search import SETTLED
@@ -52,11 +52,11 @@ def of_backups(repository: Repository, listed: Catalogue) -> Reach | None:
         manifest = repository.manifest(newest.name)
     except Damaged:
         return None
-    ensemble = Identity(manifest.cluster_id, manifest.generation)
+    ensemble = ClusterIdentity(manifest.cluster_id, manifest.generation)
     return look(repository, ensemble, manifest.last)
 
 
-def look(repository: Repository, ensemble: Identity, begin: int) -> Reach:
+def look(repository: Repository, ensemble: ClusterIdentity, begin: int) -> Reach:
     """Return how far the stream of this generation goes on from `after_zxid`. Raises UnknownFact."""
     listed, now = _after(repository, ensemble, begin)
     stream = reach(listed, begin, now)
@@ -65,7 +65,7 @@ def look(repository: Repository, ensemble: Identity, begin: int) -> Reach:
     return stream if still is None else stream._replace(age=max(now - still, 0.0))
 
 
-def _after(repository: Repository, ensemble: Identity, begin: int) -> tuple[list[Segment], float]:
+def _after(repository: Repository, ensemble: ClusterIdentity, begin: int) -> tuple[list[Segment], float]:
     """Return the segments of this generation from `after_zxid` on, and the time of S3's clock.
 
     There may be many earlier segments, so the listing begins shortly before that zxid. The whole generation is listed only if no
@@ -93,7 +93,7 @@ def reach(found: Sequence[Segment], begin: int, now: float) -> Reach:
 def volume(repository: Repository, backup: Manifest) -> int:
     """Estimate how many bytes of log a restore makes of the stream after a backup. Raises Damaged, UnknownFact."""
     store = repository.store
-    ensemble = Identity(backup.cluster_id, backup.generation)
+    ensemble = ClusterIdentity(backup.cluster_id, backup.generation)
     chain = segments.chain(_after(repository, ensemble, backup.last)[0], backup.last)
     some = chain[:: max(len(chain) // SAMPLES, 1)]
     sample_bytes = sum(len(segments.inflated(store.get(one.key) or b"", one.key)) for one in some)

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from zkboot.backup import progress
 from zkboot.backup.repository import Repository
 from zkboot.errors import Ended, Stale, UnknownFact, UsageError, ZkbootError
-from zkboot.operator.commands import Refused
+from zkboot.operator.preconditions import Refused
 from zkboot.record import store as records
 from zkboot.restore import difference, moment, restore_point_parser, subtree
 from zkboot.restore.difference import Acls, Change, Count, Plan, Tree
@@ -21,8 +21,8 @@ from zkboot.settings.loading import Settings
 from zkboot.stream import search
 from zkboot.text import for_shell, instant, mib, readable
 from zkboot.world import World
-from zkboot.zookeeper import membership
-from zkboot.zookeeper.membership import IDENTITY_NODE, Session
+from zkboot.zookeeper import client_session
+from zkboot.zookeeper.client_session import IDENTITY_NODE, Session
 from zkboot.zookeeper.znodes import Znode, path_of
 
 PROTECTED = ("/zookeeper", IDENTITY_NODE)  # ZooKeeper's own znodes, and zkboot's
@@ -60,7 +60,7 @@ class Living(NamedTuple):
         address = world.metadata.me().address
         zookeeper = settings.zookeeper
         return cls(
-            lambda: membership.session(
+            lambda: client_session.session(
                 address, zookeeper.client_port, settings.timing.client_timeout, password, world.tls.to_connect()
             ),
             min(zookeeper.jute_maxbuffer, LARGEST) - SPARE,

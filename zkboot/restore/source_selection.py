@@ -6,7 +6,7 @@ from zkboot.backup import moved
 from zkboot.backup.catalogue import Catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import Repository, Usable
-from zkboot.operator.commands import Refused
+from zkboot.operator.preconditions import Refused
 from zkboot.record import store as records
 from zkboot.restore.plans import Asked
 from zkboot.settings.loading import Settings

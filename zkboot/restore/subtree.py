@@ -18,7 +18,7 @@ from zkboot.errors import Stale, ZkbootError
 from zkboot.restore.difference import Change, Count
 from zkboot.text import readable
 from zkboot.zookeeper import transactions
-from zkboot.zookeeper.membership import Session
+from zkboot.zookeeper.client_session import Session
 from zkboot.zookeeper.transactions import Acl
 from zkboot.zookeeper.znodes import Stat, Znode
 

@@ -26,7 +26,7 @@ from zkboot.backup.repository import IMPORT, Repository
 from zkboot.backup.source import Source, source_of
 from zkboot.backup.verify import Tell
 from zkboot.errors import Damaged, Denied, UnknownFact, ZkbootError
-from zkboot.model import Record
+from zkboot.model import ClusterRecord
 from zkboot.settings import forms
 from zkboot.settings.keys import Settings
 from zkboot.stream import replay, ship
@@ -55,7 +55,7 @@ def source_cluster_id(source: Source, backup: Manifest, own_id: str, settings: S
     return None if backup.cluster != settings.cluster or source_id == own_id or is_import else source_id
 
 
-def find_source_cluster(buckets: Buckets, settings: Settings, record: Record) -> SourceCluster | None:
+def find_source_cluster(buckets: Buckets, settings: Settings, record: ClusterRecord) -> SourceCluster | None:
     """Return the competing cluster that the record's generation was restored from, if any. Raises Damaged, UnknownFact."""
     if record.origin is None or record.origin.parent or not record.source:
         return None
@@ -75,7 +75,7 @@ def _open(buckets: Buckets, settings: Settings, place: Place) -> Repository:
     return next((own for own in buckets.both if own.place == place), None) or places.read_only(settings, place)
 
 
-def announce(buckets: Buckets, settings: Settings, record: Record, now: float, tell: Tell) -> None:
+def announce(buckets: Buckets, settings: Settings, record: ClusterRecord, now: float, tell: Tell) -> None:
     """Mark the inactive cluster after a restore, as far as the source's stream shows which cluster that is.
 
     See `BackupsApi.write_move_marker`.
@@ -136,7 +136,7 @@ def longest_silence(settings: Settings) -> float:
     return min(ship.QUIET, settings.timing.recover_interval) + ship.INTERVAL + SENDING
 
 
-def find_competitors(buckets: Buckets, settings: Settings, record: Record, named: str | None) -> dict[str, int]:
+def find_competitors(buckets: Buckets, settings: Settings, record: ClusterRecord, named: str | None) -> dict[str, int]:
     """Return the clusters to mark if the clients stay here, each with the last zxid that both clusters have, or 0 if unknown.
 
     These are the source of the last restore, the cluster that this cluster's own marker names, and the cluster `named_id`, if it

@@ -15,7 +15,7 @@ from zkboot.backup.sequence import expect_fit
 from zkboot.backup.source import Source
 from zkboot.backup.verify import Tell, figures
 from zkboot.errors import HALTED, Halted, NoRoom
-from zkboot.model import Archive, Backup, Identity
+from zkboot.model import BackupSummary, ClusterIdentity, QuarantineEntry
 from zkboot.restore.unpacked import Files, Folders
 from zkboot.settings.loading import Settings
 from zkboot.stream import replay
@@ -45,7 +45,7 @@ class Download(NamedTuple):
     stream: Stream | None  # leads from the backup to the source's last zxid; None if the source is the backup alone
 
     @property
-    def backup(self) -> Backup:
+    def backup(self) -> BackupSummary:
         """The facts about this source that the decision table needs."""
         last = self.source.last
         if self.stream is None or last is None:
@@ -60,7 +60,7 @@ def find(repository: Repository, source: Source) -> Download:
     return Download(repository, source, manifest, stream)
 
 
-def to_archive(download: Download, settings: Settings, name: str, identity: Identity, server_id: int, tell: Tell) -> None:
+def to_archive(download: Download, settings: Settings, name: str, identity: ClusterIdentity, server_id: int, tell: Tell) -> None:
     """Write the source's files into quarantine as `quarantine_name`, for the seed with that identity.
 
     Raises Damaged, Unfit, SeedDiskTooSmall, UnknownFact.
@@ -86,7 +86,7 @@ def to_archive(download: Download, settings: Settings, name: str, identity: Iden
             if snapshot:
                 Walks(manifest.largest, settings.node.run_dir).note(f"{data}/{manifest.files[0].path}", snapshot)
             Generation(identity, server_id, seeded=True).write(data)
-            archives.enter(Archive(name, backup.identity, backup.epoch, backup.zxid))
+            archives.enter(QuarantineEntry(name, backup.identity, backup.epoch, backup.zxid))
     except NoRoom as short:
         next_step = (
             "the restore then continues, unless it has been given up: if the members still have their former data, that may"
@@ -128,18 +128,20 @@ def _known_size(download: Download, settings: Settings) -> int:
     return int(size) if source == str(download.source) else 0
 
 
-def streamed(manifest: Manifest, generation: int, last: int, age: float, cluster_id: str = "") -> Backup:
+def streamed(manifest: Manifest, generation: int, last: int, age: float, cluster_id: str = "") -> BackupSummary:
     """Return the decision table's facts about a backup that the stream continues up to `last_zxid`.
 
     `cluster_id` names the stream's cluster, if that is not the backup's cluster.
     """
-    identity = Identity(cluster_id or manifest.cluster_id, generation)
+    identity = ClusterIdentity(cluster_id or manifest.cluster_id, generation)
     adopted = identity.cluster_id != manifest.cluster_id
-    return Backup(manifest.name, identity, max(manifest.epoch, last >> 32), last, age, streamed=True, adopted=adopted)
+    return BackupSummary(manifest.name, identity, max(manifest.epoch, last >> 32), last, age, streamed=True, adopted=adopted)
 
 
-def of_manifest(manifest: Manifest, age: float | None) -> Backup:
-    return Backup(manifest.name, Identity(manifest.cluster_id, manifest.generation), manifest.epoch, manifest.last, age)
+def of_manifest(manifest: Manifest, age: float | None) -> BackupSummary:
+    return BackupSummary(
+        manifest.name, ClusterIdentity(manifest.cluster_id, manifest.generation), manifest.epoch, manifest.last, age
+    )
 
 
 # --- disk space

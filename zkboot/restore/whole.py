@@ -13,21 +13,10 @@ from zkboot.backup.source import source_of
 from zkboot.backup.verify import Tell, read_back
 from zkboot.errors import UnknownFact, UsageError
 from zkboot.loop.turn import plan
-from zkboot.model import Backup, Identity, Record, State
-from zkboot.operator.commands import Refused
+from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationState
+from zkboot.operator.preconditions import Refused
 from zkboot.record import store as records
 from zkboot.restore import clone, plans, source_selection
-from zkboot.restore.execution import restore as restore  # noqa: PLC0414 MOVED
-from zkboot.restore.plans import Asked as Asked  # noqa: PLC0414 MOVED
-from zkboot.restore.plans import Chosen as Chosen  # noqa: PLC0414 MOVED
-from zkboot.restore.source_selection import cluster_of as cluster_of  # noqa: PLC0414 MOVED
-from zkboot.restore.source_selection import foreign as foreign  # noqa: PLC0414 MOVED
-from zkboot.restore.source_selection import not_one as not_one  # noqa: PLC0414 MOVED
-from zkboot.restore.source_selection import only_writer as only_writer  # noqa: PLC0414 MOVED
-from zkboot.restore.source_selection import own_id as own_id  # noqa: PLC0414 MOVED
-from zkboot.restore.source_selection import pick as pick  # noqa: PLC0414 MOVED
-from zkboot.restore.source_selection import to_choose_from as to_choose_from  # noqa: PLC0414 MOVED
-from zkboot.restore.source_selection import whose as whose  # noqa: PLC0414 MOVED
 from zkboot.restore.unpack import expect_room
 from zkboot.restore.verify import verify_stream
 from zkboot.settings.loading import Settings
@@ -108,7 +97,7 @@ def choose(world: World, repository: Repository, settings: Settings, asked: plan
     )
 
 
-def point_of(world: World, asked: plans.Asked, record: Record | None) -> Point:
+def point_of(world: World, asked: plans.Asked, record: ClusterRecord | None) -> Point:
     """Return the restore point that the operator typed, or else the end of the data as an earlier run of the command found it."""
     if asked.before and not asked.to_the_end:
         return asked.before
@@ -117,13 +106,13 @@ def point_of(world: World, asked: plans.Asked, record: Record | None) -> Point:
     return asked.end
 
 
-def interrupted(record: Record, me: str) -> Point:
+def interrupted(record: ClusterRecord, me: str) -> Point:
     """Return the restore point of a restore that this node has begun and not finished; `LATEST` if there is no such restore.
 
     The stream may have grown since, but a repeated command must ask for the same data.
     """
     own_sources = [record.intent.source] if record.intent and record.intent.instance_id == me else []
-    if record.state is State.RESTORING and record.seed == me:
+    if record.state is GenerationState.RESTORING and record.seed == me:
         own_sources.append(record.source)
     for source in own_sources:
         last = source_of(source).last
@@ -160,7 +149,7 @@ def with_rests(world: World, repository: Repository, settings: Settings, end: Mo
         last = point.zxid - 1
     else:
         seen = plan(world, settings).observation
-        last = seen.backup.zxid if seen and isinstance(seen.backup, Backup) else 0
+        last = seen.backup.zxid if seen and isinstance(seen.backup, BackupSummary) else 0
     if last <= end.last:
         return end
     return log_tails.reaching(repository, end.cluster_id, last) or end
@@ -173,7 +162,7 @@ def handed_over(repository: Repository, end: Moment, asked: plans.Asked) -> tupl
     """
     if end.stream.whose.refused or repository.place.as_of:  # the ensemble may have run again after the time of `--as-of`
         return end, []
-    lossless_ends = last_reports.ends(repository, Identity(end.cluster_id, end.generation))
+    lossless_ends = last_reports.ends(repository, ClusterIdentity(end.cluster_id, end.generation))
     for last in lossless_ends:
         if last >= end.last and asked.end.zxid in (None, last + 1):
             extended = log_tails.reaching(repository, end.cluster_id, last)

@@ -5,7 +5,7 @@ from itertools import combinations, permutations, product
 from operator import attrgetter, eq, gt
 from typing import Any, NamedTuple
 
-from zkboot.model import HIGHEST_ID
+from zkboot.model import MAX_SERVER_ID
 from zkboot.settings import metrics_properties
 from zkboot.settings.keys import EXTRA, KEYS, Settings, Zookeeper
 from zkboot.settings.problems import of_flags, session_timeouts
@@ -107,7 +107,7 @@ def _values(settings: Settings) -> dict[str, Any]:
         "shortest session": shortest,
         "longest session": longest,
         "last voter": settings.ensemble.id_offset + settings.ensemble.max_voters,
-        "highest id": HIGHEST_ID,
+        "highest id": MAX_SERVER_ID,
     }
 
 

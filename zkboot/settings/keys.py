@@ -9,7 +9,7 @@ The quick check of each minute reads the settings, so this module imports nothin
 from collections.abc import Iterator, Mapping
 from typing import Annotated, Any, NamedTuple
 
-from zkboot.model import HIGHEST_ID, Limits, Ports
+from zkboot.model import MAX_SERVER_ID, Limits, Ports
 from zkboot.settings.forms import (
     BUCKET,
     FLAG,
@@ -88,8 +88,8 @@ class Node(NamedTuple):
 
 
 class Ensemble(NamedTuple):
-    max_voters: Annotated[int, Rule("the largest number of voters; further members are observers", low=1, high=HIGHEST_ID)] = 5
-    id_offset: Annotated[int, Rule("server ids start above this number", high=HIGHEST_ID - 1)] = 0
+    max_voters: Annotated[int, Rule("the largest number of voters; further members are observers", low=1, high=MAX_SERVER_ID)] = 5
+    id_offset: Annotated[int, Rule("server ids start above this number", high=MAX_SERVER_ID - 1)] = 0
     auto_restore: Annotated[
         float,
         Rule(
@@ -260,13 +260,15 @@ class Settings(NamedTuple):
             start=self.timing.start_limit,
             consistency=self.timing.consistency,
             auto_restore=self.ensemble.auto_restore,
-            any_age=self.any_age,
+            lossless_restore_at_any_age=self.any_age,
             replace_after=self.ensemble.replace_after,
             report=self.timing.report_interval,
             backups=self.backup.interval > 0,
             ports=Ports(self.zookeeper.client_port, self.zookeeper.quorum_port, self.zookeeper.election_port),
             canary=self.timing.canary,
-            named=min(90.0, self.timing.consistency) if self.dns.name else 0.0,  # a minute for Route 53, then the records' TTL
+            dns_drain_seconds=min(90.0, self.timing.consistency)
+            if self.dns.name
+            else 0.0,  # a minute for Route 53, then the records' TTL
         )
 
 

@@ -5,28 +5,28 @@ The settings are checked against these keys, also in the quick check of each min
 
 from collections.abc import Iterator, Mapping
 
-from zkboot.model import Level
+from zkboot.model import TlsStage
 from zkboot.settings.keys import Zookeeper
 
 X509 = "org.apache.zookeeper.server.auth.X509AuthenticationProvider"
 NETTY = "org.apache.zookeeper.server.NettyServerCnxnFactory"
 
 
-def lines(level: Level, folder: str, required: bool, sasl: bool = False) -> Mapping[str, str]:
+def lines(level: TlsStage, folder: str, required: bool, sasl: bool = False) -> Mapping[str, str]:
     """Return the zoo.cfg properties for a server at this TLS stage. `folder` has the server's certificate files.
 
     If `required` is true, the server refuses clients without a certificate. With `sasl`, it refuses only those that have no SASL
     login either. The scheme `digest` must never count as a login, because it accepts any password.
     """
-    if level is Level.PLAIN:
+    if level is TlsStage.PLAIN:
         return {}
     key_store = f"{folder}/node.pem"
     quorum_trust_store = f"{folder}/members.pem"
     client_trust_store = f"{folder}/everybody.pem"
     schemes = "x509,sasl" if sasl else "x509"
     return {
-        "sslQuorum": _truth(level >= Level.SPEAKS),
-        "portUnification": _truth(level < Level.ALONE),
+        "sslQuorum": _truth(level >= TlsStage.USES_TLS),
+        "portUnification": _truth(level < TlsStage.TLS_ONLY),
         "sslQuorumReloadCertFiles": "true",
         "fips-mode": "false",  # in this mode, a server would not verify the names of other members
         **_stores("ssl.quorum", key_store, quorum_trust_store),
@@ -42,7 +42,7 @@ def lines(level: Level, folder: str, required: bool, sasl: bool = False) -> Mapp
         "ssl.clientAuth": "want",
         "ssl.enabledProtocols": "TLSv1.3,TLSv1.2",
         **_stores("ssl", key_store, client_trust_store),
-        **({"enforce.auth.enabled": "true", "enforce.auth.schemes": schemes} if required and level is Level.ALONE else {}),
+        **({"enforce.auth.enabled": "true", "enforce.auth.schemes": schemes} if required and level is TlsStage.TLS_ONLY else {}),
     }
 
 
@@ -59,11 +59,11 @@ def _truth(value: bool) -> str:
     return str(value).lower()
 
 
-WRITTEN = frozenset(lines(Level.ALONE, "", required=True))
+WRITTEN = frozenset(lines(TlsStage.TLS_ONLY, "", required=True))
 # Servers without TLS may have these properties too. With zkboot's own value, they are no sign that TLS was set up by hand.
 # The names and the values are in lower case.
 HARMLESS = {
-    name.lower(): lines(Level.ALONE, "", required=False)[name].lower()
+    name.lower(): lines(TlsStage.TLS_ONLY, "", required=False)[name].lower()
     for name in ("fips-mode", "serverCnxnFactory", "leader.closeSocketAsync", "learner.closeSocketAsync")
 }
 

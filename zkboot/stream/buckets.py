@@ -20,7 +20,7 @@ from zkboot.backup import moved
 from zkboot.backup.repository import Repository
 from zkboot.backup.store import ObjectStore
 from zkboot.errors import Denied, UnknownFact
-from zkboot.model import Identity, Report
+from zkboot.model import ClusterIdentity, Report
 from zkboot.settings.keys import Settings
 from zkboot.stream import beginnings, last_reports, ship
 from zkboot.stream.beginnings import Beginning
@@ -47,7 +47,7 @@ class Buckets(NamedTuple):
         if self.first.streamed:
             self.first.store.put(beginnings.key_of(self.first.streams, cluster_id, began), b"")
 
-    def send_rest(self, logs: Tail, identity: Identity, server_id: int, last: int) -> None:
+    def send_rest(self, logs: Tail, identity: ClusterIdentity, server_id: int, last: int) -> None:
         if self.first.streamed:
             ship.send_rest(self.first, logs, identity, server_id, last)
 

@@ -13,7 +13,7 @@ from zkboot.backup.repository import Repository
 from zkboot.backup.retention import DAY
 from zkboot.backup.store import Listing
 from zkboot.errors import Damaged
-from zkboot.model import Identity
+from zkboot.model import ClusterIdentity
 from zkboot.steps import step
 from zkboot.stream import replay, segments
 from zkboot.stream.replay import Span
@@ -70,7 +70,7 @@ def merge_small(repository: Repository, cluster_id: str, confirm: Callable[[], N
             of_run = deque(_taken(left, run.last))
             for after, last, payloads in _pieces(replay.Stream(store, of_run), run):
                 confirm()
-                key = segments.key_of(prefix, Identity(cluster_id, generation), after, last, MERGED)
+                key = segments.key_of(prefix, ClusterIdentity(cluster_id, generation), after, last, MERGED)
                 with step("write merged segment"):
                     store.put(key, segments.pack(map(formats.pack_record, payloads)))
                 parts = list(_taken(of_run, last))

@@ -8,15 +8,15 @@ import re
 
 from zkboot.backup.repository import Repository
 from zkboot.errors import Damaged
-from zkboot.model import Identity, Report
-from zkboot.policy.ranking import proved
+from zkboot.model import ClusterIdentity, Report
+from zkboot.policy.ranking import lossless_zxids_from_shutdown_reports
 from zkboot.record import documents
 from zkboot.stream import beginnings, segments
 
 NAME = re.compile(r"last-[0-9]+\.json")
 
 
-def _folder(prefix: str, identity: Identity) -> str:
+def _folder(prefix: str, identity: ClusterIdentity) -> str:
     return f"{prefix}{identity.cluster_id}/{identity.generation:08}/"
 
 
@@ -27,7 +27,7 @@ def write(repository: Repository, report: Report) -> None:
     repository.store.put(f"{folder}last-{report.server_id}.json", documents.report_to_json(report))
 
 
-def ends(repository: Repository, identity: Identity) -> list[int]:
+def ends(repository: Repository, identity: ClusterIdentity) -> list[int]:
     """Return the zxids up to which a generation provably has every write that the cluster acknowledged, newest first.
 
     There is no such zxid if the bucket shows a later generation. A copy bucket may lack a later generation, so the result counts
@@ -45,4 +45,6 @@ def ends(repository: Repository, identity: Identity) -> list[int]:
         bodies = {key: store.get(key) for key in objects if key.startswith(folder) and NAME.fullmatch(key, len(folder))}
     except Damaged:
         return []
-    return proved([documents.report_of_json(body, key) for key, body in bodies.items() if body is not None])
+    return lossless_zxids_from_shutdown_reports(
+        [documents.report_of_json(body, key) for key, body in bodies.items() if body is not None]
+    )

@@ -28,32 +28,32 @@ def purge(settings: Settings) -> str:
     level = max(used(node.data_dir), used(node.log_dir))
     if level < FILLING:
         return ""
-    from zkboot.policy.purge import misleading, outdated
+    from zkboot.policy.purge import find_purgeable_files, snapshots_to_delete_before_logs
     from zkboot.zookeeper import formats
 
     snapshots = dict(formats.named(f"{node.data_dir}/version-2", formats.SNAPSHOT))
     logs = dict(formats.named(f"{node.log_dir}/version-2", formats.LOG))
     sealed = [zxid for zxid, path in snapshots.items() if formats.is_sealed(path)]
-    old = outdated(
+    old = find_purgeable_files(
         list(snapshots),
         list(logs),
         retained=set(sealed[-settings.zookeeper.autopurge_retain :]),
-        read={zxid for zxid, path in snapshots.items() if _is_read(path)},
-        shipped=sent.last(node.run_dir) if _sends(settings) else float("inf"),
+        read_by_backups={zxid for zxid, path in snapshots.items() if _is_read(path)},
+        streamed_zxid=sent.last(node.run_dir) if _sends(settings) else float("inf"),
     )
     before = len(snapshots)
     unsent = 0
     for zxid in old.snapshots:
         files.remove(snapshots.pop(zxid))
-    for count, log in enumerate([*old.sent, *old.unsent], 1):
-        if count > len(old.sent):
+    for count, log in enumerate([*old.streamed_logs, *old.unstreamed_logs], 1):
+        if count > len(old.streamed_logs):
             if used(node.log_dir) < SHORT:
                 break
             unsent += 1
-        for zxid in misleading(list(snapshots), list(logs), count):
+        for zxid in snapshots_to_delete_before_logs(list(snapshots), list(logs), count):
             files.remove(snapshots.pop(zxid))
         files.remove(logs[log])
-    deleted = before - len(snapshots) + len(old.sent) + unsent
+    deleted = before - len(snapshots) + len(old.streamed_logs) + unsent
     if not deleted:
         return ""
     warning = f"; this member had not sent {unsent} of them to the stream" if unsent else ""

@@ -18,7 +18,7 @@ from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import Repository
 from zkboot.backup.store import ObjectStore, made_at
 from zkboot.errors import Damaged, Denied
-from zkboot.model import Identity
+from zkboot.model import ClusterIdentity
 from zkboot.stream import beginnings, segments
 from zkboot.stream.beginnings import Beginning
 from zkboot.stream.segments import Segment
@@ -312,7 +312,7 @@ def stream_of(repository: Repository, cluster_id: str, since: Manifest | None = 
     after = ""
     if since is not None and since.cluster_id == cluster_id:
         zxid = since.last - segments.MOST if since.last & 0xFFFFFFFF > segments.MOST else 0
-        after = segments.key_of(prefix, Identity(cluster_id, since.generation), zxid, 0, 0)
+        after = segments.key_of(prefix, ClusterIdentity(cluster_id, since.generation), zxid, 0, 0)
 
     def listing() -> Mapping[str, float]:
         return store.list(f"{prefix}{cluster_id}/", after).objects

@@ -22,7 +22,7 @@ from typing import Any, NamedTuple
 from isal import igzip, isal_zlib
 
 from zkboot.errors import Damaged
-from zkboot.model import Identity
+from zkboot.model import ClusterIdentity
 from zkboot.zookeeper import blocks, formats
 from zkboot.zookeeper.formats import Record
 
@@ -57,7 +57,7 @@ def still_at(found: Iterable[Segment], last: int) -> float | None:
     return max((segment.written for segment in found if segment.last == last and segment.server_id != MERGED), default=None)
 
 
-def key_of(prefix: str, ensemble: Identity, after: int, last: int, server_id: int) -> str:
+def key_of(prefix: str, ensemble: ClusterIdentity, after: int, last: int, server_id: int) -> str:
     """Return the key of a segment. `prefix` is the prefix of the cluster's stream, such as `streams/orders/`."""
     return f"{prefix}{ensemble.cluster_id}/{ensemble.generation:08}/{after:016x}-{last:016x}-{server_id}.gz"
 

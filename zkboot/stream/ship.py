@@ -18,7 +18,7 @@ from zkboot import files
 from zkboot.backup.place import stream_prefix
 from zkboot.backup.repository import Repository
 from zkboot.errors import UnknownFact, ZkbootError
-from zkboot.model import SERVING, Identity, Mode
+from zkboot.model import SERVING_MODES, ClusterIdentity, Mode
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
 from zkboot.stream import beginnings, segments, sent
@@ -49,7 +49,7 @@ class Bucket(Protocol):
 class Served(NamedTuple):
     """The status of this node's serving voter: the identity of its data, its last zxid, and its position among the voters."""
 
-    identity: Identity
+    identity: ClusterIdentity
     server_id: int
     zxid: int
     place: int
@@ -66,14 +66,14 @@ def look(settings: Settings) -> Served | None:
         if generation is None or members is None:
             return None
         ids = [voter.id for voter in members.voters]
-        own = members.server(generation.server_id)
+        own = members.find_server(generation.server_id)
         if own is None or own.id not in ids:
             return None
         endpoint = own.address, own.client_port
         answer = fourletter.send_word(b"srvr", [endpoint], settings.timing.ask_timeout)[endpoint]
         peer = fourletter.parse_srvr(answer or "")
         # If the data was replaced meanwhile, the server's answer may be about the old data or the new data.
-        if peer.mode not in SERVING or Generation.read(node.data_dir) != generation:
+        if peer.mode not in SERVING_MODES or Generation.read(node.data_dir) != generation:
             return None
     return Served(generation.identity, own.id, peer.zxid, ids.index(own.id), len(ids), peer.mode is not Mode.FOLLOWER)
 
@@ -113,11 +113,11 @@ class Shipper:
     def __init__(self, bucket: Bucket, settings: Settings, tell: Tell, first: Bucket | None = None) -> None:
         self._bucket = bucket
         self._first = first
-        self._named: Identity | None = None  # the generation whose marker, if any, this bucket is known to have
+        self._named: ClusterIdentity | None = None  # the generation whose marker, if any, this bucket is known to have
         self._settings = settings
         self._tell = tell
         self._prefix = stream_prefix(settings.backup.prefix)
-        self._identity: Identity | None = None
+        self._identity: ClusterIdentity | None = None
         self._tail: Tail | None = None
         self._unsent: Batch | None = None
         self._last_put = 0.0
@@ -201,7 +201,7 @@ class Shipper:
         """Return a reader of the server's transaction logs. The simulation overrides this method."""
         return logs_of(self._settings)
 
-    def _copy_beginnings(self, first: Bucket, identity: Identity) -> None:
+    def _copy_beginnings(self, first: Bucket, identity: ClusterIdentity) -> None:
         """Copy the missing lineage markers. The primary bucket is asked only if this generation's marker is missing here."""
         there = _beginnings(self._bucket.list, self._prefix, identity)
         if identity.generation not in beginnings.listed(there, self._prefix, identity.cluster_id):
@@ -209,7 +209,7 @@ class Shipper:
                 self._bucket.put(key, b"")
         self._named = identity
 
-    def _begin(self, identity: Identity) -> Tail:
+    def _begin(self, identity: ClusterIdentity) -> Tail:
         return unsent(self._logs(), self._bucket.list, self._prefix, identity)
 
 
@@ -219,7 +219,9 @@ def logs_of(settings: Settings) -> Tail:
     return Tail(logs, snapshots, 0, sizing.longest_record(settings.zookeeper.jute_maxbuffer))
 
 
-def unsent(tail: Tail, listing: Callable[[str, str], Iterable[tuple[str, float]]], prefix: str, identity: Identity) -> Tail:
+def unsent(
+    tail: Tail, listing: Callable[[str, str], Iterable[tuple[str, float]]], prefix: str, identity: ClusterIdentity
+) -> Tail:
     """Move the reader to the first logged transaction that the bucket lacks, whichever server uploaded the earlier ones.
 
     A seed's logs begin in earlier generations of its lineage, whose streams may have transactions that the seed discarded.
@@ -241,13 +243,13 @@ def unsent(tail: Tail, listing: Callable[[str, str], Iterable[tuple[str, float]]
     return tail
 
 
-def _beginnings(listing: Callable[[str, str], Iterable[tuple[str, float]]], prefix: str, identity: Identity) -> set[str]:
+def _beginnings(listing: Callable[[str, str], Iterable[tuple[str, float]]], prefix: str, identity: ClusterIdentity) -> set[str]:
     """Return the keys of the cluster's lineage markers. The first generation has no parent, and needs no listing."""
     folder = beginnings.folder_of(prefix, identity.cluster_id)
     return {key for key, _ in listing(folder, "")} if identity.generation > 1 else set()
 
 
-def send_rest(repository: Repository, tail: Tail, identity: Identity, server_id: int, last: int) -> None:
+def send_rest(repository: Repository, tail: Tail, identity: ClusterIdentity, server_id: int, last: int) -> None:
     """Upload what the bucket lacks of a stopped server's logs, which end with `last_zxid`. Raises UnknownFact."""
     store = repository.store
     prefix = repository.streams

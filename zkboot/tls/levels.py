@@ -7,21 +7,21 @@ administrator's guide).
 
 from collections.abc import Collection
 
-from zkboot.model import Level
+from zkboot.model import TlsStage
 
-WANTED_LEVEL = {"off": Level.PLAIN, "on": Level.ALONE, "required": Level.ALONE}  # by the setting zookeeper.tls
+WANTED_LEVEL = {"off": TlsStage.PLAIN, "on": TlsStage.TLS_ONLY, "required": TlsStage.TLS_ONLY}  # by the setting zookeeper.tls
 
 
-def for_new_member(wish: Level, others: Collection[Level]) -> Level:
+def for_new_member(wish: TlsStage, others: Collection[TlsStage]) -> TlsStage:
     """Return the TLS stage that is nearest to `desired`, and differs by at most 1 from each of `member_stages`.
 
     The members' stages differ by at most 1 from each other.
     """
     if not others:
         return wish
-    return Level(max(min(wish, min(others) + 1), max(others) - 1))
+    return TlsStage(max(min(wish, min(others) + 1), max(others) - 1))
 
 
-def speaks(level: Level) -> bool:
+def speaks(level: TlsStage) -> bool:
     """Whether a member at this stage opens its connections with TLS. If it does, all other members accept TLS."""
-    return level >= Level.SPEAKS
+    return level >= TlsStage.USES_TLS

@@ -13,8 +13,9 @@ from typing import TYPE_CHECKING, Any
 
 from zkboot import files
 from zkboot.errors import Stale, UnknownFact
-from zkboot.model import Level
-from zkboot.policy.names import names_of
+from zkboot.model import TlsStage
+from zkboot.node_protocols import Clock, Tls
+from zkboot.policy.dns_names import all_dns_names_of_server
 from zkboot.record import store as records
 from zkboot.settings.keys import Settings
 from zkboot.settings.sasl_properties import jaas_file, own_jaas_file
@@ -23,7 +24,7 @@ from zkboot.tls import sasl
 from zkboot.tls.levels import for_new_member, speaks
 from zkboot.tls.problems import remember_secret_failure
 from zkboot.tls.wish import of_newcomer
-from zkboot.world import Clock, Metadata, Store, Tls
+from zkboot.world import Metadata, Store
 from zkboot.zookeeper import configuration, tls_folder, zoo_cfg
 from zkboot.zookeeper.tls_folder import Contents, Held
 
@@ -53,12 +54,12 @@ class NodeTls(Tls):
         self._clock = clock
         self._conf_dir = settings.node.conf_dir
 
-    def level(self) -> Level:
+    def level(self) -> TlsStage:
         with files.unknown_on_error():
             held = tls_folder.read(self._conf_dir)
-        return held.level if held and held.level else Level.PLAIN
+        return held.level if held and held.level else TlsStage.PLAIN
 
-    def prepare(self, level: Level | None) -> str:
+    def prepare(self, level: TlsStage | None) -> str:
         failures: list[str] = []
         said = self._prepare_certificate(level, failures) + self._prepare_sasl_users(failures)
         return said + _as_warnings(failures)
@@ -133,7 +134,7 @@ class NodeTls(Tls):
                 return ""
             return sasl.write_jaas_file(path, users)
 
-    def _prepare_certificate(self, level: Level | None, failures: list[str]) -> str:
+    def _prepare_certificate(self, level: TlsStage | None, failures: list[str]) -> str:
         """Prepare the certificate and the trust stores for a server at `stage`. None means the current stage.
 
         If the files cannot be updated, the current files stay, and the reason is appended to `failures`. Raises `UnknownFact` if
@@ -143,8 +144,8 @@ class NodeTls(Tls):
             held = tls_folder.read(self._conf_dir)
             if level is None:
                 level = self.level()
-            if level is Level.PLAIN:
-                if held is not None and held.level is not Level.PLAIN:
+            if level is TlsStage.PLAIN:
+                if held is not None and held.level is not TlsStage.PLAIN:
                     tls_folder.write(self._conf_dir, held._replace(level=level))
                 return ""
             try:
@@ -165,7 +166,7 @@ class NodeTls(Tls):
             held = tls_folder.read(self._conf_dir)
             level = held.level if held is not None else None
             if level is None:
-                level = Level.PLAIN if zoo_cfg.is_written(self._conf_dir) else self._of_newcomer()
+                level = TlsStage.PLAIN if zoo_cfg.is_written(self._conf_dir) else self._of_newcomer()
                 if speaks(level):
                     self._certify(None, held)
         if not speaks(level):
@@ -174,17 +175,17 @@ class NodeTls(Tls):
         own = f"{place}/node.pem"
         return {"use_ssl": True, "check_hostname": True, "ca": f"{place}/members.pem", "certfile": own, "keyfile": own}
 
-    def _of_newcomer(self) -> Level:
+    def _of_newcomer(self) -> TlsStage:
         """Return the TLS stage that this node would get if it joined now. zkboot connects to the members at this stage."""
         found = records.read(self._store, self._settings.cluster)
         if found is None:
-            return Level.PLAIN
+            return TlsStage.PLAIN
         me = self._metadata.me().instance_id
         others = [claim for claim in found[0].members.values() if claim.instance_id != me]
         wish = of_newcomer(self._settings.zookeeper, others, found[0].restart.current)
-        return for_new_member(wish, [Level(claim.tls) for claim in others]) if others else Level.PLAIN
+        return for_new_member(wish, [TlsStage(claim.tls) for claim in others]) if others else TlsStage.PLAIN
 
-    def _certify(self, level: Level | None, held: Held | None) -> str:
+    def _certify(self, level: TlsStage | None, held: Held | None) -> str:
         """Update the files on the disk: renew the certificate if necessary, and write the CAs that are trusted now.
 
         `stage` is None if this node only needs to connect to members that use TLS already. Returns a suffix for the cycle's log
@@ -217,7 +218,7 @@ class NodeTls(Tls):
         """Return the DNS names of this server."""
         name = self._settings.dns.name
         server_id = configuration.own_id(self._settings.node.data_dir)
-        return names_of(name, server_id) if name else ()
+        return all_dns_names_of_server(name, server_id) if name else ()
 
     def _authorities(self, held: Held | None, now: float, in_use: bool) -> "Authorities":
         """Return the cluster's CAs from SSM, and create them if there are none.

@@ -3,14 +3,14 @@
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from zkboot.model import Level
+from zkboot.model import TlsStage
 from zkboot.tls.levels import WANTED_LEVEL
 
 SPEAKS = {
-    Level.PLAIN: "plain text",
-    Level.TAKES: "plain text (TLS is understood too)",
-    Level.SPEAKS: "TLS (plain text is understood too)",
-    Level.ALONE: "TLS alone (mTLS)",
+    TlsStage.PLAIN: "plain text",
+    TlsStage.ACCEPTS_TLS: "plain text (TLS is understood too)",
+    TlsStage.USES_TLS: "TLS (plain text is understood too)",
+    TlsStage.TLS_ONLY: "TLS alone (mTLS)",
 }
 
 # A certificate is renewed this long before it expires, or slightly later if a cycle is late.
@@ -48,7 +48,7 @@ class TlsStatus(NamedTuple):
             yield self.why_off
         if not any(self.levels.values()) and not self.refreshes:
             return
-        for level in Level:
+        for level in TlsStage:
             if servers := [str(i) for i, found in sorted(self.levels.items()) if found == level]:
                 who = f"servers {', '.join(servers)} speak" if len(servers) > 1 else f"server {servers[0]} speaks"
                 yield f"TLS: to other members {who} {SPEAKS[level]}"

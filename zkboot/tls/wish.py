@@ -2,13 +2,13 @@
 
 from collections.abc import Collection
 
-from zkboot.model import Claim, Level
+from zkboot.model import Claim, TlsStage
 from zkboot.settings.keys import Zookeeper
 from zkboot.settings.tls_properties import by_hand
 from zkboot.tls.levels import WANTED_LEVEL
 
 
-def wished(zookeeper: Zookeeper, known: Collection[int]) -> Level:
+def wished(zookeeper: Zookeeper, known: Collection[int]) -> TlsStage:
     """Return the TLS stage that the settings ask for. `known_stages` has all members' stages, and this node's former stage.
 
     Without the setting zookeeper.tls, an existing ensemble keeps its mode. A new ensemble uses TLS, unless the operator has set
@@ -17,17 +17,17 @@ def wished(zookeeper: Zookeeper, known: Collection[int]) -> Level:
     if zookeeper.tls:
         return WANTED_LEVEL[zookeeper.tls]
     if known:
-        return Level.ALONE if any(known) else Level.PLAIN
-    return Level.PLAIN if any(by_hand(zookeeper)) else Level.ALONE
+        return TlsStage.TLS_ONLY if any(known) else TlsStage.PLAIN
+    return TlsStage.PLAIN if any(by_hand(zookeeper)) else TlsStage.TLS_ONLY
 
 
-def of_newcomer(zookeeper: Zookeeper, claims: Collection[Claim], restarting: str) -> Level:
+def of_newcomer(zookeeper: Zookeeper, claims: Collection[Claim], restarting: str) -> TlsStage:
     """Return the TLS stage that a joining member aims at.
 
     During a rolling restart, this is the stage in the restarting member's claim, because that member's server may still run one
     stage behind its claim.
     """
-    same = (Level(claim.tls) for claim in claims if claim.instance_id == restarting)
+    same = (TlsStage(claim.tls) for claim in claims if claim.instance_id == restarting)
     return next(same, wished(zookeeper, [claim.tls for claim in claims]))
 
 

@@ -8,7 +8,7 @@ from zkboot.backup.verify import Tell
 from zkboot.errors import UnknownFact
 from zkboot.loop.lock import node_lock
 from zkboot.model import Quorum, Role
-from zkboot.policy.terms import majority
+from zkboot.policy.terms import majority_of
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.upkeep.node import Node
@@ -18,14 +18,14 @@ from zkboot.zookeeper.pending import next_file
 
 def refusal(quorum: Quorum | None, server_id: int | None) -> str:
     """Return why this server must not be stopped now, or "". The ensemble must keep its quorum and its leader."""
-    own = quorum.configuration.server(server_id) if quorum is not None and server_id is not None else None
+    own = quorum.configuration.find_server(server_id) if quorum is not None and server_id is not None else None
     if quorum is None or own is None or own.id not in quorum.serving:
         return "this node does not serve in an ensemble with a quorum"
     if own.id == quorum.leader:
         return "this node is the leader: make the cold backup on another member"
     voters = {server.id for server in quorum.configuration.voters}
     left = len((voters & quorum.serving) - {own.id})
-    if own.role is not Role.OBSERVER and left < majority(len(voters)):
+    if own.role is not Role.OBSERVER and left < majority_of(len(voters)):
         return f"only {left} of {len(voters)} voters would be left, which is not a quorum"
     return ""
 

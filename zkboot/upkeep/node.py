@@ -4,9 +4,9 @@ from typing import NamedTuple
 
 from zkboot import files
 from zkboot.errors import UnknownFact
-from zkboot.loop import observe
+from zkboot.loop import quorum_discovery
 from zkboot.loop.vitals import pulse_of
-from zkboot.model import Configuration, Data, Disk, DiskState, Identity, Me, Quorum, Record, Unknown
+from zkboot.model import ClusterIdentity, ClusterRecord, Configuration, Disk, DiskData, DiskState, LocalNode, Quorum, Unknown
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.world import World
@@ -21,8 +21,8 @@ class Node(NamedTuple):
     itself, even if its server is stopped: it is the last node of a group whose desired capacity is 0.
     """
 
-    me: Me
-    identity: Identity
+    me: LocalNode
+    identity: ClusterIdentity
     server_id: int | None
     quorum: Quorum | None
     wanted: int
@@ -46,10 +46,13 @@ def read_node(world: World, settings: Settings) -> Node:
     recorded = records.read(world.store, settings.cluster)
     record = recorded[0] if recorded else None
     disk = Disk(
-        DiskState.DATA, identity=generation.identity, server_id=generation.server_id, data=Data(0, 0, contents.NOTHING, committed)
+        DiskState.DATA,
+        identity=generation.identity,
+        server_id=generation.server_id,
+        data=DiskData(0, 0, contents.NOTHING, committed),
     )
-    peers = world.server.ask(observe.candidates(me, disk, record, Unknown("not asked")))
-    seen, _ = observe.find_quorum(world, me, disk, record, peers)
+    peers = world.server.ask(quorum_discovery.candidates(me, disk, record, Unknown("not asked")))
+    seen, _ = quorum_discovery.find_quorum(world, me, disk, record, peers)
     if record is not None and not belongs(generation.identity, record, seen):
         raise UnknownFact(
             f"this node's data is of {generation.identity}, the cluster is in generation {record.generation}: no backup is made"
@@ -65,7 +68,7 @@ def expect_same_tree(world: World, node: Node) -> None:
 
     The leader never differs from itself, so there is always a member that makes the backup.
     """
-    own = node.quorum.configuration.server(node.server_id) if node.quorum and node.server_id else None
+    own = node.quorum.configuration.find_server(node.server_id) if node.quorum and node.server_id else None
     if node.quorum is None or own is None:
         return
     pulse = pulse_of(world, own.address)
@@ -77,17 +80,19 @@ def expect_same_tree(world: World, node: Node) -> None:
         )
 
 
-def is_alone(identity: Identity, server_id: int | None, record: Record | None, committed: Configuration | None) -> bool:
+def is_alone(
+    identity: ClusterIdentity, server_id: int | None, record: ClusterRecord | None, committed: Configuration | None
+) -> bool:
     """Whether this server is the only voter of the last generation.
 
     Then no write is acknowledged without this server, and no other configuration can be committed without it.
     """
-    if record is None or committed is None or identity != Identity(record.cluster_id, record.generation):
+    if record is None or committed is None or identity != ClusterIdentity(record.cluster_id, record.generation):
         return False
     return server_id is not None and [voter.id for voter in committed.voters] == [server_id]
 
 
-def belongs(identity: Identity, record: Record, quorum: Quorum | None | Unknown) -> bool:
+def belongs(identity: ClusterIdentity, record: ClusterRecord, quorum: Quorum | None | Unknown) -> bool:
     """Whether the data belongs to the record's cluster and generation.
 
     If there is no quorum, data of an earlier generation counts, too: it may be the last data that exists, and an operator may
@@ -108,7 +113,7 @@ def reached(world: World, quorum: Quorum) -> int:
     return highest if highest & 0xFFFFFFFF else contents.NOTHING
 
 
-def identity_on_disk(settings: Settings) -> Identity | None:
+def identity_on_disk(settings: Settings) -> ClusterIdentity | None:
     """Return the cluster id and generation of this node's data, or None if the node has no data. Raises UnknownFact."""
     with files.unknown_on_error():
         generation = Generation.read(settings.node.data_dir)

@@ -13,7 +13,7 @@ from zkboot.backup.repository import Repository
 from zkboot.backup.verify import Tell
 from zkboot.errors import UnknownFact
 from zkboot.loop.lock import node_lock
-from zkboot.model import Archive, Backup
+from zkboot.model import BackupSummary, QuarantineEntry
 from zkboot.restore.unpack import of_manifest
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
@@ -37,7 +37,7 @@ def delete_outdated(world: World, repository: Repository, settings: Settings, li
             return
         backup = of_manifest(repository.manifest_or_mark(newest.name, os.uname().nodename), listed.date - newest.as_of)
 
-        def old() -> list[Archive]:
+        def old() -> list[QuarantineEntry]:
             return [archive for archive in archives.whole() if outdated(archive, listed.date - archives.made(archive), backup)]
 
         if not old():
@@ -53,7 +53,7 @@ def delete_outdated(world: World, repository: Repository, settings: Settings, li
                 tell(f"deleted the archive {archive.name}, up to 0x{archive.zxid:x}: backup {backup.name} is newer, and verified")
 
 
-def outdated(archive: Archive, age: float, backup: Backup) -> bool:
+def outdated(archive: QuarantineEntry, age: float, backup: BackupSummary) -> bool:
     """Whether the backup makes the quarantine entry unnecessary. `age` is the entry's age in seconds."""
     whose = archive.identity
     now = backup.identity

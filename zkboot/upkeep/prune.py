@@ -13,7 +13,7 @@ from zkboot.backup.retention import Plan
 from zkboot.backup.source import source_of
 from zkboot.backup.verify import Tell
 from zkboot.errors import UnknownFact, ZkbootError
-from zkboot.model import Record, State
+from zkboot.model import ClusterRecord, GenerationState
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
@@ -79,7 +79,7 @@ def plan(world: World, repository: Repository, settings: Settings, first: Listed
     )
 
 
-def _find_own_cluster_id(record: Record | None, settings: Settings) -> str | None:
+def _find_own_cluster_id(record: ClusterRecord | None, settings: Settings) -> str | None:
     """Return the cluster id from the cluster record or, without a record, from this node's disk."""
     if record:
         return record.cluster_id
@@ -140,10 +140,10 @@ def _outdated_segments(repository: Repository, settings: Settings, staying: list
     return keep.outdated(stream, repository.streams, settings.backup.stream_days, staying, own_id)
 
 
-def restored(record: Record) -> tuple[str, ...]:
+def restored(record: ClusterRecord) -> tuple[str, ...]:
     """Return the backups (prefix and name) that an intent or a restore in progress needs."""
     asked = (record.intent.source,) if record.intent else ()
-    sources = (*asked, record.source) if record.state is State.RESTORING else asked
+    sources = (*asked, record.source) if record.state is GenerationState.RESTORING else asked
     return tuple(source_of(source).backup for source in sources if source)
 
 

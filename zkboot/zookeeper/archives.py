@@ -19,7 +19,7 @@ from typing import Any
 
 from zkboot import files
 from zkboot.errors import UnknownFact
-from zkboot.model import Archive, Identity
+from zkboot.model import ClusterIdentity, QuarantineEntry
 from zkboot.zookeeper import configuration, contents, formats, zoo_cfg
 from zkboot.zookeeper.generation import SCHEMA, read_json
 
@@ -42,28 +42,28 @@ class Archives:
         self._folder = f"{os.path.dirname(data_dir)}/archive"
         self._log_folder = f"{os.path.dirname(log_dir)}/archive"
 
-    def read(self) -> tuple[Archive, ...]:
+    def read(self) -> tuple[QuarantineEntry, ...]:
         """Return all entries in the order of their names, also unfinished entries. An entry that was moved back is left out."""
         return self._having(MANIFEST, MOVING, RETURNING)
 
-    def unfinished(self) -> Archive | None:
+    def unfinished(self) -> QuarantineEntry | None:
         """Return the entry that is being moved into the quarantine or back, and whose renames may not all have been made."""
         return next(iter(self._having(MOVING, RETURNING)), None)
 
-    def whole(self) -> tuple[Archive, ...]:
+    def whole(self) -> tuple[QuarantineEntry, ...]:
         """Return the entries whose renames have all been made."""
         return self._having(MANIFEST)
 
-    def made(self, archive: Archive) -> float:
+    def made(self, archive: QuarantineEntry) -> float:
         """Return when the entry was made, in seconds since 1970, by the clock of the machine that made the entry."""
         return os.stat(f"{self._folder}/{archive.name}/{MANIFEST}").st_mtime
 
-    def begin(self, identity: Identity | None, epoch: int, zxid: int, now: float, damaged: bool) -> Archive:
+    def begin(self, identity: ClusterIdentity | None, epoch: int, zxid: int, now: float, damaged: bool) -> QuarantineEntry:
         """Record the decision to quarantine all data. From now on the disk counts as empty.
 
         `now` is in seconds since 1970, and becomes part of the entry's name.
         """
-        archive = Archive(self._new_name(identity.generation if identity else 0, now), identity, epoch, zxid, damaged)
+        archive = QuarantineEntry(self._new_name(identity.generation if identity else 0, now), identity, epoch, zxid, damaged)
         files.make_folder(f"{self._folder}/{archive.name}")
         self._write(archive, MOVING)
         return archive
@@ -88,11 +88,11 @@ class Archives:
         data = f"{self._folder}/{name}/data"
         return data, data if self._log_dir == self._data_dir else f"{self._log_folder}/{name}/log"
 
-    def enter(self, archive: Archive) -> None:
+    def enter(self, archive: QuarantineEntry) -> None:
         """Make an entry of the folders that `create_empty_entry_folders` returned. All files must already be in these folders."""
         self._write(archive, MANIFEST)
 
-    def _write(self, archive: Archive, manifest: str) -> None:
+    def _write(self, archive: QuarantineEntry, manifest: str) -> None:
         identity = archive.identity
         fields = {
             "schema": SCHEMA,
@@ -122,7 +122,7 @@ class Archives:
                 self._move_back(folder, part, target)
             files.rename(f"{self._folder}/{archive.name}/{RETURNING}", f"{self._folder}/{archive.name}/{RETURNED}")
 
-    def give_up(self, archive: Archive) -> None:
+    def give_up(self, archive: QuarantineEntry) -> None:
         """Record the decision to delete an entry. From now on the entry is not listed."""
         files.rename(f"{self._folder}/{archive.name}/{MANIFEST}", f"{self._folder}/{archive.name}/{GIVEN_UP}")
 
@@ -229,18 +229,18 @@ class Archives:
         taken = set(files.listing(self._folder)) | set(files.listing(self._log_folder))
         return next(n for n in (name, *(f"{name}-{i}" for i in range(2, 1000))) if n not in taken)
 
-    def _having(self, *manifests: str) -> tuple[Archive, ...]:
+    def _having(self, *manifests: str) -> tuple[QuarantineEntry, ...]:
         """Return the entries that have one of these manifests, in the order of the entries' names."""
         found = (self._manifest(name, manifest) for name in files.listing(self._folder) for manifest in manifests)
         return tuple(archive for archive in found if archive is not None)
 
-    def _manifest(self, name: str, manifest: str) -> Archive | None:
+    def _manifest(self, name: str, manifest: str) -> QuarantineEntry | None:
         path = f"{self._folder}/{name}/{manifest}"
         fields: dict[str, Any] | None = read_json(path)
         if fields is None:
             return None
         try:
-            identity = Identity(fields["cluster_id"], fields["generation"]) if fields["cluster_id"] is not None else None
-            return Archive(name, identity, fields["current_epoch"], int(fields["zxid"], 16), bool(fields["damaged"]))
+            identity = ClusterIdentity(fields["cluster_id"], fields["generation"]) if fields["cluster_id"] is not None else None
+            return QuarantineEntry(name, identity, fields["current_epoch"], int(fields["zxid"], 16), bool(fields["damaged"]))
         except (KeyError, ValueError, TypeError) as error:
             raise UnknownFact(f"{path}: not the manifest of an archive ({error!r}); an operator must check this file") from error

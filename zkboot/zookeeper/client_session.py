@@ -16,8 +16,8 @@ from kazoo import exceptions
 from kazoo.security import make_acl, make_digest_acl
 
 from zkboot.errors import NewerSchema, Stale, UnknownFact, ZkbootError
-from zkboot.model import Change, Configuration, Identity
-from zkboot.world import View
+from zkboot.model import ClusterIdentity, Configuration, Reconfiguration
+from zkboot.node_protocols import View
 from zkboot.zookeeper import configuration
 
 if TYPE_CHECKING:
@@ -76,11 +76,11 @@ class Session:
                 f"{self._address} has no {CONFIG_NODE}:", "upgrade its ensemble to ZooKeeper 3.5 or newer"
             ) from error
 
-    def identity(self) -> Identity | None:
+    def identity(self) -> ClusterIdentity | None:
         """Return the content of the identity znode; None if there is no such znode. Raises UnknownFact."""
         return self._identity(self.client.get_async(IDENTITY_NODE))
 
-    def reconfigure(self, change: Change) -> None:
+    def reconfigure(self, change: Reconfiguration) -> None:
         """Request the reconfiguration, once. Raises Stale if it was refused, and UnknownFact if the outcome is not known."""
         refusals = {
             exceptions.BadVersionError: "the configuration has changed meanwhile",
@@ -107,7 +107,7 @@ class Session:
             readers = [make_acl("x509", member, read=True), make_digest_acl(*READER[1].split(":"), read=True)]
             self.wait(self.client.set_acls_async(CONFIG_NODE, readers))
 
-    def prove(self, identity: Identity, former: Identity | None) -> None:
+    def prove(self, identity: ClusterIdentity, former: ClusterIdentity | None) -> None:
         """Write the identity znode, which proves the quorum.
 
         Raises UnknownFact and Stale. Raises ZkbootError if the znode names neither the cluster of `identity` nor the cluster of
@@ -133,7 +133,7 @@ class Session:
         except exceptions.BadVersionError as error:
             raise Stale(f"{IDENTITY_NODE} was written by another node meanwhile") from error
 
-    def confirm(self, identity: Identity) -> None:
+    def confirm(self, identity: ClusterIdentity) -> None:
         """Prove the quorum with a write to a znode that does not exist, then check that the ensemble still has this identity.
 
         The server refuses the write, but the refusal is a transaction too. Raises UnknownFact, Stale.
@@ -144,7 +144,7 @@ class Session:
         if stored != identity:
             raise Stale(f"the ensemble at {self._address} is of {stored or 'no cluster'}, not of {identity}; looking again")
 
-    def _identity(self, asked: Any) -> Identity | None:
+    def _identity(self, asked: Any) -> ClusterIdentity | None:
         try:
             return parse_identity(self.wait(asked)[0])
         except exceptions.NoNodeError:
@@ -254,13 +254,13 @@ def session(
         client.close()
 
 
-def parse_identity(body: bytes) -> Identity:
+def parse_identity(body: bytes) -> ClusterIdentity:
     """Parse the content of the identity znode. Raises NewerSchema, and UnknownFact if zkboot did not write the content."""
     try:
         fields = json.loads(body)
         if fields["schema"] > IDENTITY_SCHEMA:
             raise NewerSchema(f"{IDENTITY_NODE} has schema {fields['schema']}, newer than this zkboot:", "upgrade it")
-        return Identity(str(fields["cluster_id"]), int(fields["generation"]))
+        return ClusterIdentity(str(fields["cluster_id"]), int(fields["generation"]))
     except (ValueError, KeyError, TypeError) as error:
         raise UnknownFact(f"{IDENTITY_NODE} holds content that zkboot did not write: {body[:80]!r}") from error
 

@@ -141,13 +141,13 @@ def own_server(conf_dir: str, server_id: int) -> Server | None:
     OSError.
     """
     current = committed(conf_dir)
-    server = current.server(server_id) if current is not None else None
+    server = current.find_server(server_id) if current is not None else None
     if server is not None:
         return server
     names = [name for name in files.listing(conf_dir) if name.startswith("zoo.cfg.dynamic") and not name.endswith(UNFINISHED)]
     older = [config for name in names if (config := read_file(f"{conf_dir}/{name}", _version_of_name(name))) is not None]
     older.sort(key=lambda config: config.version)
-    entries = [entry for config in older if (entry := config.server(server_id)) is not None]
+    entries = [entry for config in older if (entry := config.find_server(server_id)) is not None]
     return _resolved(entries[-1]) if entries else None
 
 

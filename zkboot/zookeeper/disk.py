@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 
 from zkboot import files
 from zkboot.errors import UnknownFact, ZkbootError
-from zkboot.model import Archive, Configuration, Data, Disk, DiskState, Identity
+from zkboot.model import ClusterIdentity, Configuration, Disk, DiskData, DiskState, QuarantineEntry
 from zkboot.settings import sizing
 from zkboot.zookeeper import configuration, contents, formats, own_load, pending, rewind, service, state_file, txnlog, zoo_cfg
 from zkboot.zookeeper.archives import Archives
@@ -68,7 +68,7 @@ class NodeDisk:
         mismatch = 0 if held.empty else own_load.mismatch(self._data_dir, self._log_dir)
         if build is not None and not build.finished(generation):
             over = generation is not None and generation.over
-            return build.as_it_was(held)._replace(over=over, torn=held.torn, mismatch=mismatch)
+            return build.as_it_was(held)._replace(over=over, has_torn_log=held.torn, mismatch=mismatch)
         if held.empty:
             state = DiskState.EMPTY
         elif held.damage:
@@ -81,16 +81,16 @@ class NodeDisk:
             marked=files.exists(self._marker),
             data=None if held.empty else self._data(held),
             logged=held.logged,
-            torn=held.torn,
+            has_torn_log=held.torn,
             mismatch=mismatch,
         )
         if generation is None:
             return disk._replace(myid=configuration.own_id(self._data_dir))
         return disk._replace(**generation._asdict())
 
-    def _data(self, held: contents.Contents) -> Data:
+    def _data(self, held: contents.Contents) -> DiskData:
         committed = configuration.committed(self._conf_dir)
-        return Data(held.current_epoch, held.accepted_epoch, held.zxid, committed, pending.read(self._conf_dir, committed))
+        return DiskData(held.current_epoch, held.accepted_epoch, held.zxid, committed, pending.read(self._conf_dir, committed))
 
     def _expect_folders(self) -> None:
         node = self._settings.node
@@ -110,7 +110,7 @@ class NodeDisk:
             # The new log is written outside version-2, so no server reads an unfinished log.
             return sum(txnlog.mend(log.path, f"{self._log_dir}/mended", self._contents.largest) for log in logs) > 0
 
-    def archive(self) -> Archive | None:
+    def archive(self) -> QuarantineEntry | None:
         with files.unknown_on_error():
             self._expect_folders()
             unfinished = self._archives.unfinished()
@@ -119,7 +119,7 @@ class NodeDisk:
             if disk.state is DiskState.EMPTY:
                 self._clear()
                 return unfinished
-            data = disk.data or Data(0, 0, contents.NOTHING, None)
+            data = disk.data or DiskData(0, 0, contents.NOTHING, None)
             # A damaged disk may hold no intact transaction at all.
             epoch = max(data.current_epoch, 0)
             zxid = max(data.zxid, 0)
@@ -137,7 +137,7 @@ class NodeDisk:
                 self._archives.begin_return(name)
                 self._archives.finish()
 
-    def adopt(self, identity: Identity, server_id: int, configuration: Configuration) -> None:
+    def adopt(self, identity: ClusterIdentity, server_id: int, configuration: Configuration) -> None:
         with files.unknown_on_error():
             disk = self._known()
             if disk.state is not DiskState.DATA or disk.identity not in (None, identity):
@@ -146,7 +146,7 @@ class NodeDisk:
             self._put(server_id, configuration)
             Generation(identity, server_id, seeded=False).write(self._data_dir)
 
-    def build_empty(self, identity: Identity, server_id: int, configuration: Configuration, epoch: int) -> None:
+    def build_empty(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
         with files.unknown_on_error():
             self._expect_room_for(identity, keeping_data=False)
             self._clear()
@@ -156,8 +156,8 @@ class NodeDisk:
             files.write(self._marker, "")
             Generation(identity, server_id, seeded=True).write(self._data_dir)
 
-    def build_joiner(self, identity: Identity, server_id: int, configuration: Configuration) -> None:
-        if configuration.server(server_id) is None:
+    def build_joiner(self, identity: ClusterIdentity, server_id: int, configuration: Configuration) -> None:
+        if configuration.find_server(server_id) is None:
             raise ZkbootError(f"server {server_id} cannot join: the configuration for it does not name it")
         with files.unknown_on_error():
             disk = self._expect_room_for(identity, keeping_data=True)
@@ -168,7 +168,7 @@ class NodeDisk:
             seeded = disk.state is DiskState.DATA and disk.seeded
             Generation(identity, server_id, seeded, fenced=seeded and disk.fenced).write(self._data_dir)
 
-    def build_from_own(self, identity: Identity, server_id: int, configuration: Configuration, epoch: int) -> None:
+    def build_from_own(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
         with files.unknown_on_error():
             self._archives.finish()
             disk = self._known()
@@ -207,7 +207,7 @@ class NodeDisk:
                 raise ZkbootError(f"{self._data_dir} belongs to no generation: nothing to mark")
             generation._replace(over=True).write(self._data_dir)
 
-    def _expect_room_for(self, identity: Identity, *, keeping_data: bool) -> Disk:
+    def _expect_room_for(self, identity: ClusterIdentity, *, keeping_data: bool) -> Disk:
         """Finish an interrupted quarantine, and return the disk. Raises ZkbootError if the disk holds data that is in the way.
 
         The disk must be empty. With `allow_same_generation`, it may also hold data of exactly this generation.

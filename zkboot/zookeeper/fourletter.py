@@ -10,8 +10,7 @@ import time
 from collections.abc import Iterable, Mapping
 
 from zkboot.model import Mode
-from zkboot.world import Peer
-from zkboot.zookeeper.zoo_cfg import WHITELIST as WHITELIST  # noqa: PLC0414 MOVED
+from zkboot.node_protocols import Peer
 
 Endpoint = tuple[str, int]
 REFUSED = "not in the whitelist"

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from zkboot import files
 from zkboot.errors import NewerSchema, UnknownFact
-from zkboot.model import Configuration, Data, Disk, DiskState, Identity
+from zkboot.model import ClusterIdentity, Configuration, Disk, DiskData, DiskState
 from zkboot.zookeeper import configuration
 from zkboot.zookeeper.contents import Contents
 
@@ -44,7 +44,7 @@ class Generation(NamedTuple):
     An older zkboot ignores fields that it does not know. Fields that an older zkboot did not write are read as false.
     """
 
-    identity: Identity
+    identity: ClusterIdentity
     server_id: int
     seeded: bool  # this node has built the disk as the generation's seed
     fenced: bool = False  # the seed has passed the commit point
@@ -56,7 +56,7 @@ class Generation(NamedTuple):
         if fields is None:
             return None
         with _as_unknown(f"{data_dir}/{GENERATION_FILE}"):
-            identity = Identity(fields["cluster_id"], fields["generation"])
+            identity = ClusterIdentity(fields["cluster_id"], fields["generation"])
             fenced = fields.get("fenced", False)
             over = fields.get("over", False)
             return Generation(identity, fields["server_id"], fields["seeded"], fenced, over)
@@ -76,8 +76,8 @@ class Build(NamedTuple):
     `target` is the generation that is being built.
     """
 
-    target: Identity
-    identity: Identity | None
+    target: ClusterIdentity
+    identity: ClusterIdentity | None
     server_id: int | None
     seeded: bool
     fenced: bool
@@ -93,8 +93,8 @@ class Build(NamedTuple):
             return None
         with _as_unknown(f"{data_dir}/{BUILD_FILE}"):
             return Build(
-                target=Identity(*fields["target"]),
-                identity=Identity(*fields["identity"]) if fields["identity"] else None,
+                target=ClusterIdentity(*fields["target"]),
+                identity=ClusterIdentity(*fields["identity"]) if fields["identity"] else None,
                 server_id=fields["server_id"],
                 seeded=fields["seeded"],
                 fenced=fields["fenced"],
@@ -105,7 +105,7 @@ class Build(NamedTuple):
             )
 
     @staticmethod
-    def begin(data_dir: str, target: Identity, disk: Disk) -> None:
+    def begin(data_dir: str, target: ClusterIdentity, disk: Disk) -> None:
         """Store the disk's state. If an earlier build is unfinished, `disk` is the state before that earlier build."""
         assert disk.data is not None
         fields = {
@@ -137,7 +137,7 @@ class Build(NamedTuple):
             server_id=self.server_id,
             seeded=self.seeded,
             fenced=self.fenced,
-            data=Data(self.current_epoch, self.accepted_epoch, held.zxid, self.committed, self.pending),
+            data=DiskData(self.current_epoch, self.accepted_epoch, held.zxid, self.committed, self.pending),
         )
 
 

@@ -8,18 +8,14 @@ from contextlib import AbstractContextManager
 from typing import Any, TypeVar
 
 from zkboot.errors import Stale, UnknownFact
-from zkboot.model import Change, Configuration, Identity
-from zkboot.world import View
-from zkboot.zookeeper.client_session import CONFIG_NODE as CONFIG_NODE  # noqa: PLC0414 MOVED
-from zkboot.zookeeper.client_session import IDENTITY_NODE as IDENTITY_NODE  # noqa: PLC0414 MOVED
-from zkboot.zookeeper.client_session import IDENTITY_SCHEMA as IDENTITY_SCHEMA  # noqa: PLC0414 MOVED
-from zkboot.zookeeper.client_session import NOBODYS_NODE as NOBODYS_NODE  # noqa: PLC0414 MOVED
-from zkboot.zookeeper.client_session import PLAIN_TEXT as PLAIN_TEXT  # noqa: PLC0414 MOVED
-from zkboot.zookeeper.client_session import RECONNECT as RECONNECT  # noqa: PLC0414 MOVED
-from zkboot.zookeeper.client_session import Forbidden as Forbidden  # noqa: PLC0414 MOVED
-from zkboot.zookeeper.client_session import Session as Session  # noqa: PLC0414 MOVED
-from zkboot.zookeeper.client_session import parse_identity as parse_identity  # noqa: PLC0414 MOVED
-from zkboot.zookeeper.client_session import session as session  # noqa: PLC0414 MOVED
+from zkboot.model import ClusterIdentity, Configuration, Reconfiguration
+from zkboot.node_protocols import View
+from zkboot.zookeeper.client_session import (
+    PLAIN_TEXT,
+    Forbidden,
+    Session,
+    session,
+)
 
 T = TypeVar("T")
 Password = Callable[[], str | None]  # returns the super password, or None if there is no such password
@@ -52,7 +48,7 @@ def reconfigure(
     port: int,
     timeout: float,
     password: str,
-    change: Change,
+    change: Reconfiguration,
     tls: Mapping[str, Any] = PLAIN_TEXT,
     done: Callable[[], None] = lambda: None,
 ) -> Configuration:
@@ -84,10 +80,10 @@ def reconfigure(
     raise failure
 
 
-def applied(change: Change, now: Configuration) -> bool:
+def applied(change: Reconfiguration, now: Configuration) -> bool:
     """Whether the configuration contains the change: it has the joining servers, and lacks the leaving servers."""
     return all(server in now.servers for server in change.joining) and all(
-        now.server(i) is None or any(s.id == i for s in change.joining) for i in change.leaving
+        now.find_server(i) is None or any(s.id == i for s in change.joining) for i in change.leaving
     )
 
 
@@ -96,8 +92,8 @@ def prove(
     port: int,
     timeout: float,
     password: str,
-    identity: Identity,
-    former: Identity | None = None,
+    identity: ClusterIdentity,
+    former: ClusterIdentity | None = None,
     tls: Mapping[str, Any] = PLAIN_TEXT,
     member: str = "",
 ) -> None:
@@ -115,7 +111,7 @@ def confirm(
     address: str,
     port: int,
     timeout: float,
-    identity: Identity,
+    identity: ClusterIdentity,
     tls: Mapping[str, Any] = PLAIN_TEXT,
     password: Password = lambda: None,
 ) -> None:

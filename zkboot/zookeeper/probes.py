@@ -5,10 +5,10 @@ import re
 import socket
 import subprocess
 
+from zkboot.node_protocols import Probes
 from zkboot.settings import secrets
 from zkboot.settings.keys import Settings
 from zkboot.text import readable
-from zkboot.world import Probes
 from zkboot.zookeeper.systemd_service import UNIT
 
 CONNECT_SECONDS = 2.0  # Linux sends a lost SYN again after one second

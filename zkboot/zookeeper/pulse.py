@@ -14,9 +14,9 @@ from itertools import islice, takewhile
 from typing import NamedTuple
 
 from zkboot.errors import UnknownFact
-from zkboot.model import Level, Mode, Pulse
+from zkboot.model import Mode, ProbeResult, TlsStage
+from zkboot.node_protocols import Peer
 from zkboot.settings.keys import Settings
-from zkboot.world import Peer
 from zkboot.zookeeper import configuration, fourletter, tls_folder
 
 PATH = b"/zkboot/none"
@@ -37,7 +37,7 @@ class _Session(NamedTuple):
     read_skipped: bool
 
 
-def take(settings: Settings, address: str) -> Pulse | None:
+def take(settings: Settings, address: str) -> ProbeResult | None:
     """Return the result of a member's health probe; None if the server does not say that it serves, or refuses the connection.
 
     If the member's count of digest mismatches grows, the member is also compared with the leader. Raises OSError.
@@ -90,7 +90,7 @@ def _find_leader(settings: Settings) -> str | None:
     return leaders[0] if len(leaders) == 1 else None
 
 
-def _once(settings: Settings, address: str) -> Pulse | None:
+def _once(settings: Settings, address: str) -> ProbeResult | None:
     endpoint = address, settings.zookeeper.client_port
 
     def state() -> Peer:
@@ -114,7 +114,7 @@ def _once(settings: Settings, address: str) -> Pulse | None:
     deaf = peer.mode is not Mode.OBSERVER and _is_deaf(settings, address)
     names = (counter(fourletter.LEFT_OUT) or 0) // fourletter.LINES_PER_NAME
     mismatches = counter(fourletter.MISMATCHES)
-    return Pulse(
+    return ProbeResult(
         session.seconds, peer.mode, peer.zxid, answered, flushed, mismatches, deaf, names, skips_reads=session.read_skipped
     )
 
@@ -128,7 +128,7 @@ def _write_and_read(settings: Settings, endpoint: fourletter.Endpoint) -> _Sessi
     read_skipped = False
     context = None
     tls_state = tls_folder.read(conf_dir) if settings.zookeeper.tls == "required" else None
-    if tls_state and tls_state.level is Level.ALONE and tls_state.ends > time.time():
+    if tls_state and tls_state.level is TlsStage.TLS_ONLY and tls_state.ends > time.time():
         import ssl
 
         context = ssl.create_default_context(cafile=f"{tls_folder.place(conf_dir)}/members.pem")
@@ -183,7 +183,7 @@ def _is_deaf(settings: Settings, address: str) -> bool:
         members = configuration.committed(settings.node.conf_dir)
     except UnknownFact:
         return False
-    own = members.server(configuration.own_id(settings.node.data_dir) or 0) if members else None
+    own = members.find_server(configuration.own_id(settings.node.data_dir) or 0) if members else None
     if own is None or own.address != address:
         return False
     packed = socket.inet_pton(socket.AF_INET6 if ":" in address else socket.AF_INET, address)

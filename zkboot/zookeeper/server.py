@@ -6,10 +6,10 @@ from typing import TypeVar
 
 from zkboot import files
 from zkboot.errors import SettingsError, UnknownFact
-from zkboot.model import Change, Comparison, Configuration, Identity, Mode, Process, Pulse
+from zkboot.model import CanaryComparison, ClusterIdentity, Configuration, Mode, ProbeResult, Reconfiguration, ServerProcess
+from zkboot.node_protocols import PLAIN, Peer, Tls, View
 from zkboot.settings.keys import Settings
-from zkboot.world import PLAIN, Peer, Tls, View
-from zkboot.zookeeper import configuration, fourletter, membership, pulse, service, silence
+from zkboot.zookeeper import client_session, configuration, fourletter, membership, pulse, service, silence
 
 T = TypeVar("T")
 
@@ -32,16 +32,18 @@ class NodeServer:
         self._port = settings.zookeeper.client_port
         self._timeout = settings.timing.client_timeout
 
-    def process(self, patient: bool = False) -> Process:
+    def process(self, patient: bool = False) -> ServerProcess:
         with files.unknown_on_error():
             age = self._service.age()
             if age is None:
                 self._service.check()  # a node that can never serve must not report or claim anything
-                return Process(running=False, out_of_memory=self._service.out_of_memory())
+                return ServerProcess(running=False, out_of_memory=self._service.out_of_memory())
             mode = self._own_mode(self._settings.timing.ask_timeout + (fourletter.PATIENCE if patient else 0))
-            return Process(running=True, age=age, mode=mode or Mode.NONE, moved=self._service.moved(), unanswered=mode is None)
+            return ServerProcess(
+                running=True, age=age, mode=mode or Mode.NONE, io_bytes=self._service.moved(), unresponsive=mode is None
+            )
 
-    def pulse(self, address: str) -> Pulse | None:
+    def pulse(self, address: str) -> ProbeResult | None:
         with files.unknown_on_error():
             return pulse.take(self._settings, address)
 
@@ -62,7 +64,7 @@ class NodeServer:
         ask = partial(membership.view, address, self._port, self._timeout, self._tls.to_connect())
         return self._or_former(lambda: ask(self._password), lambda former: ask(lambda: former))
 
-    def compare(self, address: str, leader: str) -> Comparison:
+    def compare(self, address: str, leader: str) -> CanaryComparison:
         # A server that syncs with the leader during writes counts digest mismatches until it has these writes too. So only new
         # mismatches count here.
         leader_stats = self.ask(frozenset({leader}))[leader]
@@ -75,26 +77,28 @@ class NodeServer:
             unresponsive = leader if leader_stats is None or not leader_mntr else address
             raise UnknownFact(f"{unresponsive} does not answer `srvr` and `mntr`")
         probe = self.pulse(address)
-        return Comparison(
+        return CanaryComparison(
             version=mntr_after["zk_version"].partition("-")[0],
             leaders_version=leader_mntr["zk_version"].partition("-")[0],
             behind=member_stats.behind(leader_stats),
             mismatches=mismatches(mntr_after) - mismatches(mntr_before) if probe and probe.differs else 0,
         )
 
-    def reconfigure(self, address: str, password: str, change: Change, done: Callable[[], None] = lambda: None) -> Configuration:
+    def reconfigure(
+        self, address: str, password: str, change: Reconfiguration, done: Callable[[], None] = lambda: None
+    ) -> Configuration:
         tls = self._tls.to_connect()
         ask = partial(membership.reconfigure, address, self._port, self._timeout, change=change, tls=tls, done=done)
         return self._or_former(lambda: ask(password), ask)
 
-    def prove(self, address: str, password: str, identity: Identity, former: Identity | None = None) -> None:
+    def prove(self, address: str, password: str, identity: ClusterIdentity, former: ClusterIdentity | None = None) -> None:
         tls = self._tls.to_connect()
         # The configuration is hidden only with both a DNS name and TLS. Without a DNS name, clients need the members' addresses.
         # Without a certificate, an older zkboot could not read the hidden configuration.
         member = f"CN=member,O={self._settings.cluster}" if tls and self._settings.dns.name else ""
         membership.prove(address, self._port, self._timeout, password, identity, former, tls, member)
 
-    def confirm(self, address: str, identity: Identity) -> None:
+    def confirm(self, address: str, identity: ClusterIdentity) -> None:
         ask = partial(membership.confirm, address, self._port, self._timeout, identity, self._tls.to_connect())
         self._or_former(lambda: ask(self._password), lambda former: ask(lambda: former))
 
@@ -105,7 +109,7 @@ class NodeServer:
         """
         try:
             return ask()
-        except membership.Forbidden:
+        except client_session.Forbidden:
             if (former := self._former_password()) is None:
                 raise
         return again(former)

@@ -16,14 +16,8 @@ from zkboot import files
 from zkboot.errors import UnknownFact
 from zkboot.settings.keys import Node, Settings
 from zkboot.zookeeper import jvm, procfs
-from zkboot.zookeeper.procfs import _started as _started  # noqa: PLC0414 MOVED
-from zkboot.zookeeper.systemd_service import NO_SYSTEMD as NO_SYSTEMD  # noqa: PLC0414 MOVED
-from zkboot.zookeeper.systemd_service import SHOWN as SHOWN  # noqa: PLC0414 MOVED
-from zkboot.zookeeper.systemd_service import SINCE as SINCE  # noqa: PLC0414 MOVED
-from zkboot.zookeeper.systemd_service import SYSTEMCTL_SECONDS as SYSTEMCTL_SECONDS  # noqa: PLC0414 MOVED
-from zkboot.zookeeper.systemd_service import UNIT as UNIT  # noqa: PLC0414 MOVED
-from zkboot.zookeeper.systemd_service import Systemd as Systemd  # noqa: PLC0414 MOVED
-from zkboot.zookeeper.systemd_service import parse_show as parse_show  # noqa: PLC0414 MOVED
+from zkboot.zookeeper.procfs import _started
+from zkboot.zookeeper.systemd_service import Systemd
 
 STOP_SECONDS = 5.0  # an orderly stop takes less; the SIGKILL after it loses no data, because every transaction was synced
 KILL_SECONDS = 10.0

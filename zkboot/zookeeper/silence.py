@@ -19,7 +19,7 @@ from contextlib import suppress
 
 from zkboot import files
 from zkboot.errors import UnknownFact
-from zkboot.model import SERVING
+from zkboot.model import SERVING_MODES
 from zkboot.settings.keys import Settings
 from zkboot.zookeeper import fourletter
 
@@ -132,7 +132,7 @@ def _is_ready(connection: socket.socket, settings: Settings) -> bool:
         return True
     other = (address.removeprefix("::ffff:"), settings.zookeeper.client_port)
     answer = fourletter.ask([other], settings.timing.ask_timeout)[other]
-    return answer is not None and answer.mode in SERVING
+    return answer is not None and answer.mode in SERVING_MODES
 
 
 def _limit(connection: socket.socket, seconds: float) -> None:

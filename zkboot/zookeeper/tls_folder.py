@@ -11,7 +11,7 @@ import os
 from typing import NamedTuple
 
 from zkboot import files
-from zkboot.model import Level
+from zkboot.model import TlsStage
 
 SCHEMA = 1
 
@@ -19,7 +19,7 @@ SCHEMA = 1
 class Held(NamedTuple):
     """The facts about the TLS files that are known without reading a certificate. The field names are the keys of `held.json`."""
 
-    level: Level | None  # the TLS stage for which the server was last prepared; None before the first time
+    level: TlsStage | None  # the TLS stage for which the server was last prepared; None before the first time
     ends: float = 0.0  # seconds since 1970: when the node's certificate expires; 0 without a certificate
     made_for: str = ""  # a hash of the CA and the names in the certificate: if it changes, a new certificate is made
     renew_by: float = math.inf  # seconds since 1970: when an operator must have renewed the CAs
@@ -48,7 +48,7 @@ def read(conf_dir: str) -> Held | None:
     try:
         found = json.loads(text)
         level = found["level"]
-        return Held(None if level is None else Level(level), found["ends"], found["made_for"], found.get("renew_by", math.inf))
+        return Held(None if level is None else TlsStage(level), found["ends"], found["made_for"], found.get("renew_by", math.inf))
     except (ValueError, KeyError, TypeError) as error:
         raise OSError(errno.EINVAL, "zkboot did not write this content: replace this instance", path) from error
 

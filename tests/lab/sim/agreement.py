@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from tests.lab.servers import IDENTITY, PASSWORD
 from tests.lab.sim.members import Player
 from zkboot.errors import Stale, UnknownFact
-from zkboot.model import SERVING, Change, Configuration, Mode, Role
+from zkboot.model import SERVING_MODES, Configuration, Mode, Reconfiguration, Role
 
 MARGIN = 65_536
 Facts = list[Any]
@@ -48,7 +48,7 @@ def on_disk(member: Player) -> tuple[str, str]:
 
 def serve(*members: Player) -> list[str]:
     """Wait until each of these members serves, and return the state that each then reported."""
-    return [str(member.wait_for(*SERVING)) for member in members]
+    return [str(member.wait_for(*SERVING_MODES)) for member in members]
 
 
 def modes(*members: Player) -> list[str]:
@@ -60,7 +60,7 @@ def leader(*members: Player) -> Player:
 
     def one_leads() -> bool:
         found[:] = [m for m in members if m.mode() is Mode.LEADER]
-        return bool(found) and all(m.mode() in SERVING for m in members)
+        return bool(found) and all(m.mode() in SERVING_MODES for m in members)
 
     members[0].wait("a leader, and the others behind it", one_leads)
     return found[0]
@@ -105,9 +105,9 @@ def change(through: Player, joining: tuple[Any, ...], leaving: tuple[int, ...] =
     def ask() -> Configuration | None:
         try:
             now = through.server.view(through.address).configuration
-            if all(s in now.servers for s in joining) and not any(now.server(i) for i in leaving):
+            if all(s in now.servers for s in joining) and not any(now.find_server(i) for i in leaving):
                 return now
-            through.server.reconfigure(through.address, PASSWORD, Change(joining, leaving, now.version))
+            through.server.reconfigure(through.address, PASSWORD, Reconfiguration(joining, leaving, now.version))
         except (Stale, UnknownFact):
             pass
         return None
@@ -183,7 +183,7 @@ def a_survivor_with_a_later_epoch_leads_alone_and_the_old_follow(one: Player, tw
     start(one)
     one.wait_for(Mode.LEADER)
     start(three)
-    three.wait_for(*SERVING)
+    three.wait_for(*SERVING_MODES)
     return [modes(one, three), version(one) - ((epoch + 1) << 32), shown(three)]
 
 
@@ -219,14 +219,14 @@ def what_is_refused(one: Player, two: Player, three: Player) -> Facts:
     created = version(one)
     two.follow(one.server.view(one.address).configuration)
 
-    def ask(change: Change) -> str:
+    def ask(change: Reconfiguration) -> str:
         return answer(lambda: one.server.reconfigure(one.address, PASSWORD, change))
 
-    stale = ask(Change((two.line(),), (), created - 1))
-    absent = ask(Change((three.line(), three.line()._replace(id=9, address="127.0.0.9")), (), created))
-    spare = ask(Change((two.line(Role.OBSERVER),), (), created))
+    stale = ask(Reconfiguration((two.line(),), (), created - 1))
+    absent = ask(Reconfiguration((three.line(), three.line()._replace(id=9, address="127.0.0.9")), (), created))
+    spare = ask(Reconfiguration((two.line(Role.OBSERVER),), (), created))
     two.wait_for(Mode.OBSERVER)
-    promoted = ask(Change((two.line(),), (), version(one)))
+    promoted = ask(Reconfiguration((two.line(),), (), version(one)))
     return [stale, absent, spare, promoted, shown(one)]
 
 
@@ -258,7 +258,7 @@ def a_proposal_unheard_decides_over_starts(one: Player, two: Player) -> Facts:
     now = one.server.view(one.address).configuration
     two.follow(now)
     two.freeze()
-    asked = answer(lambda: one.server.reconfigure(one.address, PASSWORD, Change((two.line(),), (), now.version)))
+    asked = answer(lambda: one.server.reconfigure(one.address, PASSWORD, Reconfiguration((two.line(),), (), now.version)))
     two.kill()  # kill it while frozen: after a thaw it would still receive and accept the proposal
     found: Facts = [asked]
     for _ in range(2):
@@ -283,7 +283,9 @@ def a_change_that_its_voters_cannot_commit_is_led_on_with_until_a_start(
     kept, leaving = (m for m in (one, two, three) if m is not first)
     now = version(first)
     kept.freeze()
-    asked = answer(lambda: first.server.reconfigure(first.address, PASSWORD, Change((four.line(),), (leaving.number,), now)))
+    asked = answer(
+        lambda: first.server.reconfigure(first.address, PASSWORD, Reconfiguration((four.line(),), (leaving.number,), now))
+    )
 
     def missed() -> bool:
         peer = first.server.ask(frozenset({first.address}))[first.address]

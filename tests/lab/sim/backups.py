@@ -17,7 +17,7 @@ from zkboot.backup.manifest import ARCHIVE, DAMAGED, MANIFEST, VERIFIED, File, M
 from zkboot.backup.source import source_of
 from zkboot.backup.store import Listing, Upload
 from zkboot.errors import Damaged, UnknownFact
-from zkboot.model import Archive, Backup, Identity, Origin
+from zkboot.model import BackupSummary, ClusterIdentity, GenerationOrigin, QuarantineEntry
 from zkboot.restore import node_backups, unpack
 from zkboot.stream.buckets import Buckets
 
@@ -66,7 +66,7 @@ class Objects:
 class Copied(NamedTuple):
     """One backup: its description and its content."""
 
-    about: Backup
+    about: BackupSummary
     log: list[Transaction]
 
     @property
@@ -84,7 +84,7 @@ class Backups:
         self.objects = Objects(lambda: sim.now)
         self.stream = streams.Truth()
         self._sim = sim
-        self._newest: dict[str, tuple[int, float, Backup | None]] = {}
+        self._newest: dict[str, tuple[int, float, BackupSummary | None]] = {}
 
     @property
     def prefix(self) -> str:
@@ -124,7 +124,7 @@ class Backups:
         self.made.append(Copied(unpack.of_manifest(made, 0.0), list(files.log)))
         node.tell(f"backup {name} is made, up to {files.zxid:#x}")
 
-    def newest(self, cluster_id: str, find: Callable[[str], Backup | None]) -> Backup | None:
+    def newest(self, cluster_id: str, find: Callable[[str], BackupSummary | None]) -> BackupSummary | None:
         """Ask zkboot's own code, once for each state of the bucket."""
         changes, then, found = self._newest.get(cluster_id, (-1, 0.0, None))
         now = float(int(self._sim.now))
@@ -203,20 +203,20 @@ class NodeBackups(node_backups.NodeBackups):
         self._asked("list backups")
         return f"{len(self._all.made)} backups" if self._all.made else ""
 
-    def newest(self, cluster_id: str) -> Backup | None:
+    def newest(self, cluster_id: str) -> BackupSummary | None:
         self._asked("list backups")
         self.asked_at = self._node.sim.now
         return self._all.newest(cluster_id, super().newest)
 
-    def reaching(self, cluster_id: str, zxid: int) -> Backup | None:
+    def reaching(self, cluster_id: str, zxid: int) -> BackupSummary | None:
         self._asked("list backups")
         return super().reaching(cluster_id, zxid)
 
-    def begin(self, identity: Identity, origin: Origin, source: str) -> None:
+    def begin(self, identity: ClusterIdentity, origin: GenerationOrigin, source: str) -> None:
         self._asked("name history")
         super().begin(identity, origin, source)
 
-    def send_rest(self, identity: Identity, server_id: int, zxid: int) -> None:
+    def send_rest(self, identity: ClusterIdentity, server_id: int, zxid: int) -> None:
         self._asked("send rest")
         super().send_rest(identity, server_id, zxid)
 
@@ -234,7 +234,7 @@ class NodeBackups(node_backups.NodeBackups):
         if newest is None or not ours or (newest.about.epoch, newest.about.zxid) <= (files.current_epoch, files.zxid):
             self._all.make(self._node)
 
-    def backup(self, source: str) -> Backup:
+    def backup(self, source: str) -> BackupSummary:
         self._asked("read manifest")
         return super().backup(source)
 
@@ -242,7 +242,7 @@ class NodeBackups(node_backups.NodeBackups):
         self,
         source: str,
         name: str,
-        identity: Identity,
+        identity: ClusterIdentity,
         server_id: int,
         tell: Callable[[str], None],
         keep: Callable[[], None],
@@ -263,7 +263,7 @@ class NodeBackups(node_backups.NodeBackups):
         files.begun += 1
         files.archives.append(
             Kept(
-                Archive(name, found.identity, found.epoch, found.zxid),
+                QuarantineEntry(name, found.identity, found.epoch, found.zxid),
                 log,
                 found.epoch,
                 Generation(identity, server_id, seeded=True, fenced=False),

@@ -8,7 +8,7 @@ import math
 from tests.lab.sim.adopting import adopt_server, built_by_others
 from tests.lab.sim.director import Director, Hold
 from tests.lab.sim.node import Node
-from zkboot.model import Holds
+from zkboot.model import ReportedState
 from zkboot.record import store as records
 
 
@@ -88,7 +88,7 @@ def old_volume_of_a_creation(d: Director) -> None:
     assert not d.record().started
     d.sim.power_off(seed)
     d.release(one, other)
-    d.wait(lambda: all(d.reports(still.node, Holds.JOINING) for still in (one, other)), "the two are its joiners")
+    d.wait(lambda: all(d.reports(still.node, ReportedState.JOINING) for still in (one, other)), "the two are its joiners")
     d.give_back_volumes(seed)
     d.run(10)
 
@@ -103,7 +103,7 @@ def promised_after_its_fence(d: Director) -> None:
     j, still, later = alone(d)
     d.take_volumes(j)
     d.hold(j, "before create again")
-    d.wait(lambda: d.reports(j, Holds.STOPPED), "it reports that it is empty")
+    d.wait(lambda: d.reports(j, ReportedState.STOPPED), "it reports that it is empty")
     d.release(still)
     judge = d.reach(still.node, "before create again")
     d.give_back_volumes(j)
@@ -128,7 +128,7 @@ def survivor_of_a_creation(d: Director) -> None:
     j, still, later = alone(d)
     d.run(5)
     d.take_volumes(j)
-    d.wait(lambda: d.reports(j, Holds.STOPPED), "it reports that it is empty")
+    d.wait(lambda: d.reports(j, ReportedState.STOPPED), "it reports that it is empty")
     d.hold(j, "disk read")
     d.release(still)
     d.reach(still.node, "before fence")

@@ -8,7 +8,7 @@ from contextlib import suppress
 from tests.lab.sim.director import Director
 from tests.lab.sim.ensemble import Lost
 from tests.lab.sim.node import Node
-from zkboot.model import Change, Holds, Role, Server
+from zkboot.model import Reconfiguration, ReportedState, Role, Server
 
 
 def cut_in_commit(d: Director) -> tuple[list[Node], list[Node]]:
@@ -52,7 +52,7 @@ def commit_unheard_by_those_left(d: Director) -> None:
     stay, others = cut_in_commit(d)
     d.run(10)
     d.take_volumes(*stay)
-    d.wait(lambda: all(d.reports(n, Holds.STOPPED) for n in stay), "both report that they are empty")
+    d.wait(lambda: all(d.reports(n, ReportedState.STOPPED) for n in stay), "both report that they are empty")
     for node in others:
         d.sim.power_off(node)
         d.sim.boot(node)
@@ -76,7 +76,7 @@ def joiner_dies_in_commit(d: Director) -> None:
     d.reach(joiner, "reconfigure request")
     line = Server(4, joiner.address)
     with suppress(Lost):
-        d.sim.ensemble.reconfigure(leader, Change((line,), (), leader.committed.version), set(d.sim.ensemble.processes))
+        d.sim.ensemble.reconfigure(leader, Reconfiguration((line,), (), leader.committed.version), set(d.sim.ensemble.processes))
     d.terminate(joiner)
     d.wipe(wiped)
     d.sim.boot(off)
@@ -98,7 +98,7 @@ def joiner_dies_and_is_let_in(d: Director) -> None:
     d.reach(joiner, "reconfigure request")
     line = Server(6, joiner.address, Role.OBSERVER)
     with suppress(Lost):
-        change = Change((line,), (), leader.committed.version)
+        change = Reconfiguration((line,), (), leader.committed.version)
         d.sim.ensemble.reconfigure(leader, change, set(d.sim.ensemble.processes) - {keeper.address})
     d.terminate(joiner)
     off = d.sim.nodes[leader.name]
@@ -132,11 +132,11 @@ def voter_dies_in_commit(d: Director) -> None:
     assert leader is not None
     (spare,) = leader.committed.observers
     dies, leaves = (n for n in nodes if n.address not in (leader.address, spare.address))
-    line = leader.committed.server(next(v.id for v in leader.committed.voters if v.address == leaves.address))
+    line = leader.committed.find_server(next(v.id for v in leader.committed.voters if v.address == leaves.address))
     assert line is not None
     promoted = spare._replace(role=Role.PARTICIPANT)
     with suppress(Lost):
-        d.sim.ensemble.reconfigure(leader, Change((promoted,), (line.id,), leader.committed.version), {dies.address})
+        d.sim.ensemble.reconfigure(leader, Reconfiguration((promoted,), (line.id,), leader.committed.version), {dies.address})
     d.terminate(dies)
     d.run(5)
     assert d.sim.ensemble.in_vain(leader), "it does not lead in vain"

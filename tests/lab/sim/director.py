@@ -9,7 +9,7 @@ from tests.lab.sim.backups import allow
 from tests.lab.sim.ensemble import Process
 from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation, Violation
-from zkboot.model import Holds, Mode, Record, Report
+from zkboot.model import ClusterRecord, Mode, Report, ReportedState
 from zkboot.record import store as records
 
 PATIENCE = 60.0
@@ -121,7 +121,7 @@ class Director:
         self.sim.fleet.frozen = True
         return next(node for key, node in self.sim.nodes.items() if key not in had)
 
-    def record(self) -> Record:
+    def record(self) -> ClusterRecord:
         found = records.read(self.sim.bucket, "c")
         assert found is not None
         return found[0]
@@ -129,12 +129,12 @@ class Director:
     def report(self, node: Node) -> Report | None:
         return records.read_report(self.sim.bucket, "c", node.id)
 
-    def reports(self, node: Node, holds: Holds) -> bool:
+    def reports(self, node: Node, holds: ReportedState) -> bool:
         """Return whether the node's report says `holds`. A report of data must also have the record's present revision."""
         report = self.report(node)
         if report is None or report.holds is not holds:
             return False
-        return holds is not Holds.DATA or report.revision == self.record().revision
+        return holds is not ReportedState.DATA or report.revision == self.record().revision
 
     def finds_too_few(self, node: Node) -> bool:
         return node.said.startswith("waiting: too few voters remain")

@@ -27,8 +27,8 @@ from operator import attrgetter
 
 from tests.lab.sim.engine import Scheduler
 from tests.lab.sim.files import Files, Renamed, Transaction
-from zkboot.model import Change, Configuration, Identity, Mode, Role
-from zkboot.policy.terms import majority
+from zkboot.model import ClusterIdentity, Configuration, Mode, Reconfiguration, Role
+from zkboot.policy.terms import majority_of
 
 EPOCH_BITS = 32
 UNSYNCED = 5.0  # seconds after which ext4 has written a rename that was never synced
@@ -42,7 +42,7 @@ BY_ADDRESS = attrgetter("address")
 def voters_of(configuration: Configuration) -> tuple[frozenset[Key], int]:
     """Return the voters, and how many of them are a majority."""
     found = frozenset((v.id, v.address) for v in configuration.voters)
-    return found, majority(len(found))
+    return found, majority_of(len(found))
 
 
 @lru_cache(4096)
@@ -124,7 +124,7 @@ class Process:
         return len(voters & keys) >= most and (last is voters or len(last & keys) >= most_of_last)
 
     def is_voter(self) -> bool:
-        own = self.committed.server(self.id)
+        own = self.committed.find_server(self.id)
         return own is not None and own.role is Role.PARTICIPANT
 
     def finds(self, leader: "Process") -> bool:
@@ -132,7 +132,7 @@ class Process:
 
         It connects only to members of its committed configuration (Learner.findLeader).
         """
-        member = self.committed.server(leader.id)
+        member = self.committed.find_server(leader.id)
         return member is not None and member.address == leader.address
 
     def votes_for(self, best: "Process") -> bool:
@@ -142,7 +142,7 @@ class Process:
         does not name at all still compares its own data, and follows no leader that has less (FastLeaderElection.getInitId,
         getInitLastLoggedZxid).
         """
-        unnamed = self.committed.server(self.id) is None
+        unnamed = self.committed.find_server(self.id) is None
         return self.finds(best) and (not unnamed or best.rank[:2] >= self.rank[:2])
 
     def adopt(self, configuration: Configuration) -> None:
@@ -195,7 +195,9 @@ class Ensemble:
         self.tell: Callable[[str], None] = lambda text: None
         # Called with the leader when a majority has acknowledged a reconfiguration, before the leader sends the commit.
         self.committing: Callable[[Process], None] = lambda leader: None
-        self.committed: dict[Identity, Configuration] = {}  # the last committed configuration, even if no server still knows it
+        self.committed: dict[
+            ClusterIdentity, Configuration
+        ] = {}  # the last committed configuration, even if no server still knows it
         self.drop = 0.0  # the chance that one follower misses one transaction
         self.slow = 0.0  # the longest time of a joiner's copy, in seconds
 
@@ -208,7 +210,7 @@ class Ensemble:
         if not files.mounted or files.damaged or own is None or committed is None:
             self.tell(f"{name}: server exits: no usable disk")
             return
-        if committed.server(own) is None:
+        if committed.find_server(own) is None:
             self.tell(f"{name}: server exits: my id {own} is not in the peer list")
             files.next = None
             return
@@ -228,7 +230,7 @@ class Ensemble:
         if process.state is State.LEADING:
             return Mode.LEADER
         if self.in_step(process):
-            own = process.committed.server(process.id)
+            own = process.committed.find_server(process.id)
             return Mode.OBSERVER if own is not None and own.role is Role.OBSERVER else Mode.FOLLOWER
         return Mode.NONE
 
@@ -445,7 +447,7 @@ class Ensemble:
         ]
         return sorted(found, key=BY_ADDRESS) if len(found) > 1 else found
 
-    def write(self, leader: Process, what: int | Identity) -> int | None:
+    def write(self, leader: Process, what: int | ClusterIdentity) -> int | None:
         """Write a transaction.
 
         Returns its zxid if it was acknowledged, else None. An unacknowledged transaction may still be on some disks.
@@ -485,9 +487,9 @@ class Ensemble:
                 got.append(follower)
         return got
 
-    def identity(self, process: Process) -> Identity | None:
+    def identity(self, process: Process) -> ClusterIdentity | None:
         for transaction in reversed(process.files.log or []):
-            if type(transaction.what) is Identity:
+            if type(transaction.what) is ClusterIdentity:
                 return transaction.what
         return None
 
@@ -499,7 +501,7 @@ class Ensemble:
         leader = process.leader
         return leader if leader is not None and self.in_step(process) and self._connected(process, leader) else None
 
-    def reconfigure(self, through: Process, change: Change, deaf: Container[str]) -> None:
+    def reconfigure(self, through: Process, change: Reconfiguration, deaf: Container[str]) -> None:
         """Change the members.
 
         Raises Refused if nothing changed, and Lost if this is unknown. `deaf` holds addresses that hear nothing of the change.

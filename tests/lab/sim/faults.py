@@ -13,7 +13,7 @@ from zkboot.loop.turn import say_nothing
 from zkboot.migrate import adopt
 from zkboot.operator import commands, restart
 from zkboot.record import documents
-from zkboot.restore.moment import TooEarly
+from zkboot.stream.search import TooEarly
 from zkboot.tls.levels import WANTED_LEVEL
 
 NEWER = documents.WITH_TLS + 1  # the older of two versions does not understand this schema

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from zkboot.errors import UnknownFact, ZkbootError
-from zkboot.model import Archive, Configuration, Data, Disk, DiskState, Identity, Level
+from zkboot.model import ClusterIdentity, Configuration, Disk, DiskData, DiskState, QuarantineEntry, TlsStage
 
 REWOUND = -1  # in place of a client's write: all sessions end
 
@@ -18,13 +18,13 @@ class Transaction(NamedTuple):
     """One transaction. `what` is a client's write (int) or the identity znode."""
 
     zxid: int
-    what: int | Identity
+    what: int | ClusterIdentity
 
 
 class Kept(NamedTuple):
     """One entry of the quarantine: its description and its content."""
 
-    about: Archive
+    about: QuarantineEntry
     log: list[Transaction]
     accepted_epoch: int
     generation: "Generation | None"
@@ -34,7 +34,7 @@ class Kept(NamedTuple):
 class Generation(NamedTuple):
     """The content of the generation file."""
 
-    identity: Identity
+    identity: ClusterIdentity
     server_id: int
     seeded: bool
     fenced: bool
@@ -84,7 +84,7 @@ class Files:
         self.notes: dict[str, object] = {}
         self.promised = False
         self.promised_empty = False  # the disk had no loadable data when it was promised, whatever it holds now
-        self.level: Level | None = None  # the TLS level for which the server was last prepared
+        self.level: TlsStage | None = None  # the TLS level for which the server was last prepared
         self.has_digest = False  # zoo.cfg has the super digest, so the server was configured once
 
     def new_volume(self) -> None:
@@ -185,9 +185,9 @@ class NodeDisk:
         )
         if f.log is None:
             return about
-        data = Data(f.current_epoch, f.accepted_epoch, f.zxid, f.committed, f.pending)
+        data = DiskData(f.current_epoch, f.accepted_epoch, f.zxid, f.committed, f.pending)
         if f.damaged:
-            return about._replace(state=DiskState.DAMAGED, why="log.1: checksum", data=data, torn=f.torn)
+            return about._replace(state=DiskState.DAMAGED, why="log.1: checksum", data=data, has_torn_log=f.torn)
         return about._replace(state=DiskState.DATA, data=data)
 
     def mend(self) -> bool:
@@ -198,7 +198,7 @@ class NodeDisk:
             f.damaged = f.torn = False
         return mended
 
-    def archive(self) -> Archive | None:
+    def archive(self) -> QuarantineEntry | None:
         """Archive the data in one instant.
 
         On a real disk, an unfinished archive reads as finished, and is finished before any other step.
@@ -210,7 +210,9 @@ class NodeDisk:
             return None
         identity = f.generation.identity if f.generation else None
         f.archived += 1
-        made = Archive(f"{identity.generation if identity else 0}-{f.archived}", identity, f.current_epoch, f.zxid, f.damaged)
+        made = QuarantineEntry(
+            f"{identity.generation if identity else 0}-{f.archived}", identity, f.current_epoch, f.zxid, f.damaged
+        )
         f.archives.append(Kept(made, f.log, f.accepted_epoch, f.generation, f.committed))
         f.log, f.damaged, f.torn = None, False, False
         self._clear()
@@ -237,7 +239,7 @@ class NodeDisk:
         f.begins = 0
         f.current_epoch, f.accepted_epoch = kept.about.current_epoch, kept.accepted_epoch
 
-    def adopt(self, identity: Identity, server_id: int, configuration: Configuration) -> None:
+    def adopt(self, identity: ClusterIdentity, server_id: int, configuration: Configuration) -> None:
         f = self._mounted()
         if not f.loadable or (f.generation is not None and f.generation.identity != identity):
             raise ZkbootError("the disk cannot be taken in")
@@ -246,7 +248,7 @@ class NodeDisk:
         self._point("take in 2")
         f.generation = Generation(identity, server_id, seeded=False, fenced=False)
 
-    def build_empty(self, identity: Identity, server_id: int, configuration: Configuration, epoch: int) -> None:
+    def build_empty(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
         f = self._mounted()
         assert f.log is None, "data in the way of a creation"
         self._clear()
@@ -259,7 +261,7 @@ class NodeDisk:
         self._point("build empty 3")
         f.generation = Generation(identity, server_id, seeded=True, fenced=False)
 
-    def build_from_own(self, identity: Identity, server_id: int, configuration: Configuration, epoch: int) -> None:
+    def build_from_own(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
         """Build the new generation in one instant.
 
         On a real disk, an unfinished build reads as if it had not begun, and is undone before a start.
@@ -272,9 +274,9 @@ class NodeDisk:
         f.committed, f.next, f.kept, f.marked = configuration, None, None, False
         f.generation = Generation(identity, server_id, seeded=True, fenced=False)
 
-    def build_joiner(self, identity: Identity, server_id: int, configuration: Configuration) -> None:
+    def build_joiner(self, identity: ClusterIdentity, server_id: int, configuration: Configuration) -> None:
         f = self._undamaged()
-        own = configuration.server(server_id)
+        own = configuration.find_server(server_id)
         assert own is not None, "a joiner's configuration without the joiner"
         old = f.generation
         assert f.log is None or (f.loadable and old is not None and old.identity == identity), "data in the way of a joiner"

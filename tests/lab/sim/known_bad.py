@@ -18,8 +18,8 @@ from zkboot.loop import turn
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import Seen, observe
 from zkboot.model import Configuration, DiskState
-from zkboot.policy import configurations
-from zkboot.policy.terms import NO_QUORUM
+from zkboot.policy import start_configuration
+from zkboot.policy.terms import CONDITION_NO_QUORUM
 from zkboot.restore import node_backups
 from zkboot.settings.loading import Settings
 from zkboot.stream.replay import Span, Stream
@@ -50,14 +50,14 @@ class Loss(NamedTuple):
 
 UNWATCHED: Switch = [(planned, "READS", ("",)), (planned, "differences", lambda node, made: ())]
 REACHABLE: Any = Stream.reachable
-TO_TAKE_OVER: Any = configurations.configuration_to_take_over
+TO_TAKE_OVER: Any = start_configuration.choose_replacement_configuration
 
 
 def wipes_when_alone(world: World, settings: Settings, notes: Notes) -> Seen:
     """If a server has run for a while and seen no leader, start again with an empty disk."""
     found = observe(world, settings, notes)
     seen = found.observation
-    alone = seen.condition_ages.get(NO_QUORUM)
+    alone = seen.condition_ages.get(CONDITION_NO_QUORUM)
     waited = min(alone.seconds, seen.server.age) if alone else 0.0
     if seen.quorum is None and waited > seen.limits.staleness and seen.disk.state is DiskState.DATA:
         world.server.stop()
@@ -69,7 +69,7 @@ def wipes_when_alone(world: World, settings: Settings, notes: Notes) -> Seen:
 
 def voters_that_answer(a: ActionContext, own: Configuration) -> Configuration | None:
     """If there is no leader, start the server with only those members of its configuration that answer at this moment."""
-    if a.view.quorum is not None or a.view.is_own(own) is None:
+    if a.view.quorum is not None or a.view.find_own_server_entry(own) is None:
         return TO_TAKE_OVER(a, own)
     there = a.world.server.ask(frozenset(s.address for s in own.servers))
     return own._replace(servers=tuple(s for s in own.servers if there[s.address] or s.address == a.me.address))

@@ -8,8 +8,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from tests.lab.sim.files import REWOUND, Files, written
-from zkboot.model import Identity, Record, State
-from zkboot.policy.terms import majority
+from zkboot.model import ClusterIdentity, ClusterRecord, GenerationState
+from zkboot.policy.terms import majority_of
 from zkboot.record import store as records
 
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ class Ledger:
         self.excused: set[int] = set()
         self.found: list[str] = []
         self.final: str | None = None  # the first violation that contains this text ends the schedule
-        self.records: list[Record] = []
+        self.records: list[ClusterRecord] = []
         self.seen_zxid = 0  # the highest zxid that a client has received
         self._number = 0
         self._served = 0  # the last generation that has acknowledged a write
@@ -51,7 +51,7 @@ class Ledger:
             self._sim.over |= self.final is not None and self.final in text
 
     @property
-    def record(self) -> Record | None:
+    def record(self) -> ClusterRecord | None:
         return self.records[-1] if self.records else None
 
     # --- clients
@@ -123,7 +123,7 @@ class Ledger:
         elif new.generation == self._restoring and new.started and not old.started:
             self._restored(new)
 
-    def _replaced(self, old: Record, new: Record) -> None:
+    def _replaced(self, old: ClusterRecord, new: ClusterRecord) -> None:
         """Check a new generation, and excuse the writes that no living node holds.
 
         A generation may only be replaced if too few of its voters remain. A node that has promised an empty disk counts as lost,
@@ -132,33 +132,33 @@ class Ledger:
         if old.intent is not None:
             self._commanded(new)
             return
-        if old.state is State.CREATED:
-            remaining = self.remaining(Identity(old.cluster_id, old.generation))
-            if remaining and all(there >= majority(voters) for there, voters in remaining):
+        if old.state is GenerationState.CREATED:
+            remaining = self.remaining(ClusterIdentity(old.cluster_id, old.generation))
+            if remaining and all(there >= majority_of(voters) for there, voters in remaining):
                 there, voters = remaining[0]
                 self.broken(f"generation {old.generation} was replaced while {there} of its {voters} voters remain")
         held: set[int] = set()
         for node in self._sim.living():  # a node that stopped for an operator command takes its promise back
             held |= node.files.archived_writes() if node.files.promised_empty else node.files.writes()
-        if new.state is State.RESTORING:
+        if new.state is GenerationState.RESTORING:
             held |= self._sim.backups.like(new.source, self._sim.nodes[new.seed].backups.asked_at)
-        if new.state is State.RESEEDING:
+        if new.state is GenerationState.RESEEDING:
             held |= self._sim.backups.streamed()
         self._excuse_all_but(held)
-        if new.state is State.CREATING:
+        if new.state is GenerationState.CREATING:
             self.excused |= {w.number for w in self.acknowledged.values() if w.generation not in old.created}
 
-    def _commanded(self, new: Record) -> None:
+    def _commanded(self, new: ClusterRecord) -> None:
         """Excuse the writes that the chosen node does not hold, because an operator accepted this loss.
 
         For a backup, see `_restored`.
         """
-        if new.state is State.RESTORING:
+        if new.state is GenerationState.RESTORING:
             self._restoring = new.generation
         else:
-            self._excuse_all_but(set() if new.state is State.CREATING else self._sim.nodes[new.seed].files.writes())
+            self._excuse_all_but(set() if new.state is GenerationState.CREATING else self._sim.nodes[new.seed].files.writes())
 
-    def _restored(self, new: Record) -> None:
+    def _restored(self, new: ClusterRecord) -> None:
         """Excuse the writes that were not there at the restored moment, once the restored seed has its fence.
 
         If the backup turns out to be damaged before that, the members go on with their own data.
@@ -169,7 +169,7 @@ class Ledger:
     def _excuse_all_but(self, kept: set[int]) -> None:
         self.excused |= self.acknowledged.keys() - kept
 
-    def remaining(self, identity: Identity) -> list[tuple[int, int]]:
+    def remaining(self, identity: ClusterIdentity) -> list[tuple[int, int]]:
         """Return how many voters of that generation live with their data, and how many voters it has.
 
         There is one pair for each possible set of voters: the newest committed configuration on any living disk, the last

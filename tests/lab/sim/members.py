@@ -19,7 +19,7 @@ from tests.lab.sim.ensemble import Lost
 from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
 from zkboot.errors import Stale, UnknownFact
-from zkboot.model import Change, Configuration
+from zkboot.model import Configuration, Reconfiguration
 from zkboot.zookeeper import configuration, pending, txnlog
 
 T = TypeVar("T")
@@ -169,7 +169,7 @@ class Asked:
     def __init__(self, node: Node) -> None:
         self._node, self._link = node, node.link
 
-    def reconfigure(self, address: str, password: str, change: Change, done: object = None) -> Configuration:
+    def reconfigure(self, address: str, password: str, change: Reconfiguration, done: object = None) -> Configuration:
         frozen = self._node.sim.islands
         if not frozen:
             return self._link.reconfigure(address, password, change)

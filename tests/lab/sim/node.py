@@ -22,14 +22,15 @@ from zkboot.loop import quick_check
 from zkboot.loop.memory import Noted
 from zkboot.loop.turn import Turn
 from zkboot.loop.vitals import pulse_of
-from zkboot.model import Change, Comparison, Configuration, Identity, Me, Mode, Scope
+from zkboot.model import CanaryComparison, ClusterIdentity, ClusterScope, Configuration, LocalNode, Mode, Reconfiguration
+from zkboot.node_protocols import Peer, View
 from zkboot.record import documents
-from zkboot.world import Listed, Peer, Stored, View, World
+from zkboot.world import Listed, Stored, World
 
 if TYPE_CHECKING:
     from tests.lab.sim.simulation import Simulation
 
-SCOPE = Scope("123456789012", "eu-central-1", "vpc-1", "group")
+SCOPE = ClusterScope("123456789012", "eu-central-1", "vpc-1", "group")
 
 
 class Node:
@@ -227,8 +228,8 @@ class Link:
 
     # --- Metadata
 
-    def me(self) -> Me:
-        return Me(self.node.id, self.node.address, self.node.machine.zone, SCOPE)
+    def me(self) -> LocalNode:
+        return LocalNode(self.node.id, self.node.address, self.node.machine.zone, SCOPE)
 
     def terminating(self) -> bool:
         self.node.point("taken")
@@ -236,12 +237,12 @@ class Link:
 
     # --- ServerApi
 
-    def process(self, patient: bool = False) -> model.Process:
+    def process(self, patient: bool = False) -> model.ServerProcess:
         self.node.point("process")
         found = self.node.process()
         if found is None:
-            return model.Process()
-        return model.Process(True, self._sim.now - found.started, self._sim.ensemble.mode(found))
+            return model.ServerProcess()
+        return model.ServerProcess(True, self._sim.now - found.started, self._sim.ensemble.mode(found))
 
     def start(self) -> None:
         self.node.point("server start")
@@ -280,7 +281,7 @@ class Link:
     def watch_connections(self) -> None:
         """Do nothing: the simulation has no connections."""
 
-    def pulse(self, address: str) -> model.Pulse | None:
+    def pulse(self, address: str) -> model.ProbeResult | None:
         """Run a health probe. The simulated logs leave out the probe's transactions."""
         self.node.point("pulse")
         found, ensemble = self._serving(address), self._sim.ensemble
@@ -292,7 +293,7 @@ class Link:
         seconds = 0.001 if works and found.gray != "overloaded" else None
         differs = leader is not None and (found.gray == "differs") != (leader.gray == "differs")
         counters = zxid, found.answered, found.flushed
-        return model.Pulse(seconds, ensemble.mode(found), *counters, deaf=found.gray == "deaf", differs=differs)
+        return model.ProbeResult(seconds, ensemble.mode(found), *counters, deaf=found.gray == "deaf", differs=differs)
 
     def view(self, address: str) -> View:
         self.node.point("view")
@@ -302,15 +303,17 @@ class Link:
             raise UnknownFact(f"{address}:2181 gave no session within 15 s: it may be without a quorum")
         return View(found.committed, self._sim.ensemble.identity(found))
 
-    def compare(self, address: str, leader: str) -> Comparison:
+    def compare(self, address: str, leader: str) -> CanaryComparison:
         before = self.ask(frozenset({leader}))[leader]
         self.view(address)
         after = self.ask(frozenset({address}))[address]
         if before is None or after is None:
             raise UnknownFact("compare: no answer")
-        return Comparison("3.9.7", "3.9.7", after.behind(before), 0)
+        return CanaryComparison("3.9.7", "3.9.7", after.behind(before), 0)
 
-    def reconfigure(self, address: str, password: str, change: Change, done: Callable[[], None] = lambda: None) -> Configuration:
+    def reconfigure(
+        self, address: str, password: str, change: Reconfiguration, done: Callable[[], None] = lambda: None
+    ) -> Configuration:
         self.node.point("reconfigure request")
         found = self._serving(address)
         dies = any(s.address == self.node.address for s in change.joining) and self._sim.chance("dies joining")
@@ -328,7 +331,7 @@ class Link:
         done()
         return after
 
-    def prove(self, address: str, password: str, identity: Identity, former: Identity | None = None) -> None:
+    def prove(self, address: str, password: str, identity: ClusterIdentity, former: ClusterIdentity | None = None) -> None:
         self.node.point("prove request")
         leader = self._sim.ensemble.leader_of(self._serving(address))
         if leader is None or not self._sim.ensemble.can_acknowledge(leader):
@@ -337,7 +340,7 @@ class Link:
             raise UnknownFact("prove: the connection was lost")
         self._answer("prove")
 
-    def confirm(self, address: str, identity: Identity) -> None:
+    def confirm(self, address: str, identity: ClusterIdentity) -> None:
         self.node.point("prove request")
         leader = self._sim.ensemble.leader_of(self._serving(address))
         if leader is None or not self._sim.ensemble.can_acknowledge(leader):

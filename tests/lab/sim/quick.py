@@ -10,7 +10,7 @@ from tests.lab.patching import unlock
 from tests.lab.sim import planned
 from zkboot import parallel, policy
 from zkboot.loop import observe, repeat, turn
-from zkboot.model import Configuration, Data, Record, Report
+from zkboot.model import ClusterRecord, Configuration, DiskData, Report
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.record import documents
 from zkboot.record import store as records
@@ -56,7 +56,7 @@ WRITE_RECORD, READ_RECORD = documents.record_to_json, documents.record_of_json
 WRITE_REPORT, READ_REPORT = documents.report_to_json, documents.report_of_json
 
 
-def write_record(record: Record) -> bytes:
+def write_record(record: ClusterRecord) -> bytes:
     members = dict(sorted(record.members.items(), key=lambda member: str(member[0])))
     return MEMORY.keep(WRITE_RECORD(record), record._replace(members=members), READ_RECORD)
 
@@ -74,7 +74,7 @@ def read_report(body: bytes, key: str) -> Any:
     return MEMORY.says(body, key, READ_REPORT)
 
 
-def in_order(data: Data) -> Data:
+def in_order(data: DiskData) -> DiskData:
     return data._replace(
         committed=sorted_by_id(data.committed) if data.committed else None,
         pending=sorted_by_id(data.pending) if data.pending else None,

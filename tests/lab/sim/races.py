@@ -7,7 +7,7 @@ away and gives it back.
 
 from tests.lab.sim.director import Director
 from tests.lab.sim.node import Node
-from zkboot.model import Holds
+from zkboot.model import ReportedState
 
 
 def all_come_back(d: Director, point: str, seconds: float = 8.0) -> None:
@@ -44,13 +44,13 @@ def two_come_and_go(d: Director) -> None:
     starts = d.hold(b, "server start"), d.hold(c, "server start")
     d.give_back_volumes(b, c)
     d.wait(lambda: all(s.there for s in starts), "both about to start")
-    d.wait(lambda: d.reports(a, Holds.DATA), "A reports")
+    d.wait(lambda: d.reports(a, ReportedState.DATA), "A reports")
     survivor = d.reach(a, "disk read")
     d.release(*starts)
     d.wait(lambda: d.serves(a, b, c), "the three serve")
     d.run(8)
     d.wipe(b, c)
-    d.wait(lambda: d.reports(b, Holds.STOPPED) and d.reports(c, Holds.STOPPED), "both report that they are empty")
+    d.wait(lambda: d.reports(b, ReportedState.STOPPED) and d.reports(c, ReportedState.STOPPED), "both report that they are empty")
     d.release(judge)
     d.run(12)
     d.release(survivor)
@@ -85,7 +85,7 @@ def old_report(d: Director) -> None:
     j, a, *others = d.grow(5)
     for node in others:
         d.sim.power_off(node)
-    d.wait(lambda: d.reports(a, Holds.DATA) and d.reports(j, Holds.DATA), "A and J report")
+    d.wait(lambda: d.reports(a, ReportedState.DATA) and d.reports(j, ReportedState.DATA), "A and J report")
     for node in others:
         d.sim.boot(node)
     d.wait(lambda: d.serves(*d.sim.living()), "all serve")
@@ -110,7 +110,7 @@ def late_report(d: Director) -> None:
     d.terminate(e)
     d.sim.power_off(b)
     d.sim.power_off(c)
-    d.wait(lambda: d.reports(a, Holds.DATA), "A reports")
+    d.wait(lambda: d.reports(a, ReportedState.DATA), "A reports")
     judge = d.reach(j, "disk read")
     d.sim.part(j)
     report = d.reach(a, f"put control/c/reports/{a.id}")
@@ -142,7 +142,7 @@ def come_back_later(d: Director, aws: bool = True) -> None:
     """
     j, b, c = d.grow(3)
     d.take_volumes(b, c)
-    d.wait(lambda: d.reports(b, Holds.STOPPED) and d.reports(c, Holds.STOPPED), "both report that they are empty")
+    d.wait(lambda: d.reports(b, ReportedState.STOPPED) and d.reports(c, ReportedState.STOPPED), "both report that they are empty")
     d.sim.power_off(b)
     d.sim.power_off(c)
     d.wait(lambda: d.record().generation == 2 and d.serves(j), "J serves the next generation")
@@ -203,7 +203,7 @@ def rejoined_then_cut_off(d: Director) -> None:
     for node in others:
         d.sim.part(node)
         d.wipe(node)
-        d.wait(lambda node=node: d.reports(node, Holds.STOPPED), "it reports that it is empty")  # type: ignore[misc]
+        d.wait(lambda node=node: d.reports(node, ReportedState.STOPPED), "it reports that it is empty")  # type: ignore[misc]
         d.sim.islands = {}
         d.wait(lambda node=node: node.said.startswith("healthy"), "it serves again")  # type: ignore[misc]
     d.sim.ensemble.end(j.address, silent=False)
@@ -377,7 +377,7 @@ def all_stop_for_a_damaged_backup(d: Director) -> list[Node]:
     d.sim.islands.clear()
     d.run(5)
     d.release(*slow)
-    d.wait(lambda: d.reports(b, Holds.STOPPED) and d.reports(c, Holds.STOPPED), "both have stopped")
+    d.wait(lambda: d.reports(b, ReportedState.STOPPED) and d.reports(c, ReportedState.STOPPED), "both have stopped")
     return nodes
 
 
@@ -411,7 +411,7 @@ def back_within_grace(d: Director) -> None:
     d.sim.power_off(j)
     d.run(10)
     d.take_volumes(b, c)
-    d.wait(lambda: d.reports(b, Holds.STOPPED) and d.reports(c, Holds.STOPPED), "both report that they are empty")
+    d.wait(lambda: d.reports(b, ReportedState.STOPPED) and d.reports(c, ReportedState.STOPPED), "both report that they are empty")
     d.sim.power_off(b)
     d.sim.power_off(c)
     d.sim.boot(j)

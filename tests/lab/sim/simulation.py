@@ -18,7 +18,7 @@ from zkboot.errors import Stale, ZkbootError
 from zkboot.loop import shutdown, turn
 from zkboot.model import Action, Mode
 from zkboot.operator import commands
-from zkboot.policy.terms import target
+from zkboot.policy.terms import voter_count_for_capacity
 from zkboot.record import documents
 from zkboot.settings import loading
 
@@ -332,7 +332,7 @@ class Simulation(Scheduler):
 
     def created(self) -> bool:
         record = self.ledger.record
-        return record is not None and record.state is model.State.CREATED
+        return record is not None and record.state is model.GenerationState.CREATED
 
     def settled(self) -> bool:
         """Return whether the group is complete and healthy.
@@ -350,7 +350,7 @@ class Simulation(Scheduler):
         leader = self.leader()
         if leader is None or len(leader.views) > 1:
             return False
-        wanted = target(self.fleet.desired, self.settings.ensemble.max_voters)
+        wanted = voter_count_for_capacity(self.fleet.desired, self.settings.ensemble.max_voters)
         servers = leader.committed.servers
         return len(leader.committed.voters) == wanted and {s.address for s in servers} == {m.address for m in machines}
 

@@ -19,9 +19,8 @@ from zkboot.backup.place import stream_prefix
 from zkboot.backup.repository import Repository
 from zkboot.backup.source import Source
 from zkboot.errors import UnknownFact
-from zkboot.model import SERVING, Identity
-from zkboot.restore import moment
-from zkboot.stream import segments, ship, tail
+from zkboot.model import SERVING_MODES, ClusterIdentity
+from zkboot.stream import point_in_time, search, segments, ship, tail
 from zkboot.stream.ship import Served
 from zkboot.stream.tail import Batch
 from zkboot.zookeeper import formats, transactions
@@ -39,7 +38,7 @@ WRITE = struct.Struct(">q")
 # --- transactions as records of a log
 
 
-def payload(zxid: int, what: int | Identity | None, now: float) -> bytes:
+def payload(zxid: int, what: int | ClusterIdentity | None, now: float) -> bytes:
     """Return a transaction as a server logs it. None stands for a reconfiguration, which a simulated log leaves out."""
     head = transactions.HEAD.pack(0, 0, zxid, int(now * 1000), transactions.SET_DATA)
     if isinstance(what, int):
@@ -54,7 +53,7 @@ def transaction_of(record: formats.Record) -> Transaction | None:
     if len(body) == WRITE.size:
         return Transaction(record.zxid, WRITE.unpack(body)[0])
     cluster_id, generation = body.decode().split()
-    return Transaction(record.zxid, Identity(cluster_id, int(generation)))
+    return Transaction(record.zxid, ClusterIdentity(cluster_id, int(generation)))
 
 
 def zxid_of(transaction: Transaction) -> int:
@@ -141,7 +140,7 @@ def served(node: Node) -> Served | None:
     process, generation = node.process(), node.files.generation
     if process is None or generation is None or node.files.damaged or not process.is_voter():
         return None
-    if node.sim.ensemble.mode(process) not in SERVING:
+    if node.sim.ensemble.mode(process) not in SERVING_MODES:
         return None
     return Served(generation.identity, process.id, process.served, 0, 1)
 
@@ -166,7 +165,7 @@ def send(sim: Simulation, random: Random) -> None:
 
 def restore_before(sim: Simulation, zxid: int, cluster_id: str) -> str:
     """Return what `zkboot restore --before ZXID` restores."""
-    found = moment.find(Repository.of(sim.backups.objects, sim.settings), moment.Point(hex(zxid), zxid), cluster_id)
+    found = search.find(Repository.of(sim.backups.objects, sim.settings), point_in_time.Point(hex(zxid), zxid), cluster_id)
     return str(Source(sim.backups.prefix, found.entry.name, found.last if found.parts else None))
 
 

@@ -21,23 +21,23 @@ from zkboot.loop.observe import Seen
 from zkboot.loop.turn import Say, Turn
 from zkboot.model import (
     Action,
-    Backup,
+    BackupSummary,
+    ClusterIdentity,
+    ClusterRecord,
     Configuration,
     Decision,
     DiskState,
-    Holds,
-    Identity,
     Observation,
-    Record,
     Report,
+    ReportedState,
     Server,
     Unknown,
 )
 from zkboot.operator import commands
-from zkboot.policy import configurations, creating, majority_lost, member, no_quorum, reports, terminating, terms
+from zkboot.policy import cluster_creation, majority_lost, member, no_quorum, reports, start_configuration, terminating, terms
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.table import ROWS
-from zkboot.policy.terms import TOO_FEW, absent
+from zkboot.policy.terms import CONDITION_PREFIX_MAJORITY_LOST, unlisted_condition_name
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
@@ -47,18 +47,18 @@ Switch = list[tuple[object, str, Any]]
 ORIGINAL: dict[str, Any] = {
     "amend_record": writing.amend_record,
     "claim": writing.claim,
-    "with_me_as_observer": configurations.with_me_as_observer,
+    "with_me_as_observer": start_configuration.with_self_as_observer,
     "write_report": writing.write_report,
     "observe": observe.observe,
-    "terminated": ClusterView.terminated,
-    "refreshed": reports.refreshed,
-    "valid": ClusterView.valid,
+    "terminated": ClusterView.instance_is_terminated,
+    "refreshed": reports.next_report_state,
+    "valid": ClusterView.instance_has_valid_report,
     "voters": getattr_static(ClusterView, "voters").func,
     "prepare_start": NodeDisk.prepare_start,
     "build_joiner": NodeDisk.build_joiner,
-    "to_zero": terminating.to_zero,
-    "record_lets": no_quorum.record_lets,
-    "remains": creating.remains,
+    "to_zero": terminating.terminate_last_member,
+    "record_lets": no_quorum.record_allows_start,
+    "remains": cluster_creation.describe_former_cluster_traces,
 }
 
 
@@ -76,15 +76,15 @@ def off(switch: Switch) -> Iterator[None]:
 def amending_without(*names: str) -> Switch:
     """Skip the named compare-and-sets of the record."""
 
-    def amend(a: ActionContext, change: Callable[[Record], Record], name: str) -> Record:
+    def amend(a: ActionContext, change: Callable[[ClusterRecord], ClusterRecord], name: str) -> ClusterRecord:
         return a.record if name in names else ORIGINAL["amend_record"](a, change, name)
 
     return everywhere(actions, "amend_record", amend)
 
 
-def claim_held(a: ActionContext) -> tuple[Record, int]:
+def claim_held(a: ActionContext) -> tuple[ClusterRecord, int]:
     """Let an instance that already holds an id skip the claim, even if it has promised an empty disk."""
-    held = terms.id_of(a.me.instance_id, a.record)
+    held = terms.server_id_of(a.me.instance_id, a.record)
     return (a.record, held) if held is not None else ORIGINAL["claim"](a)
 
 
@@ -92,28 +92,28 @@ def joining_after(a: ActionContext) -> str | None:
     """Raise the record's revision first, and report `joining` after it."""
     writing.amend_record(a, lambda record: record, "raise")
     writing.report_joining(a)
-    if a.view.of_generation:
+    if a.view.disk_is_of_current_generation:
         server.release(a)
     return None
 
 
-def unless_it_joins(a: ActionContext, holds: Holds) -> Report | None:
+def unless_it_joins(a: ActionContext, holds: ReportedState) -> Report | None:
     """Never report `joining`."""
-    joins = holds is Holds.JOINING and a.decision.action in (Action.JOIN, Action.REJOIN)
+    joins = holds is ReportedState.JOINING and a.decision.action in (Action.JOIN, Action.REJOIN)
     return None if joins else ORIGINAL["write_report"](a, holds)
 
 
 def fenced_or_not(w: ClusterView) -> bool:
     """Start a seed's disk like any other disk while the record cannot be read."""
-    unasked = isinstance(w.seen.record, Unknown) and w.seen.disk.identity is not None
+    unasked = isinstance(w.observation.record, Unknown) and w.observation.disk.identity is not None
     return unasked or bool(ORIGINAL["record_lets"](w))
 
 
 def gone_if_dead_or_empty(w: ClusterView) -> bool:
     """Go on waiting for a seed that reports another disk than the disk that it was to build."""
     report = w.reports.get(w.record.seed) if w.record else None
-    promised = report is not None and report.holds is Holds.STOPPED
-    return promised or w.given_up or (w.record is not None and w.terminated(w.record.seed))
+    promised = report is not None and report.holds is ReportedState.STOPPED
+    return promised or w.restore_was_abandoned or (w.record is not None and w.instance_is_terminated(w.record.seed))
 
 
 SEED_OF_ANOTHER_DISK: Switch = [(ClusterView, "seed_gone", property(gone_if_dead_or_empty))]
@@ -121,13 +121,13 @@ NO_FENCE_ON_DISK: Switch = everywhere(policy, "record_lets", fenced_or_not)
 JOINED_UNREPORTED: Switch = everywhere(actions, "write_report", unless_it_joins)
 NO_FENCE = amending_without("fence")
 NO_RAISE = [*amending_without("raise"), *everywhere(actions, "claim", claim_held)]
-JOINING_AFTER: Switch = [(actions, "EFFECTS", actions.EFFECTS | {Action.WITHDRAW: joining_after})]
+JOINING_AFTER: Switch = [(actions, "EFFECTS", actions.EFFECTS | {Action.WITHDRAW_PROMISE: joining_after})]
 
 
 # --- the order in which the judge reads
 
 
-def replace_what_is_there(a: ActionContext, new: Record, name: str) -> None:
+def replace_what_is_there(a: ActionContext, new: ClusterRecord, name: str) -> None:
     """Compare-and-set the record on its newest revision, instead of the revision that was judged."""
     with step(name):
         found = records.read(a.world.store, a.settings.cluster)
@@ -169,7 +169,7 @@ def reports_first(world: World, settings: Settings, notes: Notes) -> Seen:
 
 
 def at_any_revision(revision: int) -> str:
-    return TOO_FEW
+    return CONDITION_PREFIX_MAJORITY_LOST
 
 
 REREAD: Switch = everywhere(actions, "replace_record", replace_what_is_there)
@@ -182,47 +182,47 @@ REPORTS_FIRST: Switch = [(turn, "observe", reports_first)]
 
 def at_any_age(w: ClusterView, instance_id: str) -> bool:
     report = w.reports.get(instance_id)
-    return report is not None and w.record is not None and (report.holds is Holds.STOPPED or is_current(w, report))
+    return report is not None and w.record is not None and (report.holds is ReportedState.STOPPED or is_current(w, report))
 
 
 def is_current(w: ClusterView, report: Report) -> bool:
-    return w.record is not None and report.holds is Holds.DATA and report.revision == w.record.revision
+    return w.record is not None and report.holds is ReportedState.DATA and report.revision == w.record.revision
 
 
 def by_its_writing(w: ClusterView, instance_id: str) -> bool:
     """Take the time at which the report was written to the bucket as its age, instead of the time at which the disk was read."""
-    report, since = w.reports.get(instance_id), w.found_too_few
-    mine = instance_id == w.seen.me.instance_id
-    if report is None or report.holds is Holds.STOPPED or mine:
+    report, since = w.reports.get(instance_id), w.majority_lost_age
+    mine = instance_id == w.observation.me.instance_id
+    if report is None or report.holds is ReportedState.STOPPED or mine:
         return bool(ORIGINAL["valid"](w, instance_id))
     return is_current(w, report) and since is not None and report.modified > since.since
 
 
 def spoken(w: ClusterView, instance_id: str) -> bool:
     report = w.reports.get(instance_id)
-    return report is not None and report.holds in (Holds.STOPPED, Holds.DATA)
+    return report is not None and report.holds in (ReportedState.STOPPED, ReportedState.DATA)
 
 
 def fresh_even_if_empty(w: ClusterView, instance_id: str) -> bool:
-    report, since = w.reports.get(instance_id), w.found_too_few
+    report, since = w.reports.get(instance_id), w.majority_lost_age
     return report is not None and since is not None and spoken(w, instance_id) and report.read > since.since
 
 
 def without_grace(w: ClusterView) -> bool:
     """Apply row 18 only while reports are missing, without the grace period."""
-    return bool(majority_lost.without_valid_report(w))
+    return bool(majority_lost.instances_without_valid_report(w))
 
 
 def any_backup(w: ClusterView) -> bool:
     """Prefer a backup to the survivors, whatever data they hold."""
-    return isinstance(w.seen.backup, Backup)
+    return isinstance(w.observation.backup, BackupSummary)
 
 
 def without_a_last_backup(w: ClusterView, left: str) -> Decision:
     return ORIGINAL["to_zero"](w, left)._replace(back_up=False)
 
 
-def one_turn(world: World, settings: Settings, say: Say, record: Record, seen: Observation | None) -> Turn:
+def one_turn(world: World, settings: Settings, say: Say, record: ClusterRecord, seen: Observation | None) -> Turn:
     """Let an operator's command wait for no other node."""
     return turn.turn(world, settings)
 
@@ -242,16 +242,16 @@ def never(*_: object) -> bool:
 
 
 def promised_by_report(w: ClusterView) -> bool:
-    return w.own_report is not None and w.own_report.holds is Holds.STOPPED
+    return w.own_report is not None and w.own_report.holds is ReportedState.STOPPED
 
 
 def ended_by_any_fence(w: ClusterView) -> bool:
     """End a seed's promise with any fence, whichever fence its disk has."""
-    raised = w.is_seed and w.of_generation and w.record is not None and w.record.started
-    return promised_by_report(w) or (w.seen.disk.promised and not (raised and w.own_report is not None))
+    raised = w.is_seed and w.disk_is_of_current_generation and w.record is not None and w.record.started
+    return promised_by_report(w) or (w.observation.disk.promised and not (raised and w.own_report is not None))
 
 
-def released_at_once(a: ActionContext) -> tuple[Record, int]:
+def released_at_once(a: ActionContext) -> tuple[ClusterRecord, int]:
     """Delete the copy of a joiner's promise before the joiner is set up."""
     record, server_id = ORIGINAL["claim"](a)
     if a.decision.action in (Action.JOIN, Action.REJOIN):
@@ -270,13 +270,15 @@ PROMISE_IN_REPORT_ALONE: Switch = [(ClusterView, "promised", property(promised_b
 
 def dead_unless_seen(w: ClusterView, instance_id: str) -> bool:
     """Count every instance that does not answer as dead."""
-    return (w.seen.quorum is None and instance_id != w.seen.me.instance_id) or ORIGINAL["terminated"](w, instance_id)
+    return (w.observation.quorum is None and instance_id != w.observation.me.instance_id) or ORIGINAL["terminated"](
+        w, instance_id
+    )
 
 
 def dead_unless_listed(w: ClusterView, instance_id: str) -> bool:
     """Count an instance as dead if a single answer of EC2 does not list it."""
     unlisted = w.group is not None and w.group.lists_me and instance_id not in w.group.instances
-    return (unlisted and instance_id != w.seen.me.instance_id) or ORIGINAL["terminated"](w, instance_id)
+    return (unlisted and instance_id != w.observation.me.instance_id) or ORIGINAL["terminated"](w, instance_id)
 
 
 def dead_when_shutting_down(w: ClusterView, instance_id: str) -> bool:
@@ -287,35 +289,35 @@ def dead_when_shutting_down(w: ClusterView, instance_id: str) -> bool:
 
 def dead_however_young(w: ClusterView, instance_id: str) -> bool:
     """Count an instance as dead if two cycles do not find it in EC2's list, even if its claim is very new."""
-    held = w.seen.condition_ages.get(absent(instance_id))
+    held = w.observation.condition_ages.get(unlisted_condition_name(instance_id))
     unlisted = w.group is not None and w.group.lists_me and instance_id not in w.group.instances
-    lasting = unlisted and held is not None and held.seconds > w.seen.limits.staleness
-    return (lasting and instance_id != w.seen.me.instance_id) or ORIGINAL["terminated"](w, instance_id)
+    lasting = unlisted and held is not None and held.seconds > w.observation.limits.staleness
+    return (lasting and instance_id != w.observation.me.instance_id) or ORIGINAL["terminated"](w, instance_id)
 
 
 def remains_unwitnessed(w: ClusterView) -> str:
     """Look for the remains of a cluster, but ignore the witnesses of its id."""
-    return str(ORIGINAL["remains"](ClusterView(w.seen._replace(witnesses=()))))
+    return str(ORIGINAL["remains"](ClusterView(w.observation._replace(witnesses=()))))
 
 
 def holder_by_address(w: ClusterView, server: Server) -> str | None:
     """Return an instance that holds this address, preferring a living one, and ignore the server's id."""
     claims = w.record.members.values() if w.record else ()
     holders = [c.instance_id for c in claims if c.address == server.address]
-    return min(holders, key=w.terminated, default=None)
+    return min(holders, key=w.instance_is_terminated, default=None)
 
 
 def voters_present(w: ClusterView) -> Any:
     """Return only the voters that are not lost."""
-    return tuple(v for v in ORIGINAL["voters"](w) if not w.lost(v))
+    return tuple(v for v in ORIGINAL["voters"](w) if not w.voter_is_lost(v))
 
 
 def any_generation(w: ClusterView) -> bool:
-    identity = w.seen.disk.identity
+    identity = w.observation.disk.identity
     return w.record is not None and identity is not None and identity.cluster_id == w.record.cluster_id
 
 
-def joins_with_any_data(disk: NodeDisk, identity: Identity, server_id: int, configuration: Configuration) -> None:
+def joins_with_any_data(disk: NodeDisk, identity: ClusterIdentity, server_id: int, configuration: Configuration) -> None:
     """Take the data on the disk for data of the new generation."""
     files = disk._files
     if files.generation is not None:
@@ -346,17 +348,17 @@ def of_the_first(known: Configuration, me: Server) -> Configuration:
 def members_living(w: ClusterView) -> Any:
     """Return only the living instances that hold an id or are voters on a disk."""
     claimed = {c.instance_id for c in w.record.members.values()} if w.record else set()
-    return tuple(sorted({i for i in claimed if not w.terminated(i)} | w.voters_living))
+    return tuple(sorted({i for i in claimed if not w.instance_is_terminated(i)} | w.living_voter_instances))
 
 
-def damage_not_reported(seen: Observation, w: ClusterView, due: bool) -> Holds | None:
-    promised = w.own_report is not None and w.own_report.holds is Holds.STOPPED
+def damage_not_reported(seen: Observation, w: ClusterView, due: bool) -> ReportedState | None:
+    promised = w.own_report is not None and w.own_report.holds is ReportedState.STOPPED
     if promised and seen.disk.state is DiskState.DAMAGED:
         return None
     return ORIGINAL["refreshed"](seen, w, due)
 
 
-SERVES_ON: Switch = everywhere(policy, "serves_from_memory", member.serving_member)
+SERVES_ON: Switch = everywhere(policy, "serves_from_memory", member.decide_routine_duty)
 ANY_EPOCH: Switch = [(ClusterView, "epoch_ahead", property(never))]
 OLDEST_CONFIGURATION: Switch = everywhere(actions, "with_me_as_observer", of_the_first)
 NEWCOMERS_UNKNOWN: Switch = [(ClusterView, "newcomer_at", lambda w, address, there: None)]

@@ -3,20 +3,20 @@
 from collections.abc import Callable
 
 from tests.lab.sim.files import Files
-from zkboot.model import Level
-from zkboot.world import Tls
+from zkboot.model import TlsStage
+from zkboot.node_protocols import Tls
 
 
 class NodeTls(Tls):
-    """The node's TLS. See zkboot.world.Tls. `point(name)` marks where a kill may happen."""
+    """The node's TLS. See zkboot.node_protocols.Tls. `point(name)` marks where a kill may happen."""
 
     def __init__(self, files: Files, point: Callable[[str], None]) -> None:
         self._files, self._point = files, point
 
-    def level(self) -> Level:
-        return self._files.level or Level.PLAIN
+    def level(self) -> TlsStage:
+        return self._files.level or TlsStage.PLAIN
 
-    def prepare(self, level: Level | None) -> str:
+    def prepare(self, level: TlsStage | None) -> str:
         self._point("write certificate")
         self._files.level = self.level() if level is None else level
         return ""

@@ -29,7 +29,7 @@ from tests.tools.apps import libraries
 from tests.tools.apps.faults import calm, three
 from tests.tools.apps.libraries import BRISK, Java
 from tests.tools.apps.program import Failed, Place, Program, built
-from zkboot.policy.names import name_of
+from zkboot.policy.dns_names import server_dns_name
 
 NAMES, BALANCER = "numbered names", "load balancer"
 NAME = "zk.orders.internal"
@@ -81,7 +81,7 @@ def on_its_own(program: Program, writes: list[Write], stack: ExitStack) -> None:
 @contextmanager
 def writing(zk: Group, folder: Path) -> Iterator[Clients]:
     addresses, usual, draw = [machine.address for machine in zk.living], socket.getaddrinfo, random.Random(1).choice
-    numbered = {name_of(NAME, number): address for number, address in enumerate(addresses, 1)}
+    numbered = {server_dns_name(NAME, number): address for number, address in enumerate(addresses, 1)}
     ways = {NAMES: [*numbered], BALANCER: [NAME] * 3}
     (folder / "hosts").write_text("".join(f"{address} {name}\n{address} {NAME}\n" for name, address in numbered.items()))
 

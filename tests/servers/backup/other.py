@@ -6,11 +6,11 @@ from tests.lab.servers import Machine
 from tests.lab.stream import node_backups
 from tests.servers.backup.ensemble import Place
 from zkboot.backup.manifest import Manifest
-from zkboot.model import Configuration, Identity
+from zkboot.model import ClusterIdentity, Configuration
 from zkboot.zookeeper.disk import NodeDisk
 from zkboot.zookeeper.server import NodeServer
 
-NEXT, NAME = Identity("c0ffee", 2), "restore-2"
+NEXT, NAME = ClusterIdentity("c0ffee", 2), "restore-2"
 FLOOR = 70_000  # higher than the epoch of every server here
 
 
@@ -37,7 +37,7 @@ class Other:
 
     def hold(self) -> tuple[object, list[str]]:
         """Put data of its own on the disk, and return the content and the files."""
-        self.disk.build_empty(Identity("c0ffee", 1), 1, Configuration(0, (self.machine.line(),)), 0)
+        self.disk.build_empty(ClusterIdentity("c0ffee", 1), 1, Configuration(0, (self.machine.line(),)), 0)
         return self.disk.read(), self.files()
 
     def files(self) -> list[str]:

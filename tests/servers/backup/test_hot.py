@@ -26,9 +26,9 @@ from zkboot.backup.repository import Repository
 from zkboot.backup.survey import DataFolders, Survey
 from zkboot.cli import parser
 from zkboot.errors import Damaged, Stale, UnknownFact
-from zkboot.model import Archive, Configuration, Identity, Mode, Record, Scope, State
+from zkboot.model import ClusterIdentity, ClusterRecord, ClusterScope, Configuration, GenerationState, Mode, QuarantineEntry
 from zkboot.record import store as records
-from zkboot.restore import whole
+from zkboot.restore import plans, whole
 from zkboot.upkeep import making, old_archives, schedule
 from zkboot.upkeep.lease import LeaseTaken
 from zkboot.zookeeper.archives import Archives
@@ -94,7 +94,7 @@ def test_every_write_acknowledged_before_it_is_in_it(place: Place, ensemble: lis
     found = held(tmp_path / "1/zookeeper/data")
     assert (found.zxid, found.damage) == (manifest.last, "")
     with machines(tmp_path, 1) as [scratch]:
-        identity = Identity(manifest.cluster_id, manifest.generation)
+        identity = ClusterIdentity(manifest.cluster_id, manifest.generation)
         scratch.disk.build_from_own(identity, 1, Configuration(0, (scratch.line(),)), manifest.epoch + 1)
         scratch.start()
         scratch.wait_for(Mode.LEADER)
@@ -402,7 +402,7 @@ def test_what_was_set_aside_goes_once_a_newer_backup_is_verified(
     node, name = place.settings.node, "1-20261122T104700Z"
     archives = Archives(node.data_dir, node.data_log_dir, node.conf_dir)
     os.makedirs(archives.clear(name)[0])
-    archives.enter(Archive(name, IDENTITY, 1, 0x100000001))
+    archives.enter(QuarantineEntry(name, IDENTITY, 1, 0x100000001))
     os.utime(ensemble[1].data.parent / "archive" / name / "archive.json", (0, 0))
     write(ensemble[0])
     place.scheduled()
@@ -538,7 +538,7 @@ def test_without_a_quorum_a_person_still_gets_one(aws: Node, tmp_path: Path) -> 
             place.world,
             Repository.of(place.store, place.settings),
             place.settings,
-            whole.Asked(None, None, adopt=True),
+            plans.Asked(None, None, adopt=True),
             place.said.append,
         )
         assert chosen.told.endswith(", made without a quorum: other nodes may have had newer data)")
@@ -643,7 +643,9 @@ def test_the_last_of_a_group_is_a_quorum_by_itself(aws: Node, tmp_path: Path) ->
 @contextlib.contextmanager
 def recorded(place: Place) -> Iterator[None]:
     """Keep the cluster's record during the block."""
-    record = Record(1, "0" * 16, "c0ffee", Scope("1", "r", "v", "g"), 1, State.CREATED, "i-1", True, (1,), 0, {})
+    record = ClusterRecord(
+        1, "0" * 16, "c0ffee", ClusterScope("1", "r", "v", "g"), 1, GenerationState.CREATED, "i-1", True, (1,), 0, {}
+    )
     records.create(place.world.store, CLUSTER, record)
     yield
     place.remove_record()

@@ -20,7 +20,7 @@ from zkboot.backup import manifest as manifests
 from zkboot.backup import progress
 from zkboot.backup.manifest import ARCHIVE, DAMAGED, MANIFEST, VERIFIED
 from zkboot.errors import Damaged, NoRoom, Unfit, ZkbootError
-from zkboot.model import Configuration, DiskState, Identity, Mode
+from zkboot.model import ClusterIdentity, Configuration, DiskState, Mode
 from zkboot.restore import unpack
 from zkboot.restore.unpack import expect_room
 
@@ -88,7 +88,7 @@ def test_a_person_sees_how_far_it_is_and_a_log_does_not(place: Place, tmp_path: 
 
 def expect_taken_over(machine: Machine) -> None:
     """Check that the identity of another cluster is overwritten only if the data was restored from that cluster's backup."""
-    server, taker, was = machine.server, Identity("dec0de", 3), Identity("c0ffee", 1)
+    server, taker, was = machine.server, ClusterIdentity("dec0de", 3), ClusterIdentity("c0ffee", 1)
     with pytest.raises(ZkbootError, match="is cluster c0ffee, this node's data cluster dec0de"):
         server.prove(machine.address, PASSWORD, taker)
     server.prove(machine.address, PASSWORD, taker, was)
@@ -128,7 +128,11 @@ def test_the_newest_is_the_last_verified_of_this_cluster(place: Place, other: Ot
     with pytest.raises(Damaged):
         other.unpack(manifest._replace(name=unread.name))
     found = other.backups.newest("c0ffee")
-    assert found is not None and (found.name, found.identity, found.zxid) == (manifest.name, Identity("c0ffee", 1), manifest.last)
+    assert found is not None and (found.name, found.identity, found.zxid) == (
+        manifest.name,
+        ClusterIdentity("c0ffee", 1),
+        manifest.last,
+    )
     assert 0 <= found.age < 3600
     assert (another := other.backups.newest("another")) is not None and another.name == "20300101T000001Z"
     assert {"20300101T000000Z" + DAMAGED} <= place.keys(), "nobody had read it back"

@@ -19,7 +19,7 @@ from zkboot.backup.manifest import ARCHIVE, DRILLED, MANIFEST, VERIFIED, File, M
 from zkboot.backup.repository import Repository
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.host.clock import NodeClock
-from zkboot.model import Identity, Intent, Record, Scope, State
+from zkboot.model import ClusterIdentity, ClusterRecord, ClusterScope, GenerationState, Intent
 from zkboot.record import store as records
 from zkboot.settings.keys import Backup
 from zkboot.stream import segments
@@ -33,7 +33,7 @@ DAY = 86_400.0
 @pytest.fixture(autouse=True)
 def member_of_cluster_c(monkeypatch: pytest.MonkeyPatch) -> None:
     """A node prunes only the backups of its own cluster."""
-    monkeypatch.setattr(prune, "identity_on_disk", lambda settings: Identity("c", 1))
+    monkeypatch.setattr(prune, "identity_on_disk", lambda settings: ClusterIdentity("c", 1))
 
 
 class Shelf:
@@ -124,22 +124,26 @@ def test_the_newest_verified_one_outlives_every_rule_and_those_after_it_too(aws:
 
 @pytest.mark.parametrize(
     ("state", "source", "asked"),
-    [(State.CREATED, "", True), (State.RESTORING, "mistaken", True), (State.RESTORING, "old", False)],
+    [
+        (GenerationState.CREATED, "", True),
+        (GenerationState.RESTORING, "mistaken", True),
+        (GenerationState.RESTORING, "old", False),
+    ],
 )
-def test_what_a_restore_needs_is_kept_until_it_is_done(aws: Node, state: State, source: str, asked: bool) -> None:
+def test_what_a_restore_needs_is_kept_until_it_is_done(aws: Node, state: GenerationState, source: str, asked: bool) -> None:
     """An operator typed `restore --before` to undo a mistake of a week ago, some minutes before the backup was a week old."""
     shelf = Shelf(aws, keep_count=1, keep_days=7)
     old = shelf.add(7.001, VERIFIED)
     shelf.add(1, VERIFIED)
     intent = Intent("restore", "i-1", PREFIX + old, 0.0) if asked else None
-    scope, source = Scope("1", "r", "v", "g"), PREFIX + source.replace("old", old)
-    restoring = Record(1, "0" * 16, "c", scope, 2, state, "i-1", True, (1,), 0, {}, source, intent)
+    scope, source = ClusterScope("1", "r", "v", "g"), PREFIX + source.replace("old", old)
+    restoring = ClusterRecord(1, "0" * 16, "c", scope, 2, state, "i-1", True, (1,), 0, {}, source, intent)
     found, etag = records.create(aws.store, CLUSTER, restoring)
     try:
         assert (
             prune.plan(shelf.world, Repository.of(shelf.store, shelf.settings), shelf.settings).kept[old] == "a restore needs it"
         )
-        records.replace(aws.store, CLUSTER, found._replace(state=State.CREATED, intent=None), etag)
+        records.replace(aws.store, CLUSTER, found._replace(state=GenerationState.CREATED, intent=None), etag)
         shelf.prune()
         assert old not in shelf.names()
     finally:
@@ -286,7 +290,7 @@ def test_old_segments_of_the_stream_are_deleted_in_batches(aws: Node, monkeypatc
     shelf = Shelf(aws, keep_count=1, keep_days=0, stream_days=0)
     old, _ = shelf.add(2, VERIFIED), shelf.add(1, VERIFIED)  # both go up to transaction 2
     keys = [
-        segments.key_of(f"streams/{CLUSTER}/", Identity("c", 1), last - 1, last, server)
+        segments.key_of(f"streams/{CLUSTER}/", ClusterIdentity("c", 1), last - 1, last, server)
         for last in (1, 2, 3)
         for server in (1, 2)
     ]

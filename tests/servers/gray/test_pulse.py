@@ -12,14 +12,14 @@ from tests.lab.region import Region
 from tests.lab.servers import IDENTITY, Machine, machines
 from tests.lab.story import have_it_look, hear
 from zkboot.cli import status
-from zkboot.model import Configuration, Level, Mode, Pulse, Role
+from zkboot.model import Configuration, Mode, ProbeResult, Role, TlsStage
 from zkboot.tls import authority
 from zkboot.zookeeper import pulse, tls_folder
 
 pytestmark = pytest.mark.slow
 
 
-def take(machine: Machine, timeout: float = 60) -> Pulse:
+def take(machine: Machine, timeout: float = 60) -> ProbeResult:
     settings = machine.settings._replace(timing=machine.settings.timing._replace(client_timeout=timeout))
     return machine.wait("a pulse", lambda: pulse.take(settings, machine.address))
 
@@ -45,7 +45,7 @@ def test_each_fault_shows_also_with_local_sessions(tmp_path: Path) -> None:
         observer.wait_for(Mode.OBSERVER)
         expect_well(leader)
         expect_well(observer)
-        assert leader.server.process().moved and leader.server.process(patient=True).mode is Mode.LEADER
+        assert leader.server.process().io_bytes and leader.server.process(patient=True).mode is Mode.LEADER
         assert not any(one.unknown for one in status.ask([leader.line(), observer.line()], 30).values())
         with faults.stuck(pid_of(observer), faults.FSYNC):
             first, second = take(observer), take(observer)
@@ -62,16 +62,18 @@ def test_with_required_tls_and_the_prometheus_provider(tmp_path: Path) -> None:
     with machines(tmp_path, 1, tls="required", metrics_port=20_000 + os.getpid() % 10_000) as (one,):
         ca = authority.make("members", "test", time.time())
         own = authority.sign(ca, "member", [one.address], time.time(), 1)
-        tls_folder.write(str(one.conf), tls_folder.Held(Level.ALONE, own.ends), tls_folder.Contents(own.pem, ca.pem, ca.pem))
+        tls_folder.write(
+            str(one.conf), tls_folder.Held(TlsStage.TLS_ONLY, own.ends), tls_folder.Contents(own.pem, ca.pem, ca.pem)
+        )
         one.create()
         expect_well(one)
         assert "ERROR" not in one.log()
-        tls_folder.write(str(one.conf), tls_folder.Held(Level.ALONE, ends=1))
+        tls_folder.write(str(one.conf), tls_folder.Held(TlsStage.TLS_ONLY, ends=1))
         assert take(one).seconds is not None, "a server whose certificate has expired would not come back from a restart"
         stranger = authority.sign(authority.make("members", "other", time.time()), "member", [], time.time(), 1)
         (one.conf / "tls").rename(one.conf / "watched")
         tls_folder.write(
-            str(one.conf), tls_folder.Held(Level.ALONE, own.ends), tls_folder.Contents(stranger.pem, stranger.pem, "")
+            str(one.conf), tls_folder.Held(TlsStage.TLS_ONLY, own.ends), tls_folder.Contents(stranger.pem, stranger.pem, "")
         )
         assert one.server.pulse(one.address) is None, "a refusal is no sign of a stuck server"
 

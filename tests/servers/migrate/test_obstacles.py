@@ -11,7 +11,7 @@ from tests.lab.settings import zookeeper_home
 from zkboot.migrate import adoptable, former_settings, startable
 from zkboot.migrate.former_server import Former
 from zkboot.migrate.needs import JAAS, SASL
-from zkboot.operator.commands import Refused
+from zkboot.operator.preconditions import Refused
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
 from zkboot.zookeeper import configuration
 

@@ -9,7 +9,7 @@ from tests.lab.situation import DATA, IDENTITY, RECORD
 from zkboot.cli import overview
 from zkboot.cli.hints import Hints
 from zkboot.errors import UnknownFact, UsageError, ZkbootError
-from zkboot.model import Holds, Report, Restart, State
+from zkboot.model import GenerationState, Report, ReportedState, RollingRestart
 from zkboot.remote import choice, reasons, verdict, waiting
 from zkboot.remote.facts import Activity, Facts, Member, Refresh
 
@@ -69,7 +69,12 @@ CASES = {
     "scaled up": (WELL._replace(desired=5), "degraded", "2 to launch", ""),
     "scaled down": (WELL._replace(desired=1), "healthy", "2 to terminate", ""),
     "metrics from before the end": (WELL._replace(activities=(Activity("", "Successful", "", 960),)), "healthy", "confirmed", ""),
-    "restoring": (WELL._replace(record=RECORD._replace(state=State.RESTORING)), "healthy", "restoring generation 2", ""),
+    "restoring": (
+        WELL._replace(record=RECORD._replace(state=GenerationState.RESTORING)),
+        "healthy",
+        "restoring generation 2",
+        "",
+    ),
     "refreshing": (REFRESHING, "healthy", "refresh at 33 %", ""),
     "no refresh": (OLD, "healthy", "1 to replace", "i-3 will not be replaced: no instance refresh runs"),
     "a failed refresh": (OLD._replace(refreshes=(Refresh("Failed", 0, "why", 0),)), "healthy", "replace", "is Failed why"),
@@ -86,7 +91,12 @@ CASES = {
     "no S3": (launching("MidLifecycleAction", 600, RecordUnknown=True), "degraded", "launching", "a way to S3"),
     "no AWS": (launching("MidLifecycleAction", 0)._replace(mute=("i-3",)), "degraded", "launching", "a way to AWS"),
     "EC2 is away": (WELL._replace(unknown=("ec2 fails",)), "healthy", "ec2 fails", ""),
-    "restarting": (WELL._replace(record=RECORD._replace(restart=Restart(("i-1", "i-9"), "i-2"))), "healthy", "2 to restart", ""),
+    "restarting": (
+        WELL._replace(record=RECORD._replace(restart=RollingRestart(("i-1", "i-9"), "i-2"))),
+        "healthy",
+        "2 to restart",
+        "",
+    ),
     "the leader has just stopped": (WELL._replace(recorded=960), "healthy", "not confirmed", ""),
     "TLS is on its way": (WELL._replace(tls_steps=2), "healthy", "TLS", ""),
     "TLS is not there": (WELL._replace(tls_steps=2, tls_holdouts=("i-1",)), "healthy", "TLS", "zookeeper.tls"),
@@ -160,7 +170,7 @@ def test_work_goes_to_a_living_follower_and_a_reseed_to_the_newest_data() -> Non
     assert [one.id for one in choice.suitable(cluster(LEADS, {}, FOLLOWS))] == ["i-3", "i-1", "i-2"]
     assert choice.suitable(cluster({}, {}, {}, state="running"))[0].id == "i-3", "EC2 tells only of its zone"
     zxids = {"i-1": 5, "i-2": 7, "i-3": 6, "i-terminated": 9}
-    reports = {i: Report(i, "", Holds.DATA, IDENTITY, 1, 1, DATA._replace(zxid=zxid), ()) for i, zxid in zxids.items()}
+    reports = {i: Report(i, "", ReportedState.DATA, IDENTITY, 1, 1, DATA._replace(zxid=zxid), ()) for i, zxid in zxids.items()}
     assert choice.with_newest_data(cluster(HALTS, HALTS, HALTS), reports) == "i-2"
     with pytest.raises(UsageError, match="--instance"):
         choice.with_newest_data(WELL, reports)

@@ -12,7 +12,8 @@ from zkboot.__main__ import main
 from zkboot.backup.manifest import Manifest
 from zkboot.cli import past
 from zkboot.errors import DONE, FAILED, WAITING
-from zkboot.restore import history, moment
+from zkboot.restore import history, restore_point_parser
+from zkboot.stream import point_in_time
 from zkboot.zookeeper import formats
 
 
@@ -25,7 +26,9 @@ class Past(NamedTuple):
     log: list[formats.Record]
     zxids: dict[str, int]
 
-    def read(self, path: str, streamed: Sequence[tuple[int, int]], since: moment.Point = moment.END) -> history.History:
+    def read(
+        self, path: str, streamed: Sequence[tuple[int, int]], since: point_in_time.Point = point_in_time.END
+    ) -> history.History:
         """The history of a path, if the stream has only the transactions after and up to these zxids."""
         self.bucket.delete_all([key for key in self.bucket.objects if key.startswith(STREAMS)])
         for after, last in streamed:
@@ -91,7 +94,9 @@ def test_the_stream_behind_each_gap_is_read(story: Past) -> None:
         told = story.read(path, streamed)
         assert kinds(told) == ["created", "deleted"]
     assert [gap[:2] for gap in told.gaps] == [(story.first.last, zxids["middle"]), (zxids["late"], zxids["after"])]
-    assert story.read("/last", streamed, moment.point_of(hex(zxids["after"] + 1))).is_complete, "the gaps are before --since"
+    assert story.read("/last", streamed, restore_point_parser.point_of(hex(zxids["after"] + 1))).is_complete, (
+        "the gaps are before --since"
+    )
 
 
 def test_without_a_gap_a_znode_that_never_was_did_not_exist(story: Past) -> None:
@@ -104,7 +109,7 @@ def test_without_a_gap_a_znode_that_never_was_did_not_exist(story: Past) -> None
 def test_backups_that_have_outlived_their_stream_are_named_and_read_on_request(story: Past) -> None:
     streamed = [(story.second.last, story.zxids["last"])]
     assert "Older backups (1) were not read" in past.format_history(story.read("/doomed", streamed), below=False)
-    asked = story.read("/doomed", streamed, moment.point_of(hex(story.first.last + 1)))
+    asked = story.read("/doomed", streamed, restore_point_parser.point_of(hex(story.first.last + 1)))
     assert asked.deleted_in_gaps == ("/doomed",) and not asked.is_complete
 
 

@@ -20,10 +20,10 @@ from zkboot.backup.manifest import Manifest
 from zkboot.cli import past
 from zkboot.errors import Halted, UsageError
 from zkboot.migrate import gaps, inputs
-from zkboot.restore import export, history, moment, top, unpack, unpacked
+from zkboot.restore import export, history, moment, restore_point_parser, top, unpack, unpacked
 from zkboot.settings.keys import Backup
 from zkboot.settings.loading import Settings
-from zkboot.stream import segments
+from zkboot.stream import point_in_time, search, segments
 from zkboot.stream.replay import DamagedStream
 from zkboot.zookeeper import contents
 from zkboot.zookeeper.znodes import Depth, Znode
@@ -82,9 +82,9 @@ def seen(znode: Znode, below: int) -> tuple[bytes, ZnodeStat]:
 
 
 def test_a_subtree_is_what_the_server_had(kept: Kept) -> None:
-    end = moment.find(repository(kept.bucket), moment.END, IDENTITY.cluster_id)
+    end = search.find(repository(kept.bucket), point_in_time.END, IDENTITY.cluster_id)
     assert (end.last, end.gap, end.manifest) == (kept.last + 1, "", kept.second)
-    before = moment.find(repository(kept.bucket), moment.point_of(hex(end.last)), IDENTITY.cluster_id)
+    before = search.find(repository(kept.bucket), restore_point_parser.point_of(hex(end.last)), IDENTITY.cluster_id)
     tree = moment.znodes_at(repository(kept.bucket), before, ROOT)
     assert tree[f"{ROOT}/session"].kind == "ephemeral"
     below = len(tree) - 1
@@ -98,7 +98,7 @@ def test_null_data_of_a_snapshot_stays_null(kept: Kept) -> None:
 
 
 def test_numbers_that_were_drawn_after_the_moment_count_too(kept: Kept) -> None:
-    found = moment.find(repository(kept.bucket), moment.up_to(hex(kept.second.last)), IDENTITY.cluster_id)
+    found = search.find(repository(kept.bucket), restore_point_parser.up_to(hex(kept.second.last)), IDENTITY.cluster_id)
     then, (_, end) = moment.znodes_at(repository(kept.bucket), found, ROOT), kept.end[ROOT]
     later = moment.counted_on(found, then, ROOT)
     assert then[ROOT].stat.created < later[ROOT].stat.created == (end.cversion + end.numChildren) // 2
@@ -107,7 +107,7 @@ def test_numbers_that_were_drawn_after_the_moment_count_too(kept: Kept) -> None:
 def test_any_transaction(kept: Kept) -> None:
     later = [write.zxid for write in kept.life.writes if write.zxid > kept.first.last + 1]
     for zxid in random.sample(later, 8):
-        found = moment.find(repository(kept.bucket), moment.point_of(hex(zxid)), IDENTITY.cluster_id)
+        found = search.find(repository(kept.bucket), restore_point_parser.point_of(hex(zxid)), IDENTITY.cluster_id)
         assert (found.last, found.gap) == (zxid - 1, "")
         tree = moment.znodes_at(repository(kept.bucket), found, ROOT)
         assert {path: znode.data for path, znode in tree.items() if path != ROOT} == kept.life.at(zxid - 1)
@@ -142,7 +142,7 @@ def test_the_changes_of_one_transaction_keep_their_order(kept: Kept) -> None:
 @pytest.mark.parametrize("below", [False, True])
 def test_the_hint_after_a_recursive_delete_leads_to_the_whole_subtree(kept: Kept, below: bool) -> None:
     hint = past.format_history(history.read(repository(kept.bucket), IDENTITY.cluster_id, "/tree", below), below).splitlines()[-1]
-    found = moment.find(repository(kept.bucket), moment.point_of(hint.split()[-1]), IDENTITY.cluster_id)
+    found = search.find(repository(kept.bucket), restore_point_parser.point_of(hint.split()[-1]), IDENTITY.cluster_id)
     assert set(moment.znodes_at(repository(kept.bucket), found, "/tree")) == {
         "/tree",
         "/tree/a",
@@ -164,29 +164,33 @@ def test_a_damaged_stream_is_given_up_once_and_its_backup_stays_good(kept: Kept,
     newest = backups.newest(IDENTITY.cluster_id)
     assert newest and newest.zxid == kept.last + 1
     with pytest.raises(DamagedStream, match="no whole copy of the transactions after 0x"):
-        backups.unpack(BACKUPS + newest.source, "restore", IDENTITY, 1, lambda text: None, lambda: None)
+        backups.unpack(BACKUPS + newest.source_name, "restore", IDENTITY, 1, lambda text: None, lambda: None)
     assert not machine.disk.read().archives, "nothing incomplete is left"
     again = backups.newest(IDENTITY.cluster_id)
     assert again and again.name == newest.name and kept.second.last < again.zxid < lost
-    backups.unpack(BACKUPS + again.source, "restore", IDENTITY, 1, lambda text: None, lambda: None)
+    backups.unpack(BACKUPS + again.source_name, "restore", IDENTITY, 1, lambda text: None, lambda: None)
     assert [archive.zxid for archive in machine.disk.read().archives] == [again.zxid]
 
 
 def test_show_and_history_keep_only_their_answer(kept: Kept) -> None:
-    end = moment.find(repository(kept.bucket), moment.END, IDENTITY.cluster_id)
+    end = search.find(repository(kept.bucket), point_in_time.END, IDENTITY.cluster_id)
     for path in ("/", ROOT):
         whole, names = (moment.znodes_at(repository(kept.bucket), end, path, depth) for depth in (Depth.ALL, Depth.NAMES))
         assert names.pop(path) == whole.pop(path) and not any(znode.data for znode in names.values())
         assert set(names) == {name for name in whole if name.rpartition("/")[0] == path.rstrip("/")}
     ever = history.read(repository(kept.bucket), IDENTITY.cluster_id, ROOT, True).events
     for backup in (kept.first, kept.second):
-        told = history.read(repository(kept.bucket), IDENTITY.cluster_id, ROOT, True, moment.point_of(hex(backup.last + 9)))
+        told = history.read(
+            repository(kept.bucket), IDENTITY.cluster_id, ROOT, True, restore_point_parser.point_of(hex(backup.last + 9))
+        )
         assert told.whole.manifest == backup and told.events == tuple(event for event in ever if event.zxid >= backup.last + 9)
 
 
 def test_top_counts_what_the_client_wrote(kept: Kept) -> None:
     writes = kept.life.writes[1000:]
-    told = top.read(repository(kept.bucket), kept.settings, IDENTITY.cluster_id, moment.point_of(hex(writes[0].zxid)))
+    told = top.read(
+        repository(kept.bucket), kept.settings, IDENTITY.cluster_id, restore_point_parser.point_of(hex(writes[0].zxid))
+    )
     count = len(writes) + sum(write.data is None for write in writes) + 3  # with `own`, and `session` that came and went
     assert told.paths[0][:2] == (ROOT, count)
     assert [line[:2] for line in told.sessions] == [(hex(kept.end[f"{ROOT}/session"][1].ephemeralOwner), count + 4)]
@@ -194,7 +198,14 @@ def test_top_counts_what_the_client_wrote(kept: Kept) -> None:
 
 def test_a_moment_is_written_into_a_folder(kept: Kept, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(unpacked, "LOG", 10_000)
-    asked = repository(kept.bucket), IDENTITY.cluster_id, None, moment.point_of(hex(kept.last - 9)), str(tmp_path), print
+    asked = (
+        repository(kept.bucket),
+        IDENTITY.cluster_id,
+        None,
+        restore_point_parser.point_of(hex(kept.last - 9)),
+        str(tmp_path),
+        print,
+    )
     export.write(*asked)
     with pytest.raises(UsageError, match="is not empty"):
         export.write(*asked)

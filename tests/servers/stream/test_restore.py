@@ -14,15 +14,16 @@ from tests.servers.backup.ensemble import client, prove
 from tests.servers.stream.life import ROOT, Life, held
 from zkboot.backup.repository import Repository
 from zkboot.backup.source import Source
-from zkboot.model import Configuration, Identity, Mode
-from zkboot.restore import drill, moment
+from zkboot.model import ClusterIdentity, Configuration, Mode
+from zkboot.restore import drill, restore_point_parser
 from zkboot.settings.keys import Backup
+from zkboot.stream import search
 
 FLOOR = 65_536
 
 
 @contextmanager
-def restored(root: Path, bucket: Bucket, source: str, identity: Identity) -> Iterator[Machine]:
+def restored(root: Path, bucket: Bucket, source: str, identity: ClusterIdentity) -> Iterator[Machine]:
     """A machine that leads a new generation from this source."""
     with machines(root, 1) as (machine,):
         settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
@@ -42,7 +43,7 @@ def restored(root: Path, bucket: Bucket, source: str, identity: Identity) -> Ite
 @pytest.mark.slow
 def test_lost_twice(tmp_path: Path) -> None:
     """The second loss comes before the new generation has a backup of its own."""
-    bucket, life, second = Bucket(), Life(), Identity(IDENTITY.cluster_id, 2)
+    bucket, life, second = Bucket(), Life(), ClusterIdentity(IDENTITY.cluster_id, 2)
     with machines(tmp_path / "first", 1) as (machine,):
         machine.create()
         prove(machine)
@@ -59,7 +60,7 @@ def test_lost_twice(tmp_path: Path) -> None:
         r"from it and from \d{4} transactions of the stream holds \d+ znodes, digest \w+ as the ensemble's was", said[-1]
     )
     zxid = random.choice(life.writes[200:]).zxid
-    found = moment.find(Repository.of(bucket, settings), moment.point_of(hex(zxid)), IDENTITY.cluster_id)
+    found = search.find(Repository.of(bucket, settings), restore_point_parser.point_of(hex(zxid)), IDENTITY.cluster_id)
     source = str(Source(BACKUPS, base.name, found.last))
     with restored(tmp_path / "second", bucket, source, second) as machine:
         life = life.before(zxid)
@@ -70,7 +71,7 @@ def test_lost_twice(tmp_path: Path) -> None:
     newest = node_backups(bucket, settings).newest(IDENTITY.cluster_id)
     assert newest and newest.identity == second and newest.age is not None and newest.age < 600
     with (
-        restored(tmp_path / "third", bucket, BACKUPS + newest.source, Identity(IDENTITY.cluster_id, 3)) as machine,
+        restored(tmp_path / "third", bucket, BACKUPS + newest.source_name, ClusterIdentity(IDENTITY.cluster_id, 3)) as machine,
         client(machine) as zk,
     ):
         assert held(zk) == life.at(newest.zxid) and newest.zxid > life.writes[-1].zxid

@@ -23,7 +23,7 @@ from zkboot.backup.manifest import ARCHIVE
 from zkboot.restore import history, moment
 from zkboot.settings.keys import Backup
 from zkboot.settings.loading import Settings
-from zkboot.stream import keep, segments
+from zkboot.stream import keep, point_in_time, search, segments
 
 ROUNDS = 8  # of writes, each with segments of its own
 
@@ -96,7 +96,7 @@ def test_a_reader_beside_the_merge_has_every_transaction(sent: Sent, turn: int) 
 
 def test_a_merge_that_is_killed_at_any_step_loses_nothing(sent: Sent, monkeypatch: pytest.MonkeyPatch) -> None:
     bucket, killed = Merging(sent.bucket, -1), 0
-    found = moment.find(repository(bucket), moment.END, IDENTITY.cluster_id)
+    found = search.find(repository(bucket), point_in_time.END, IDENTITY.cluster_id)
     for survived in count():
         left = iter(range(survived))
 
@@ -110,7 +110,7 @@ def test_a_merge_that_is_killed_at_any_step_loses_nothing(sent: Sent, monkeypatc
             break
         except Killed:
             killed += 1
-        for then in (found, moment.find(repository(bucket), moment.END, IDENTITY.cluster_id)):
+        for then in (found, search.find(repository(bucket), point_in_time.END, IDENTITY.cluster_id)):
             tree = moment.znodes_at(repository(bucket), then, ROOT)
             assert {path: znode.data for path, znode in tree.items() if path != ROOT} == sent.life.at(found.last)
     assert killed >= 4 and len(stored(bucket)) < len(stored(sent.bucket)) / 2

@@ -7,7 +7,7 @@ from typing import Any
 from cryptography import x509
 
 from zkboot.errors import UnknownFact
-from zkboot.model import Me, Scope
+from zkboot.model import ClusterScope, LocalNode
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
 from zkboot.tls.node import NodeTls
 
@@ -43,8 +43,8 @@ class Machine:
         node = Node(conf_dir=str(self.conf), run_dir=str(root / f"run-{address}"))
         aws = Aws("bucket", secret=f"/zkboot/{cluster}/super")
         self.settings = settings = Settings(cluster, aws, node, zookeeper=Zookeeper(**{"tls": "on"} | zookeeper))
-        scope = Scope("123456789012", "eu-west-1", "vpc-1", "zk")
-        metadata = SimpleNamespace(me=lambda: Me(f"i-{address}", address, "eu-west-1a", scope))
+        scope = ClusterScope("123456789012", "eu-west-1", "vpc-1", "zk")
+        metadata = SimpleNamespace(me=lambda: LocalNode(f"i-{address}", address, "eu-west-1a", scope))
         clock: Any = SimpleNamespace(now=lambda: self.time)
         self.tls = NodeTls(settings, ssm, metadata, clock)  # type: ignore[arg-type]
 

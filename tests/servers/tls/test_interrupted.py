@@ -7,7 +7,7 @@ import pytest
 
 from tests.servers.tls.node import DAY, NOW, Machine, Ssm
 from zkboot import files
-from zkboot.model import Level
+from zkboot.model import TlsStage
 from zkboot.operator.renewal import KNOWN, next_step
 from zkboot.tls import parameters
 from zkboot.tls.parameters import Authorities
@@ -19,7 +19,7 @@ class Stopped(Exception):
     pass
 
 
-def stopped(node: Machine, level: Level | None, after: int) -> bool:
+def stopped(node: Machine, level: TlsStage | None, after: int) -> bool:
     """Let the node prepare its files, and stop it once it has written so many. Returns False if it did not write more."""
     left, write = iter(range(after)), files.write
 
@@ -47,9 +47,9 @@ def test_a_first_start_goes_on_wherever_it_was_stopped(tmp_path: Path) -> None:
     ssm = Ssm()
     for written in count():
         node = Machine(tmp_path, ssm, f"10.0.0.{written}")
-        if not stopped(node, Level.ALONE, written):
+        if not stopped(node, TlsStage.TLS_ONLY, written):
             break
-        assert node.tls.prepare(Level.ALONE) == "" and trusts_itself(node) and node.tls.level() is Level.ALONE
+        assert node.tls.prepare(TlsStage.TLS_ONLY) == "" and trusts_itself(node) and node.tls.level() is TlsStage.TLS_ONLY
     assert written == FILES
 
 
@@ -60,7 +60,7 @@ def test_a_new_authority_is_never_used_before_it_is_trusted(tmp_path: Path) -> N
         ssm = Ssm()
         ssm.held["/zkboot/orders/ca"] = parameters.to_text(first)
         node = Machine(tmp_path, ssm, f"10.0.0.{written}")
-        node.tls.prepare(Level.ALONE)
+        node.tls.prepare(TlsStage.TLS_ONLY)
         ssm.held["/zkboot/orders/ca"] = parameters.to_text(Authorities(first.known + second.known))
         node.time += 40 * DAY
         ended = not stopped(node, None, written)

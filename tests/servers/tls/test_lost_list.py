@@ -15,7 +15,7 @@ from tests.lab.region import BUCKET, REGION
 from tests.servers.tls.node import Machine, Ssm
 from zkboot.aws.s3 import S3Store
 from zkboot.errors import Denied, UnknownFact, UsageError
-from zkboot.model import Level
+from zkboot.model import TlsStage
 from zkboot.operator import clients as operator
 from zkboot.settings.keys import Aws, Settings
 from zkboot.tls import clients, ledger
@@ -42,7 +42,7 @@ class Cluster:
     def new_member(self) -> Machine:
         member = Machine(self.root, self.store, f"10.0.0.{next(self.members)}", self.name)
         member.time = time.time()
-        member.tls.prepare(Level.ALONE)
+        member.tls.prepare(TlsStage.TLS_ONLY)
         return member
 
     def issue(self, name: str) -> str:

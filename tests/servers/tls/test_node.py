@@ -10,8 +10,8 @@ from cryptography import x509
 
 from tests.servers.tls.node import DAY, NOW, Machine, Ssm
 from zkboot.errors import UnknownFact
-from zkboot.loop.observe import learn
-from zkboot.model import Configuration, Level, Server
+from zkboot.loop.unknown_facts import learn
+from zkboot.model import Configuration, Server, TlsStage
 from zkboot.tls import authority, parameters
 from zkboot.zookeeper import configuration, tls_folder
 
@@ -24,7 +24,7 @@ def ssm() -> Ssm:
 @pytest.fixture
 def node(tmp_path: Path, ssm: Ssm) -> Iterator[Machine]:
     made = Machine(tmp_path, ssm, "10.0.0.1", tls_names=("zk.example.com",))
-    made.tls.prepare(Level.ALONE)
+    made.tls.prepare(TlsStage.TLS_ONLY)
     yield made
 
 
@@ -50,7 +50,7 @@ def test_the_authorities_keys_are_in_the_parameter_alone(node: Machine, ssm: Ssm
 
 def test_another_node_is_of_the_same_authority(node: Machine, ssm: Ssm, tmp_path: Path) -> None:
     other = Machine(tmp_path, ssm, "10.0.0.2")
-    other.tls.prepare(Level.ALONE)
+    other.tls.prepare(TlsStage.TLS_ONLY)
     assert other.file("members.pem") == node.file("members.pem") and other.certificate != node.certificate
 
 
@@ -76,7 +76,7 @@ def test_half_its_life_is_left_without_ssm(node: Machine, ssm: Ssm) -> None:
     ssm.away = True
     node.time += 29 * DAY
     assert "the present certificate stays in use, because of this error: ssm:GetParameter" in node.tls.prepare(None)
-    assert "stays in use" in node.tls.prepare(Level.ALONE), "a reboot starts"
+    assert "stays in use" in node.tls.prepare(TlsStage.TLS_ONLY), "a reboot starts"
     node.time += 2 * DAY
     with pytest.raises(UnknownFact, match="has expired, and there is no new one: ssm:GetParameter"):
         node.tls.prepare(None)
@@ -87,14 +87,14 @@ def test_half_its_life_is_left_without_ssm(node: Machine, ssm: Ssm) -> None:
 def test_without_ssm_a_first_start_waits(ssm: Ssm, tmp_path: Path) -> None:
     ssm.away = True
     with pytest.raises(UnknownFact, match="no answer"):
-        Machine(tmp_path, ssm, "10.0.0.1").tls.prepare(Level.ALONE)
+        Machine(tmp_path, ssm, "10.0.0.1").tls.prepare(TlsStage.TLS_ONLY)
 
 
 def test_a_new_node_that_stopped_before_its_first_start_connects_with_the_members_level(ssm: Ssm, tmp_path: Path) -> None:
     """Its disk is built, so zoo.cfg names the configuration already. With `required`, no member answers in plain text."""
-    Machine(tmp_path, ssm, "10.0.0.1").tls.prepare(Level.ALONE)
+    Machine(tmp_path, ssm, "10.0.0.1").tls.prepare(TlsStage.TLS_ONLY)
     node = Machine(tmp_path, ssm, "10.0.0.2")
-    node.tls._of_newcomer = lambda: Level.ALONE  # type: ignore[method-assign]
+    node.tls._of_newcomer = lambda: TlsStage.TLS_ONLY  # type: ignore[method-assign]
     node.conf.mkdir()
     configuration.write(str(node.conf), Configuration(1, (Server(1, "10.0.0.1"),)))
     assert node.tls.to_connect()["use_ssl"]
@@ -106,7 +106,7 @@ def test_a_new_node_makes_no_authorities_beside_members_that_use_the_lost_ones(n
     """The members would follow the new CAs, and no client would trust them."""
     ssm.held.clear()
     new = Machine(tmp_path, ssm, "10.0.0.2")
-    new.tls._of_newcomer = lambda: Level.ALONE  # type: ignore[method-assign]
+    new.tls._of_newcomer = lambda: TlsStage.TLS_ONLY  # type: ignore[method-assign]
     with pytest.raises(UnknownFact, match=r"/zkboot/orders/ca is missing.*put its value back"):
         new.tls.to_connect()
     assert not ssm.held
@@ -114,10 +114,10 @@ def test_a_new_node_makes_no_authorities_beside_members_that_use_the_lost_ones(n
 
 def test_a_level_outlives_a_start_that_knows_no_record(node: Machine) -> None:
     node.tls.prepare(None)
-    assert json.loads(node.file("held.json"))["level"] == Level.ALONE
-    node.tls.prepare(Level.PLAIN)
+    assert json.loads(node.file("held.json"))["level"] == TlsStage.TLS_ONLY
+    node.tls.prepare(TlsStage.PLAIN)
     held = tls_folder.read(str(node.conf))
-    assert held is not None and held.level is Level.PLAIN and node.tls.to_connect() == {}
+    assert held is not None and held.level is TlsStage.PLAIN and node.tls.to_connect() == {}
 
 
 @pytest.mark.parametrize(

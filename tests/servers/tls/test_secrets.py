@@ -9,7 +9,7 @@ import pytest
 
 from tests.servers.tls.node import Machine, Ssm
 from zkboot.errors import SettingsError, UnknownFact
-from zkboot.model import Level
+from zkboot.model import TlsStage
 from zkboot.settings import loading
 from zkboot.settings.sasl_properties import JAAS
 from zkboot.tls.problems import find_auth_problem
@@ -34,7 +34,7 @@ def start_server(member: Machine) -> None:
         os.utime(path, (1, 1))
 
 
-def serving_member(root: Path, ssm: Ssm, level: Level = Level.ALONE, **zookeeper: Any) -> Machine:
+def serving_member(root: Path, ssm: Ssm, level: TlsStage = TlsStage.TLS_ONLY, **zookeeper: Any) -> Machine:
     member = Machine(root, ssm, "10.0.0.1", **{"sasl": "on"} | zookeeper)
     member.tls.prepare(level)
     start_server(member)
@@ -83,7 +83,7 @@ def test_changed_users_are_a_problem_until_the_server_has_restarted(tmp_path: Pa
 
 def test_a_line_that_was_probably_meant_otherwise_is_named(tmp_path: Path, ssm: Ssm) -> None:
     ssm.held[SASL] = "quoted='hush'\nlisted=hush,other=hush\npadded=aHVzaA=="
-    message = Machine(tmp_path, ssm, "10.0.0.1", sasl="on").tls.prepare(Level.ALONE)
+    message = Machine(tmp_path, ssm, "10.0.0.1", sasl="on").tls.prepare(TlsStage.TLS_ONLY)
     assert "listed, padded, quoted; WARNING: the password of listed, quoted is the whole rest" in message
     assert "hush" not in message
 
@@ -91,15 +91,15 @@ def test_a_line_that_was_probably_meant_otherwise_is_named(tmp_path: Path, ssm: 
 @pytest.mark.parametrize(
     ("text", "level", "extra", "problem"),
     [
-        (PASSWORDS, Level.ALONE, {}, ""),
-        (PASSWORDS, Level.PLAIN, {}, "FIPS mode refuses the passwords"),
-        (PASSWORDS, Level.PLAIN, {"fips-mode": False}, ""),
-        (PASSWORDS.replace("Server", "QuorumServer"), Level.ALONE, {}, "has no section Server"),
-        (PASSWORDS.replace("Server", "Mine"), Level.ALONE, {"sasl.serverconfig": "Mine"}, ""),
+        (PASSWORDS, TlsStage.TLS_ONLY, {}, ""),
+        (PASSWORDS, TlsStage.PLAIN, {}, "FIPS mode refuses the passwords"),
+        (PASSWORDS, TlsStage.PLAIN, {"fips-mode": False}, ""),
+        (PASSWORDS.replace("Server", "QuorumServer"), TlsStage.TLS_ONLY, {}, "has no section Server"),
+        (PASSWORDS.replace("Server", "Mine"), TlsStage.TLS_ONLY, {"sasl.serverconfig": "Mine"}, ""),
     ],
 )
 def test_a_jaas_file_with_which_nobody_can_log_in_is_reported(
-    tmp_path: Path, ssm: Ssm, text: str, level: Level, extra: dict[str, Any], problem: str
+    tmp_path: Path, ssm: Ssm, text: str, level: TlsStage, extra: dict[str, Any], problem: str
 ) -> None:
     (jaas := tmp_path / "own.conf").write_text(text)
     reported = find_auth_problem(serving_member(tmp_path, ssm, level, jvm_flags=(f"-D{JAAS}={jaas}",), extra=extra).settings)

@@ -10,7 +10,7 @@ from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
 from zkboot.errors import UnknownFact
 from zkboot.model import Group
-from zkboot.policy import names
+from zkboot.policy import dns_names
 from zkboot.world import Names
 
 NAME = "zk.orders.internal"
@@ -19,12 +19,12 @@ PATIENCE = 900.0  # simulated seconds
 
 class HostedZone(Names):
     def __init__(self) -> None:
-        self.records: set[names.RecordSet] = set()
+        self.records: set[dns_names.RecordSet] = set()
         self.refuses: set[str] = set()  # "read", "write"
 
     def keep(self, serving: dict[int, str], members: frozenset[int]) -> str:
         self._ask("read")
-        edit = names.edit(NAME, serving, members, self.records)
+        edit = dns_names.plan_dns_changes(NAME, serving, members, self.records)
         if edit.write or edit.delete:
             self._ask("write")
         replaced = {one[:2] for one in (*edit.write, *edit.delete)}
@@ -58,7 +58,7 @@ class Stack:
         work, describe = fleet.work, fleet.describe
 
         def in_three_zones(me: str, instance_ids: frozenset[str]) -> Group:
-            return describe(me, instance_ids)._replace(zones=3, desired=self.desired)
+            return describe(me, instance_ids)._replace(zone_count=3, desired=self.desired)
 
         def steered() -> None:
             fleet.desired = self.desired + self._surplus()

@@ -11,7 +11,7 @@ from unittest.mock import patch
 from tests.lab.group import Group
 from tests.lab.region import Region
 from tests.tools.apps.judge import Judge
-from zkboot.policy.names import name_of
+from zkboot.policy.dns_names import server_dns_name
 
 NAME = "zk.orders.internal"
 
@@ -35,7 +35,7 @@ def connect_string(zk: Group) -> Iterator[str]:
     With the setting `dns`, the answers are what zkboot wrote into Route 53. Without it, one name leads to all running instances.
     """
     dns, usual = zk.plan.settings.get("dns"), socket.getaddrinfo
-    names = [name_of(dns["name"], number) for number in (1, 2, 3)] if dns else [NAME]
+    names = [server_dns_name(dns["name"], number) for number in (1, 2, 3)] if dns else [NAME]
     route53 = zk.region.client("route53") if dns else None
 
     @lru_cache(maxsize=1)

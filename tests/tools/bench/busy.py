@@ -27,7 +27,7 @@ from zkboot.backup.store import Listing
 from zkboot.model import Configuration, Mode
 from zkboot.restore import history, moment
 from zkboot.settings.keys import Backup
-from zkboot.stream import purge, segments, sent
+from zkboot.stream import point_in_time, purge, search, segments, sent
 from zkboot.upkeep.schedule import TIMER_PERIOD
 from zkboot.zookeeper import formats, rewind
 from zkboot.zookeeper.znodes import Depth
@@ -97,14 +97,14 @@ def work(job: str, root: Path) -> None:
             archive.write(found, time.time(), LARGEST, lambda piece: None)
         verify.read_back(repository, repository.named_or_latest(None, ""), "", print, known=True)
     elif job == "show":
-        assert moment.znodes_at(repository, moment.find(repository, moment.END, cluster), LEAF, Depth.NAMES)
+        assert moment.znodes_at(repository, search.find(repository, point_in_time.END, cluster), LEAF, Depth.NAMES)
     elif job == "history":
         assert history.read(repository, cluster, LEAF, below=False).events
     else:
         backups, identity, disk = node_backups(bucket, settings), IDENTITY._replace(generation=2), machine.disk
         newest = backups.newest(cluster)
         assert newest and newest.streamed
-        backups.unpack(BACKUPS + newest.source, "restore", identity, 1, print, lambda: None)
+        backups.unpack(BACKUPS + newest.source_name, "restore", identity, 1, print, lambda: None)
         disk.bring_back("restore")
         disk.build_from_own(identity, 1, Configuration(EPOCH << 32, (machine.line(),)), EPOCH)
         rewind.write(settings.node, LARGEST, EPOCH, time.time(), True, disk._contents.read())

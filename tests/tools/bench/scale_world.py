@@ -19,25 +19,26 @@ from zkboot.aws import credentials
 from zkboot.aws.session import clients
 from zkboot.model import (
     Claim,
+    ClusterIdentity,
+    ClusterRecord,
     Configuration,
-    Data,
     Disk,
+    DiskData,
     DiskState,
-    Holds,
-    Identity,
+    GenerationState,
     Mode,
-    Process,
-    Record,
     Report,
+    ReportedState,
     Role,
     Server,
-    State,
+    ServerProcess,
 )
+from zkboot.node_protocols import Clock, DiskApi, Peer, ServerApi, View
 from zkboot.record import documents
 from zkboot.record import store as records
-from zkboot.world import BackupsApi, Clock, DiskApi, GroupApi, Peer, ServerApi, Store, Stored, View, World
+from zkboot.world import BackupsApi, GroupApi, Store, Stored, World
 
-IDENTITY = Identity("0" * 32, 1)
+IDENTITY = ClusterIdentity("0" * 32, 1)
 VOTERS = 5
 VERSION = 7 << 32
 
@@ -89,8 +90,8 @@ class Members:
         self.serves = serves
         self.notes: dict[str, object] = {}
 
-    def process(self) -> Process:
-        return Process(True, 1000.0, Mode.LEADER if self.serves else Mode.NONE)
+    def process(self) -> ServerProcess:
+        return ServerProcess(True, 1000.0, Mode.LEADER if self.serves else Mode.NONE)
 
     def ask(self, addresses: frozenset[str]) -> dict[str, Peer | None]:
         return {address: self._answer(address) for address in addresses} if self.serves else dict.fromkeys(addresses)
@@ -114,7 +115,7 @@ class Members:
         return View(self.configuration, IDENTITY)
 
     def read(self) -> Disk:
-        data = Data(7, 7, VERSION + 99, self.configuration)
+        data = DiskData(7, 7, VERSION + 99, self.configuration)
         return Disk(DiskState.DATA, "", IDENTITY, 1, data=data)
 
     def load(self) -> dict[str, object]:
@@ -162,18 +163,28 @@ class Ensemble:
         for report in self.reports:
             put(records.report_key(CLUSTER, report.instance_id), documents.report_to_json(report))
 
-    def _record(self, instances: list[Instance]) -> Record:
+    def _record(self, instances: list[Instance]) -> ClusterRecord:
         members = {
             server.id: Claim(instance.id, server.address, instance.availability_zone, 1_700_000_000.0)
             for server, instance in zip(self.servers, instances, strict=True)
         }
         me = self.node.metadata.me()
-        return Record(9, "0" * 16, IDENTITY.cluster_id, me.scope, 1, State.CREATED, me.instance_id, True, (1,), 0, members)
+        return ClusterRecord(
+            9, "0" * 16, IDENTITY.cluster_id, me.scope, 1, GenerationState.CREATED, me.instance_id, True, (1,), 0, members
+        )
 
     def _report(self, server: Server, instance: Instance) -> Report:
-        data = Data(7, 7, VERSION + server.id, self.configuration)
+        data = DiskData(7, 7, VERSION + server.id, self.configuration)
         return Report(
-            instance.id, server.address, Holds.DATA, IDENTITY, server.id, self.record.revision, data.for_report, (), ids=data.ids
+            instance.id,
+            server.address,
+            ReportedState.DATA,
+            IDENTITY,
+            server.id,
+            self.record.revision,
+            data.trimmed_for_report,
+            (),
+            ids=data.server_ids,
         )
 
     def world(self, serves: bool) -> tuple[World, Asked]:

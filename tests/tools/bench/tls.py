@@ -9,7 +9,7 @@ from typing import Any
 from tests.lab import ensemble
 from tests.tools.bench import hand
 from tests.tools.bench.figures import Figure, Figures, Step
-from zkboot.model import Level
+from zkboot.model import TlsStage
 from zkboot.settings import tls_properties
 from zkboot.tls import authority, parameters
 from zkboot.zookeeper import tls_folder
@@ -88,9 +88,9 @@ def certify(servers: list[hand.Server]) -> Mapping[str, Any]:
         conf = conf_of(server)
         signed = authority.sign(signing, "member", (server.address, "127.0.0.1"), now, 30)
         tls_folder.write(
-            str(conf), tls_folder.Held(Level.ALONE, signed.ends), tls_folder.Contents(signed.pem, signing.pem, bundle)
+            str(conf), tls_folder.Held(TlsStage.TLS_ONLY, signed.ends), tls_folder.Contents(signed.pem, signing.pem, bundle)
         )
-        lines = tls_properties.lines(Level.ALONE, tls_folder.place(str(conf)), required=False)
+        lines = tls_properties.lines(TlsStage.TLS_ONLY, tls_folder.place(str(conf)), required=False)
         server.zookeeper["jvm_flags"] = (*TLS_FLAGS, *server.zookeeper["jvm_flags"])
         server.more = "".join(f"{key}={value}\n" for key, value in lines.items())
     file = servers[0].folder.parent / "client.pem"

@@ -12,7 +12,7 @@ from tests.lab.region import BUCKET, REGION
 from tests.lab.story import delete_record, record
 from tests.tools.crash.scene import KILLED, Scene
 from zkboot.errors import FAILED
-from zkboot.model import Archive, Identity
+from zkboot.model import ClusterIdentity, QuarantineEntry
 from zkboot.zookeeper.archives import Archives
 
 COPIES = "zkboot-lab-copies"
@@ -140,7 +140,7 @@ def an_archive_is_deleted(scene: Scene) -> None:
     folder = machine.root / "vol/archive"
     archives = Archives(f"{machine.root}/vol/data", f"{machine.root}/vol/data", f"{machine.root}/etc/zookeeper")
     os.makedirs(archives.clear("long-ago")[0])
-    archives.enter(Archive("long-ago", Identity(whose["cluster_id"], whose["generation"]), 0, 0))
+    archives.enter(QuarantineEntry("long-ago", ClusterIdentity(whose["cluster_id"], whose["generation"]), 0, 0))
     os.utime(folder / "long-ago/archive.json", (0, 0))
     backup(scene, machine)
     scene.arm(machine)

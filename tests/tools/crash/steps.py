@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from tests.lab.machines import CHECKOUT
-from zkboot.model import Holds
+from zkboot.model import ReportedState
 
 # These functions pass on a step's name from their callers. The number is the position of this argument.
 NAMED_BY_CALLER = {"replace_record": 2, "amend_record": 2}
@@ -43,6 +43,6 @@ def names(argument: ast.expr, where: str) -> Iterator[str]:
         yield str(argument.value)
     elif isinstance(argument, ast.JoinedStr):
         fixed = "".join(str(part.value) for part in argument.values if isinstance(part, ast.Constant))
-        yield from (fixed + holds for holds in Holds)
+        yield from (fixed + holds for holds in ReportedState)
     else:
         raise Nameless(where)

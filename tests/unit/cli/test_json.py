@@ -18,7 +18,19 @@ from zkboot.cli import log_search, output
 from zkboot.cli.status import Next, Status, Stream
 from zkboot.loop.pause import Pause
 from zkboot.migrate import former_server
-from zkboot.model import Archive, Backup, Comparison, ConditionAge, Foreign, Holds, Intent, Loss, Origin, Report, Unknown
+from zkboot.model import (
+    BackupSummary,
+    CanaryComparison,
+    ConditionAge,
+    DataLoss,
+    ForeignLeader,
+    GenerationOrigin,
+    Intent,
+    QuarantineEntry,
+    Report,
+    ReportedState,
+    Unknown,
+)
 from zkboot.tls.status import TlsStatus
 
 HERE = Path(__file__).parent
@@ -26,15 +38,17 @@ HERE = Path(__file__).parent
 
 def with_every_part() -> Status:
     """A status in which no object is null or empty."""
-    data, archives = DATA._replace(pending=CONFIGURATION), (Archive("a", IDENTITY, 2, 7),)
+    data, archives = DATA._replace(pending=CONFIGURATION), (QuarantineEntry("a", IDENTITY, 2, 7),)
     seen = SERVING._replace(
-        record=RECORD._replace(intent=Intent("reseed", "i-1", "", 5.0), origin=Origin(0.0, 7), losses=(Loss(1, 0.0, 5),)),
-        reports={"i-1": Report("i-1", "10.0.0.1", Holds.DATA, IDENTITY, 1, 17, data, archives)},
-        backup=Backup("20261122T104700Z", IDENTITY, 3, 9, 60.0),
+        record=RECORD._replace(
+            intent=Intent("reseed", "i-1", "", 5.0), origin=GenerationOrigin(0.0, 7), losses=(DataLoss(1, 0.0, 5),)
+        ),
+        reports={"i-1": Report("i-1", "10.0.0.1", ReportedState.DATA, IDENTITY, 1, 17, data, archives)},
+        backup=BackupSummary("20261122T104700Z", IDENTITY, 3, 9, 60.0),
         disk=SERVING.disk._replace(data=data, archives=archives),
-        foreign=Foreign("10.0.0.9", "c2"),
+        foreign=ForeignLeader("10.0.0.9", "c2"),
         condition_ages={"no quorum": ConditionAge(3.0, 997.0)},
-        comparison=Comparison("3.9.7", "3.9.6", 0, 0),
+        comparison=CanaryComparison("3.9.7", "3.9.6", 0, 0),
     )
     tls, due = TlsStatus({1: 3}, "on", 29.0), Next(60.0, Unknown("no answer"), 0.0)
     return Status(TURN._replace(observation=seen), FIGURES, tls, due, Stream(4.0, ""), Pause(2000.0, 1000.0, "i-1"))

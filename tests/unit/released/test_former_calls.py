@@ -12,9 +12,9 @@ from zkboot.backup.place import Place
 from zkboot.legacy import backups
 from zkboot.legacy.arguments import variants_of
 from zkboot.model import Action, DiskState
-from zkboot.restore import whole
-from zkboot.restore.moment import END
+from zkboot.restore import plans, whole
 from zkboot.settings.keys import Aws, Settings
+from zkboot.stream.point_in_time import END
 
 SETTINGS = Settings("orders", Aws("first"))
 ELSEWHERE = Place("elsewhere", "backups/orders/")
@@ -55,8 +55,8 @@ def test_the_optional_arguments_of_0_9_are_taken():
 @pytest.mark.parametrize(("positional", "named"), [((END, None, ELSEWHERE), {}), ((), {"place": ELSEWHERE})])
 def test_a_place_in_a_restore_request_is_where_the_backups_are_read(monkeypatch, positional, named):
     request = kept("operator.restore.Asked")(None, None, True, *positional, **named)
-    assert isinstance(request, whole.Asked)
-    assert request == whole.Asked(None, None, True)  # above all, it is no planned move
+    assert isinstance(request, plans.Asked)
+    assert request == plans.Asked(None, None, True)  # above all, it is no planned move
 
     monkeypatch.setattr(whole, "choose", lambda world, repository, *_: repository)
     repository = kept("operator.restore.choose")(Mock(), Mock(), SETTINGS, request, print)
@@ -74,7 +74,7 @@ def test_a_restore_plan_takes_the_fields_of_each_release():
     assert (of_0_9.whole, of_0_9.advice) == (True, "")
     assert (of_0_10.whole, of_0_10.advice) == (False, "advice")
     assert (of_0_1.last, of_0_1.age, of_0_1.recorded) == (7, 1.0, True)
-    assert chosen is whole.Chosen
+    assert chosen is plans.Chosen
 
 
 def test_classes_that_never_moved_take_their_former_arguments():

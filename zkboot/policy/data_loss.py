@@ -1,0 +1,187 @@
+"""The proof that a new generation is lossless, and the record of the generations that may lack acknowledged writes.
+
+A write is acknowledged only when a majority of the voters has logged it. So if the final data of at least half of the voters is
+known, these voters include a member of that majority, and the newest of their data has every acknowledged write. ZooKeeper's own
+election rests on the same argument. A voter's data is final if its server cannot take part in a quorum any more. That is so for
+a survivor of a lost majority, and for a terminated member that left a shutdown report.
+
+A shutdown report is a promise to stay stopped. A member that boots again must replace the report before it starts its server.
+
+Each proof is about one generation and the next. The proof outlives a seed that never starts, because no write is acknowledged
+meanwhile. What earlier generations have lost stays in the record.
+"""
+
+from zkboot.model import BackupSummary, ClusterRecord, Configuration, DataLoss, DiskState, GenerationState, ReportedState, Server
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.conflicts import describe_identity_conflict
+from zkboot.policy.ranking import DataRank, has_every_acknowledged_write, with_later_proposals
+from zkboot.policy.terms import election_rank
+from zkboot.text import instant
+
+MAX_RECORDED_LOSSES = 5  # losses of earlier generations in the record
+
+
+def instance_is_shutting_down(view: ClusterView) -> bool:
+    """Whether AWS stops or terminates this instance. A member that only reboots promises nothing: it must start without AWS."""
+    instance = view.group.instances.get(view.observation.me.instance_id) if view.group else None
+    if view.observation.terminating is True:  # this fact is from the instance metadata, which does not lag as EC2's API may
+        return True
+    return instance is not None and (
+        instance.state in ("shutting-down", "stopping") or instance.lifecycle == "Terminating:Proceed"
+    )
+
+
+def is_terminating_without_replacement(view: ClusterView) -> bool:
+    """Whether this instance is terminated, and its group launches no other."""
+    instance = view.group.instances.get(view.observation.me.instance_id) if view.group and view.group.desired == 0 else None
+    return instance is not None and (instance.state == "shutting-down" or instance.lifecycle == "Terminating:Proceed")
+
+
+def generation_may_have_writes(record: ClusterRecord) -> bool:
+    """Whether a server of the record's generation may have acknowledged a write. A seed does that alone, too."""
+    return record.state is GenerationState.CREATED or record.started
+
+
+def inherited_lossless_zxid(record: ClusterRecord | None) -> int | None:
+    """Return the zxid of the last acknowledged write, as the record proves it while the seed has not started, or else None."""
+    if record is None or generation_may_have_writes(record) or record.origin is None or not record.origin.whole:
+        return None
+    return record.origin.zxid
+
+
+def zxid_that_unstarted_seed_must_upload(view: ClusterView) -> int | None:
+    """Return the zxid up to which a seed uploads its log if it is shut down before its start, or None if it uploads nothing.
+
+    Such a seed may have the only replica of these transactions.
+    """
+    disk = view.observation.disk
+    has_seed_data = (
+        instance_is_shutting_down(view)
+        and view.is_seed
+        and disk.state is DiskState.DATA
+        and view.data_is_current(disk.identity)
+        and not describe_identity_conflict(view)
+    )
+    reseeds_from_disk = view.record is not None and view.record.state is GenerationState.RESEEDING and not view.record.source
+    return inherited_lossless_zxid(view.record) if has_seed_data and reseeds_from_disk else None
+
+
+def why_no_shutdown_report(view: ClusterView) -> str:
+    """Return why this node, whose server is stopped, writes no shutdown report, or "" if it writes one."""
+    disk = view.observation.disk
+    if not instance_is_shutting_down(view):
+        return "EC2 neither stops nor terminates this instance"
+    if view.record is None or not generation_may_have_writes(view.record) or describe_identity_conflict(view):
+        return "no generation is known that has begun to serve"
+    if (
+        disk.state is not DiskState.DATA
+        or not view.disk_is_of_current_generation
+        or disk.data is None
+        or disk.data.committed is None
+    ):
+        return f"this disk holds no whole data of generation {view.record.generation}"
+    return "" if view.own_voter_entry is not None else "this node is no voter"
+
+
+def rank_of_final_data(view: ClusterView, voter: Server) -> DataRank | None:
+    """Return the epoch and zxid of that voter's final data, or None if its final data is unknown."""
+    instance_id = view.instance_id_of(voter) or ""
+    report = view.reports.get(instance_id)
+    data = view.data_by_instance.get(instance_id)
+    if data is None or data.committed is None or report is None or report.server_id != voter.id:
+        return None
+    is_final = (
+        report.is_shutdown_report
+        if view.instance_is_terminated(instance_id)
+        else report.holds is ReportedState.DATA and view.instance_has_valid_report(instance_id)
+    )
+    return election_rank(data) if is_final else None
+
+
+def possible_quorum_configurations(view: ClusterView) -> list[Configuration]:
+    """Return the configurations whose voters may have acknowledged a write."""
+    if view.record is None or not generation_may_have_writes(view.record) or view.newest_committed_configuration is None:
+        return []
+    return with_later_proposals(view.newest_committed_configuration, view.data_by_instance.values())
+
+
+def data_is_lossless(view: ClusterView, data_rank: DataRank) -> bool:
+    """Whether data with that epoch and zxid provably has every acknowledged write."""
+    if (lossless_zxid := inherited_lossless_zxid(view.record)) is not None:
+        return data_rank[1] >= lossless_zxid
+    return has_every_acknowledged_write(
+        data_rank, possible_quorum_configurations(view), lambda voter: rank_of_final_data(view, voter)
+    )
+
+
+def backup_is_lossless(view: ClusterView, backup: BackupSummary) -> bool:
+    """Whether a restore is proved to keep every acknowledged write. An operator may also choose another cluster's backup."""
+    return view.data_is_current(backup.identity) and data_is_lossless(view, (backup.epoch, backup.zxid))
+
+
+def lossless_log_ends_to_search(view: ClusterView) -> list[DataRank]:
+    """Return the ends of logs to search the bucket for, newest first.
+
+    Each end has every acknowledged write. The list is empty if a survivor's data is lossless already.
+    """
+    if view.ranked_survivor_data and data_is_lossless(view, view.ranked_survivor_data[0].rank):
+        return []
+    final_ranks = {
+        rank_of_final_data(view, voter)
+        for configuration in possible_quorum_configurations(view)
+        for voter in configuration.voters
+    }
+    if (lossless_zxid := inherited_lossless_zxid(view.record)) is not None:
+        final_ranks = {(lossless_zxid >> 32, lossless_zxid)}
+    return sorted((end for end in final_ranks if end is not None and data_is_lossless(view, end)), reverse=True)
+
+
+def reported_log_ends_after(view: ClusterView, after_zxid: int) -> list[DataRank]:
+    """Return the ends of logs after a zxid that shutdown reports or the generation's origin name, newest first.
+
+    A restore up to such an end loses fewer writes, even if it is not provably lossless.
+    """
+    ends = [
+        election_rank(data)
+        for instance_id, data in view.data_by_instance.items()
+        if view.instance_is_terminated(instance_id) and view.reports[instance_id].is_shutdown_report
+    ]
+    origin = view.record.origin if view.record else None
+    if origin and origin.parent:
+        ends.append((origin.zxid >> 32, origin.zxid))
+    return sorted({end for end in ends if end[1] > after_zxid}, reverse=True)
+
+
+def seed_may_lack_writes(record: ClusterRecord, zxid: int) -> bool:
+    """Whether acknowledged writes may be missing if the seed's data ends with `zxid`, so that the clients must be told."""
+    lossless = record.origin is not None and record.origin.whole and zxid >= record.origin.zxid
+    return record.state is not GenerationState.CREATING and not lossless  # an empty tree has no sessions
+
+
+def list_data_losses(record: ClusterRecord) -> tuple[DataLoss, ...]:
+    """Return the last generations that may lack writes, oldest first. The record's own generation is included."""
+    origin = record.origin
+    return (
+        record.losses if origin is None or origin.whole else (*record.losses, DataLoss(record.generation, origin.at, origin.zxid))
+    )
+
+
+def losses_for_next_generation(record: ClusterRecord) -> tuple[DataLoss, ...]:
+    """Return the losses for the record of the next generation. A generation that no client has seen has lost nothing."""
+    return list_data_losses(record)[-MAX_RECORDED_LOSSES:] if generation_may_have_writes(record) else record.losses
+
+
+def describe_data_losses(record: ClusterRecord) -> str:
+    """Return when the generation began, and which writes it and earlier generations may lack, or "" if that is unrecorded."""
+    origin = record.origin
+    lines = [_describe_data_loss(loss) for loss in reversed(list_data_losses(record))]
+    if origin is not None and origin.whole:
+        result = "it kept all that the generation before it had" if lines else "nothing was lost"
+        lines.insert(0, f"generation {record.generation} began at {instant(origin.at)}: {result}")
+    return "\n".join(lines)
+
+
+def _describe_data_loss(loss: DataLoss) -> str:
+    lost = f"writes after transaction {loss.zxid:#x} may be missing" if loss.zxid else "all earlier writes are missing"
+    ended = "and all sessions were ended; see docs/after-lost-writes.md"
+    return f"generation {loss.generation} began at {instant(loss.at)}: {lost}, {ended}"
