@@ -23,7 +23,7 @@ CHANGED_IN_PLACE = {
     "zkboot.model.facts": ("Disk",),
     "zkboot.model.cycle": ("Decision", "Observation"),
     "zkboot.policy.table": ("Row",),
-    "zkboot.zookeeper.membership": ("Session",),
+    "zkboot.zookeeper.protocol.ensemble_requests": ("Session",),
 }
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import class_archive
 
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
-from zkboot.zookeeper import jvm
+from zkboot.zookeeper.process import jvm
 
 MEMORY = 1024**3  # bytes; the archive does not depend on the heap
 
@@ -24,6 +24,6 @@ with tempfile.TemporaryDirectory() as name:
         zookeeper=Zookeeper(shared_archive=""),
     )
     try:
-        shutil.copyfile(class_archive.train(folder, jvm.arguments(settings, MEMORY)), sys.argv[1])
+        shutil.copyfile(class_archive.train(folder, jvm.build_arguments(settings, MEMORY)), sys.argv[1])
     except class_archive.ArchiveError as error:
         sys.exit(str(error))

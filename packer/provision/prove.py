@@ -16,7 +16,7 @@ from pathlib import Path
 from kazoo.client import KazooClient
 
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
-from zkboot.zookeeper import jvm
+from zkboot.zookeeper.process import jvm
 
 UNIT = "zookeeper.service"
 USER = "zookeeper"
@@ -55,7 +55,7 @@ def prepare(port: int, undo: ExitStack) -> Path:
     if not ASSERTED.exists():
         ASSERTED.touch()
         undo.callback(ASSERTED.unlink)
-    return Path(jvm.write_arguments(settings))
+    return Path(jvm.write_argument_file(settings))
 
 
 def start_unit(undo: ExitStack) -> Callable[[], bool]:

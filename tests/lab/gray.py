@@ -21,7 +21,7 @@ from kazoo.security import OPEN_ACL_UNSAFE
 from tests.lab import ensemble
 from tests.lab.processes import stat
 from tests.lab.stream import records
-from zkboot.zookeeper import formats
+from zkboot.zookeeper.file_formats import data_files
 
 # The beginnings of the names of ZooKeeper's threads
 REQUESTS_OF_A_LEADER, REQUESTS_OF_A_FOLLOWER = "ProcessThread", "FollowerRequest"
@@ -121,7 +121,7 @@ def falsify(data: Path, truth: bytes) -> None:
     true = next(one.payload for one in records(data) if truth in one.payload)
     false = true.replace(truth, truth.upper())
     for log in data.glob("version-2/log.*"):
-        log.write_bytes(log.read_bytes().replace(formats.pack_record(true), formats.pack_record(false)))
+        log.write_bytes(log.read_bytes().replace(data_files.encode_record(true), data_files.encode_record(false)))
 
 
 @contextmanager

@@ -16,7 +16,7 @@ from tests.lab.settings import small_server, zookeeper_home
 from zkboot.model import ClusterIdentity, Configuration, Mode, Reconfiguration, Role, Server
 from zkboot.node_protocols import DiskApi, ServerApi
 from zkboot.settings.keys import Aws, Node, Settings, Timing, Zookeeper
-from zkboot.zookeeper import zoo_cfg
+from zkboot.zookeeper.config import zoo_cfg
 from zkboot.zookeeper.disk import NodeDisk
 from zkboot.zookeeper.server import NodeServer
 
@@ -47,7 +47,7 @@ class Member:
         return Server(self.number, self.address, role)
 
     def start(self, aside: bool = False) -> None:
-        self.disk.prepare_start(zoo_cfg.super_digest(PASSWORD), aside)
+        self.disk.prepare_start(zoo_cfg.compute_super_digest(PASSWORD), aside)
         self.server.start()
 
     def create(self, identity: ClusterIdentity = IDENTITY) -> None:

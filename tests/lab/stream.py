@@ -20,7 +20,7 @@ from zkboot.restore.node_backups import NodeBackups
 from zkboot.settings.keys import Settings
 from zkboot.stream import segments
 from zkboot.stream.buckets import Buckets
-from zkboot.zookeeper import formats, txnlog
+from zkboot.zookeeper.file_formats import data_files, txnlog
 
 BACKUPS, STREAMS = "backups/test/", "streams/test/"
 LARGEST = 2 << 20
@@ -102,15 +102,15 @@ def back_up(bucket: Bucket, data: Path, identity: ClusterIdentity = IDENTITY) ->
     return made
 
 
-def records(data: Path, after: int = 0) -> list[formats.Record]:
+def records(data: Path, after: int = 0) -> list[data_files.LogEntry]:
     """Return the entries of a server's transaction logs that follow the zxid `after`."""
-    logs = formats.named(str(data / "version-2"), formats.LOG)
+    logs = data_files.list_data_files(str(data / "version-2"), data_files.LOG_PREFIX)
     return [record for log in logs for record in txnlog.read_log(log.path, LARGEST) if record.zxid > after]
 
 
 def ship(
     bucket: Bucket,
-    found: list[formats.Record],
+    found: list[data_files.LogEntry],
     after: int,
     server_id: int = 1,
     identity: ClusterIdentity = IDENTITY,
@@ -122,5 +122,5 @@ def ship(
         now = found[: random.randint(1, most)]
         del found[: len(now)]
         key = segments.key_of(STREAMS, identity, after, now[-1].zxid, server_id)
-        bucket.put(key, segments.pack(formats.pack_record(record.payload) for record in now))
+        bucket.put(key, segments.pack(data_files.encode_record(record.payload) for record in now))
         after = now[-1].zxid

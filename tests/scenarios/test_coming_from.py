@@ -17,7 +17,7 @@ from tests.lab.settings import SMALL_JVM, zookeeper_home
 from tests.lab.story import LONG, created_once, every_write_kept
 from zkboot.migrate.needs import JAAS, SASL
 from zkboot.tls import authority
-from zkboot.zookeeper.zoo_cfg import super_digest
+from zkboot.zookeeper.config.zoo_cfg import compute_super_digest
 
 
 @pytest.fixture
@@ -65,7 +65,7 @@ def test_a_hardened_server_keeps_its_tls_sasl_and_acls_and_has_a_way_back(region
         f"ssl.quorum.hostnameVerification=false\nauthProvider.1={SASL}\n"
     )
     sasl = f"-D{JAAS}={folder}/jaas -Dzookeeper.fips-mode=false"
-    flags = f"{sasl} -Dzookeeper.DigestAuthenticationProvider.superDigest={super_digest('theirs')}"
+    flags = f"{sasl} -Dzookeeper.DigestAuthenticationProvider.superDigest={compute_super_digest('theirs')}"
     with old_ensemble(region, folder, (ANSIBLE,) * 3, lines, flags) as servers:
         attach(region, servers, {})
         server = next(one for one in servers if one.machine.answer().mode == "follower")

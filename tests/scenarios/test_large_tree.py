@@ -7,7 +7,7 @@ from tests.lab.region import Region
 from tests.lab.settings import PATIENT, merged
 from tests.lab.story import newest
 from zkboot.settings.sizing import MIB
-from zkboot.zookeeper import formats
+from zkboot.zookeeper.file_formats import data_files
 
 LARGE = bytes(MIB // 2)
 
@@ -29,7 +29,7 @@ def test_a_new_member_of_a_large_tree(region: Region) -> None:
     joined = newest(zk)
     assert "snapCount=200000\n" in (joined.root / "etc/zookeeper/zoo.cfg").read_text()
     folder = joined.root / "vol/data/version-2"
-    copied = formats.named(str(folder), formats.SNAPSHOT)
+    copied = data_files.list_data_files(str(folder), data_files.SNAPSHOT_PREFIX)
 
     def write(mib: int) -> None:
         with ensemble.client(joined.address, 90) as client:
@@ -37,9 +37,12 @@ def test_a_new_member_of_a_large_tree(region: Region) -> None:
                 client.set("/large0", LARGE)
 
     write(70)
-    assert formats.named(str(folder), formats.SNAPSHOT) == copied
+    assert data_files.list_data_files(str(folder), data_files.SNAPSHOT_PREFIX) == copied
     write(192 - 70)
-    zk.wait_until(lambda: formats.named(str(folder), formats.SNAPSHOT) != copied, "large transactions bring a snapshot")
+    zk.wait_until(
+        lambda: data_files.list_data_files(str(folder), data_files.SNAPSHOT_PREFIX) != copied,
+        "large transactions bring a snapshot",
+    )
     sizes = [log.stat().st_size for log in folder.glob("log.*")]
     assert max(sizes) < 17 * MIB and len(sizes) < 20, "log files are small, but each has many transactions"
     assert joined.zkboot("backup").returncode == 0

@@ -22,7 +22,8 @@ from tests.lab.story import (
 )
 from tests.lab.survivors import archived
 from zkboot.model import Configuration
-from zkboot.zookeeper import configuration, pending, txnlog
+from zkboot.zookeeper.config import dynamic_config, pending_config
+from zkboot.zookeeper.file_formats import txnlog
 
 
 @pytest.mark.long
@@ -96,13 +97,13 @@ def take_back_growth(machine: Machine, first: Machine) -> None:
     `tests/servers/test_zk_power.py` shows that a power cut can do this.
     """
     folder = machine.settings["node"]["conf_dir"]
-    now = configuration.committed(folder)
+    now = dynamic_config.read_committed(folder)
     assert now is not None
     alone = tuple(server for server in now.servers if server.address == first.address)
-    for name in configuration.dynamic_names(folder):
+    for name in dynamic_config.list_dynamic_file_names(folder):
         (Path(folder) / name).unlink()
-    configuration.write(folder, Configuration(now.version - 1, alone))
-    Path(pending.next_file(folder)).write_text(configuration.text_with_version(now))
+    dynamic_config.write_committed(folder, Configuration(now.version - 1, alone))
+    Path(pending_config.next_file_path(folder)).write_text(dynamic_config.format_with_version(now))
 
 
 @pytest.mark.slow
@@ -165,7 +166,7 @@ def test_who_leads_alone_beside_the_others_is_brought_back(region: Region) -> No
         for machine in (first, *others):
             machine.power_cut()
         take_back_growth(first, first)
-        Path(pending.next_file(first.settings["node"]["conf_dir"])).unlink()
+        Path(pending_config.next_file_path(first.settings["node"]["conf_dir"])).unlink()
         first.power_on()
         zk.wait_until(lambda: zk.modes()[first.instance_id] == "leader", "it leads alone")
         for machine in others:

@@ -22,7 +22,7 @@ from tests.lab.survivors import ensemble_of, written
 from tests.scenarios.copies import ADOPTED, COPIES, THERE, lost, with_copies
 from zkboot.backup.manifest import VERIFIED
 from zkboot.restore import first_record
-from zkboot.zookeeper.rewind import EPOCH_MARGIN
+from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
 
 LOST = r"halted: cluster zk has no record, .*`zkboot restore --adopt-cluster-id` on one node: it continues from the newest backup"
 
@@ -87,7 +87,7 @@ def test_a_region_is_lost_and_its_cluster_goes_on_in_another(region: Region) -> 
     there.wait_serving(3, LONG)
     created_once(there, before["generation"] + 1)
     assert record(there)["cluster_id"] != before["cluster_id"] and record(there)["scope"]["region"] == THERE
-    assert record(there)["zk_epoch"] > first_record.LEAP * EPOCH_MARGIN
+    assert record(there)["zk_epoch"] > first_record.LEAP * EPOCHS_PER_GENERATION
     assert held <= written(there)
     goes_on_being_backed_up(there, name)
     assert region.gateway.refused == []

@@ -26,7 +26,7 @@ from zkboot.errors import ZkbootError
 from zkboot.model import TlsStage
 from zkboot.tls import authority, parameters
 from zkboot.tls.parameters import MEMBERS
-from zkboot.zookeeper import client_session
+from zkboot.zookeeper.protocol import client_session
 
 ETHERTYPE_IP = 0x0800
 SO_RCVBUFFORCE = 33  # socket(7); Python has no name for it
@@ -100,9 +100,9 @@ def test_clients_and_members_without_a_certificate_are_refused(region: Region) -
             stranger.get("/zookeeper/config")
         with (
             pytest.raises(ZkbootError, match="wants a certificate"),
-            client_session.session(zk.leader().address, 2181, 15) as plain,
+            client_session.open_session(zk.leader().address, 2181, 15) as plain,
         ):
-            plain.view()
+            plain.read_configuration_and_identity()
         member = zk.followers()[0]
         with region.deny("ssm:*", member):
             member.power_cut()

@@ -11,7 +11,7 @@ from tests.lab.ensemble import client
 from tests.lab.servers import DEADLINE, Machine, machines, new_address, wait_for
 from zkboot.host import localhost
 from zkboot.monitoring import figures
-from zkboot.zookeeper import fourletter
+from zkboot.zookeeper.protocol import four_letter_words
 
 PORT = 2181
 LIMIT = 5  # connections from one address
@@ -62,15 +62,17 @@ def test_a_limit_that_clients_reach_is_counted(machine: Machine) -> None:
     def measured() -> float | None:
         return dict(figures.measure(machine.settings, figures.HEALTHY, machine.address))["ConnectionsRefused"]
 
-    answer = fourletter.send_word(b"mntr", [endpoint], 10)[endpoint]
-    assert fourletter.REJECTED in fourletter.parse_mntr(answer or ""), "ZooKeeper has no figure of this name"
-    assert fourletter.refused([endpoint], 10) == {} and measured() == 0
+    answer = four_letter_words.send_word(b"mntr", [endpoint], 10)[endpoint]
+    assert four_letter_words.REJECTED_CONNECTIONS_METRIC in four_letter_words.parse_mntr(answer or ""), (
+        "ZooKeeper has no figure of this name"
+    )
+    assert four_letter_words.refused([endpoint], 10) == {} and measured() == 0
     connections = []
 
     def one_more() -> dict[tuple[str, int], int]:
         connections.append(socket.create_connection(endpoint))
         assert len(connections) < 10 * LIMIT, "ZooKeeper refuses none, or does not count it"
-        return fourletter.refused([endpoint], 10)
+        return four_letter_words.refused([endpoint], 10)
 
     counted = wait_for("a connection to be refused", one_more)[endpoint]
     assert len(connections) > LIMIT

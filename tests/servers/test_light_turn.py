@@ -22,8 +22,9 @@ from zkboot.host.clock import NodeClock
 from zkboot.model import Mode
 from zkboot.monitoring import figures
 from zkboot.settings import loading
-from zkboot.zookeeper import configuration, fourletter
-from zkboot.zookeeper.walks import Walks
+from zkboot.zookeeper.config import dynamic_config
+from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
+from zkboot.zookeeper.protocol import four_letter_words
 
 PORTS = (2181, 12888, 3888)  # client, quorum and election; connections of other tests to 2888 would pass for new ones
 DEAR = {
@@ -120,7 +121,7 @@ class Node:
 
     def version(self) -> int:
         """Return the version of the configuration that ZooKeeper has written beside zoo.cfg."""
-        committed = configuration.committed(str(self.root / "conf"))
+        committed = dynamic_config.read_committed(str(self.root / "conf"))
         assert committed is not None
         return committed.version
 
@@ -129,9 +130,9 @@ class Node:
             self.server.kill()
             self.server.wait()
 
-    def ask(self) -> fourletter.Peer | None:
+    def ask(self) -> four_letter_words.Peer | None:
         server = (self.address, PORTS[0])
-        return fourletter.ask([server], 1)[server]
+        return four_letter_words.query_server_stats([server], 1)[server]
 
     def until(self, condition: Callable[[], bool]) -> None:
         deadline = time.monotonic() + DEADLINE
@@ -179,8 +180,10 @@ def test_a_healthy_node_needs_no_aws_and_no_dear_import(node: Node, tree: dict[s
 
     large = write_snapshot(node.root / "data/version-2", 9 << 32, content=large_tree())
     assert node.recover()[0]
-    walks = Walks(1 << 20, str(node.root / "run"), server_runs=lambda: True)
-    assert walks.verify(str(large)).nodes == LARGE_TREE and walks.on_trust, "it was walked while all was well"
+    walks = SnapshotVerifier(1 << 20, str(node.root / "run"), is_server_running=lambda: True)
+    assert walks.verify(str(large)).znode_count == LARGE_TREE and walks.last_result_was_trusted, (
+        "it was walked while all was well"
+    )
     large.unlink()
 
     command = [sys.executable, "-m", "zkboot", "recover", "--json", "--config", str(node.config)]

@@ -15,13 +15,14 @@ from zkboot.restore import restore_path, subtree
 from zkboot.restore.difference import Change, Plan
 from zkboot.restore.restore_path import Living, Past, checked
 from zkboot.stream import point_in_time
-from zkboot.zookeeper import blocks, client_session, formats, transactions, txnlog
-from zkboot.zookeeper.transactions import CONTAINER, TTL, Acl
-from zkboot.zookeeper.znodes import Stat, Subtree, Znode
+from zkboot.zookeeper.file_formats import data_files, log_blocks, transactions, txnlog
+from zkboot.zookeeper.file_formats.transactions import CONTAINER_OWNER, TTL_OWNER_FLAG, Acl
+from zkboot.zookeeper.file_formats.znode_tree import Stat, Subtree, Znode
+from zkboot.zookeeper.protocol import client_session
 
 OWNER = make_digest_acl("app", "secret", all=True)
 ANYBODY = (Acl(31, "world", "anyone"),)
-HOUR = TTL + 3_600_000
+HOUR = TTL_OWNER_FLAG + 3_600_000
 SMALL = 400  # bytes: a few znodes in each transaction
 
 
@@ -33,7 +34,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
 
 
 def living(server: Machine, limit: int = 1 << 20) -> Living:
-    return Living(lambda: client_session.session(server.address, 2181, 15, PASSWORD), limit)
+    return Living(lambda: client_session.open_session(server.address, 2181, 15, PASSWORD), limit)
 
 
 def client(server: Machine) -> ensemble.client:
@@ -43,9 +44,9 @@ def client(server: Machine) -> ensemble.client:
 def tree(server: Machine) -> dict[str, Znode]:
     """All znodes of clients, from the server's log. A client cannot see which of them is a container."""
     found = Subtree("/")
-    for log in formats.named(f"{server.data}/version-2", formats.LOG):
+    for log in data_files.list_data_files(f"{server.data}/version-2", data_files.LOG_PREFIX):
         for record in txnlog.read_log(log.path, 1 << 20):
-            found.follow(record, log.path)
+            found.apply_transaction(record, log.path)
     own = ("/", "/zookeeper", "/zkboot")
     return {path: znode for path, znode in found.znodes.items() if path not in own and not path.startswith("/zookeeper/")}
 
@@ -60,7 +61,7 @@ def compare(server: Machine, then: Mapping[str, Znode], path: str, delete_newer:
 def lasting(znodes: Mapping[str, Znode], top: str) -> dict[str, tuple[object, ...]]:
     """What must come back of each znode of a subtree: data, ACLs, kind and TTL."""
     of_top = {path: znode for path, znode in znodes.items() if f"{path}/".startswith(f"{top}/") and znode.kind != "ephemeral"}
-    return {path: (z.value, set(z.acl), z.kind, z.kind == "ttl" and z.stat.owner) for path, z in of_top.items()}
+    return {path: (z.data_or_none, set(z.acl), z.kind, z.kind == "ttl" and z.stat.ephemeral_owner) for path, z in of_top.items()}
 
 
 def test_a_deleted_subtree_is_back_as_it_was_and_nothing_else_changed(server: Machine) -> None:
@@ -76,7 +77,7 @@ def test_a_deleted_subtree_is_back_as_it_was_and_nothing_else_changed(server: Ma
         app.set("/configs/app/job-0000000009", None)
         app.create("/configs/other", b"not asked for")
         with living(server).open() as session:
-            for name, owner in (("container", CONTAINER), ("ttl", HOUR)):
+            for name, owner in (("container", CONTAINER_OWNER), ("ttl", HOUR)):
                 kind = Znode(b"", ANYBODY, Stat(0, 0, 0, 0, 0, 0, 0, owner, 0))
                 subtree.commit(session, [Change(f"/configs/app/{name}", kind, None)])
         then = tree(server)
@@ -100,12 +101,18 @@ def test_a_deleted_subtree_is_back_as_it_was_and_nothing_else_changed(server: Ma
 
 def expect_same_in_blocks(server: Machine) -> None:
     """The quick reader finds the same changes as the thorough one, for every kind of znode."""
-    (log,) = formats.named(f"{server.data}/version-2", formats.LOG)
+    (log,) = data_files.list_data_files(f"{server.data}/version-2", data_files.LOG_PREFIX)
     with open(log.path, "rb") as file:
-        found = list(blocks.of_log(file, log.path, 1 << 20))
-    changes = [one for block in found for record in block.records() for one in transactions.effect_of(record, "").changes]
-    steps = [(path.decode(), max(size, 0), *rest) for block in found for _, _, path, size, *rest in block.steps() if path]
-    assert steps == [(c.path, len(c.data), c.version * c.creates, c.owner > 0) for c in changes if c.kind != transactions.SET_ACL]
+        found = list(log_blocks.read_blocks(file, log.path, 1 << 20))
+    changes = [
+        one for block in found for record in block.iter_records() for one in transactions.decode_effect(record, "").changes
+    ]
+    steps = [
+        (path.decode(), max(size, 0), *rest) for block in found for _, _, path, size, *rest in block.iter_operations() if path
+    ]
+    assert steps == [
+        (c.path, len(c.data), c.version * c.is_create, c.owner > 0) for c in changes if c.kind != transactions.SET_ACL
+    ]
 
 
 def test_what_came_later_stays_or_goes_and_changed_data_and_acls_are_back(server: Machine) -> None:

@@ -15,8 +15,9 @@ from zkboot.model import Configuration, DiskState, Mode
 from zkboot.restore import drill, subtree
 from zkboot.restore.difference import COUNTING, Change
 from zkboot.settings.keys import Backup
-from zkboot.zookeeper import client_session, rewind
-from zkboot.zookeeper.transactions import TTL
+from zkboot.zookeeper.data import session_reset
+from zkboot.zookeeper.file_formats.transactions import TTL_OWNER_FLAG
+from zkboot.zookeeper.protocol import client_session
 
 pytestmark = pytest.mark.slow
 UNUSUAL = {"snapshot.compression.method": "gz", "localSessionsEnabled": "true", "localSessionsUpgradingEnabled": "true"}
@@ -24,11 +25,11 @@ UNUSUAL = {"snapshot.compression.method": "gz", "localSessionsEnabled": "true", 
 
 def build(machine: Machine, generation: int, skip: bool = True) -> str:
     """Build the seed of a generation from the machine's data. Returns the log message."""
-    epoch, identity = (generation - 1) * (rewind.EPOCH_MARGIN + 9), IDENTITY._replace(generation=generation)
+    epoch, identity = (generation - 1) * (session_reset.EPOCHS_PER_GENERATION + 9), IDENTITY._replace(generation=generation)
     said = []
     for _ in range(2):  # as after a crash
         machine.disk.build_from_own(identity, 1, Configuration(epoch << 32, (machine.line(),)), epoch)
-        said.append(rewind.write(machine.settings.node, LARGEST, epoch, time.time(), skip))
+        said.append(session_reset.write_reset_log(machine.settings.node, LARGEST, epoch, time.time(), skip))
     assert not said[1] and machine.disk.read().state is DiskState.DATA
     return said[0]
 
@@ -46,14 +47,17 @@ def draw(zk: KazooClient, parent: str) -> int:
 
 @pytest.mark.parametrize("extra", [{}, pytest.param(UNUSUAL, marks=pytest.mark.long)], ids=["usual", "unusual"])
 def test_clients_are_told_and_numbers_go_on(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, extra: dict[str, str]) -> None:
-    monkeypatch.setattr(rewind, "SKIPPED", 10)
-    monkeypatch.setattr(rewind, "TOGETHER", 200)
+    monkeypatch.setattr(session_reset, "SEQUENCE_SKIP_PER_GENERATION", 10)
+    monkeypatch.setattr(session_reset, "MAX_MULTI_BYTES", 200)
     bucket, states = Bucket(), list[str]()
     with machines(tmp_path, 1, snap_count=20, extra={"extendedTypesEnabled": "true", **extra}) as (machine,):
         machine.create()
         settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
-        with client_session.session(machine.address, 2181, 15, PASSWORD) as session:
-            subtree.commit(session, [Change("/ttl", COUNTING._replace(stat=COUNTING.stat._replace(owner=TTL + 10**7)), None)])
+        with client_session.open_session(machine.address, 2181, 15, PASSWORD) as session:
+            subtree.commit(
+                session,
+                [Change("/ttl", COUNTING._replace(stat=COUNTING.stat._replace(ephemeral_owner=TTL_OWNER_FLAG + 10**7)), None)],
+            )
 
         def go_back(generation: int, forget: bool) -> None:
             machine.kill()
@@ -105,10 +109,14 @@ def test_seeds_that_die_before_they_start_and_counters_that_stay(tmp_path: Path,
             machine.kill()
         (machine.data / "version-2/log.1000000ff").touch()  # a power cut came before its first byte
         assert "skipped" not in build(machine, 2, skip=False)
-        monkeypatch.setattr(rewind, "HIGHEST", rewind.SKIPPED + 8)
+        monkeypatch.setattr(session_reset, "MAX_SEQUENCE_COUNTER", session_reset.SEQUENCE_SKIP_PER_GENERATION + 8)
         assert "may repeat, first /full" in build(machine, 3)
         lead(machine)
         other.join(machine)
         with client(other) as zk:
-            assert (draw(zk, "/full"), draw(zk, "/ids"), zk.exists("/own")) == (9, rewind.SKIPPED + 1, None)
+            assert (draw(zk, "/full"), draw(zk, "/ids"), zk.exists("/own")) == (
+                9,
+                session_reset.SEQUENCE_SKIP_PER_GENERATION + 1,
+                None,
+            )
         assert "mismatch" not in machine.log() + other.log()

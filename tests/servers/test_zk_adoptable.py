@@ -10,7 +10,8 @@ from zkboot.errors import Unsupported
 from zkboot.migrate import adoptable
 from zkboot.model import Mode
 from zkboot.operator.preconditions import Refused
-from zkboot.zookeeper import fourletter, zoo_cfg
+from zkboot.zookeeper.config import zoo_cfg
+from zkboot.zookeeper.protocol import four_letter_words
 
 
 def set_up(machine: Machine, members: Sequence[Machine], more: str = "") -> None:
@@ -27,8 +28,8 @@ def set_up(machine: Machine, members: Sequence[Machine], more: str = "") -> None
 
 def says(machine: Machine) -> Mode | None:
     endpoint = (machine.address, 2181)
-    answer = fourletter.send_word(b"srvr", [endpoint], 3)[endpoint]
-    return fourletter.parse_srvr(answer).mode if answer else None
+    answer = four_letter_words.send_word(b"srvr", [endpoint], 3)[endpoint]
+    return four_letter_words.parse_srvr(answer).mode if answer else None
 
 
 def start(*some: Machine) -> None:
@@ -47,15 +48,16 @@ def test_an_ensemble_with_zookeepers_defaults_is_taken_in_once_its_servers_can_g
         own, second, third = members
         set_up(own, members)
         set_up(second, members)
-        set_up(third, members, f"{zoo_cfg.WHITELIST}\n")
+        set_up(third, members, f"{zoo_cfg.FOUR_LETTER_WHITELIST_LINE}\n")
         start(second, third)
         with pytest.raises(
-            Refused, match=f"(?s)nothing was done.*server 2, 3 could not.*reconfigEnabled=true and {zoo_cfg.WHITELIST}"
+            Refused,
+            match=f"(?s)nothing was done.*server 2, 3 could not.*reconfigEnabled=true and {zoo_cfg.FOUR_LETTER_WHITELIST_LINE}",
         ):
             adoptable.check(own.settings, third.address)
         for machine in (second, third):
             machine.kill()
-            more = f"maxSessionTimeout=90000\nreconfigEnabled=true\n{zoo_cfg.WHITELIST}, conf\n"
+            more = f"maxSessionTimeout=90000\nreconfigEnabled=true\n{zoo_cfg.FOUR_LETTER_WHITELIST_LINE}, conf\n"
             set_up(machine, members, more)
         start(second, third)
         with pytest.raises(Refused, match=r"Add these lines.*\n\[zookeeper\]\nmax_session_timeout = 90000\nIf Terraform"):

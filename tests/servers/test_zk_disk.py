@@ -15,8 +15,9 @@ from tests.lab.servers import DEADLINE, IDENTITY, PASSWORD, Machine, machines, w
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Configuration, DiskState, Mode, Reconfiguration, Role
 from zkboot.upkeep import making
-from zkboot.zookeeper import configuration, fourletter
+from zkboot.zookeeper.config import dynamic_config
 from zkboot.zookeeper.disk import NodeDisk
+from zkboot.zookeeper.protocol import four_letter_words
 from zkboot.zookeeper.server import NodeServer
 
 MARGIN = 65_536
@@ -107,18 +108,18 @@ def test_what_zookeeper_rewrites_is_kept_and_the_static_part_follows_the_setting
         two.join(one)
         rewritten = (two.conf / "zoo.cfg").read_text()
         two.server.stop()
-        kept = configuration.pointer(str(two.conf))
+        kept = dynamic_config.read_committed_config_path(str(two.conf))
         assert kept is not None and kept in rewritten and kept != f"{two.conf}/zoo.cfg.dynamic"
         two.settings.zookeeper.extra.update({"maxResponseCacheSize": 100, "4lw.commands.whitelist": "ruok"})
         two.disk.prepare_start(None, aside=False)
         text = (two.conf / "zoo.cfg").read_text()
         assert "maxResponseCacheSize=100\n" in text and f"dynamicConfigFile={kept}\n" in text
-        assert configuration.properties(text)["DigestAuthenticationProvider.superDigest"].startswith("super:")
+        assert dynamic_config.parse_java_properties(text)["DigestAuthenticationProvider.superDigest"].startswith("super:")
         assert [os.stat(p).st_mode & 0o777 for p in (two.conf / "zoo.cfg", two.conf)] == [0o600, 0o700]
         two.server.start()
         two.wait_for(Mode.FOLLOWER, Mode.LEADER)
         assert one.server.view(two.address).configuration.find_server(2) is not None
-        assert fourletter.send_word(b"ruok", [(two.address, 2181)], DEADLINE) == {(two.address, 2181): "imok"}
+        assert four_letter_words.send_word(b"ruok", [(two.address, 2181)], DEADLINE) == {(two.address, 2181): "imok"}
 
 
 @pytest.mark.parametrize("setting", ["data_log_dir", "data_dir"])

@@ -13,8 +13,8 @@ from tests.lab.gray import FSYNC, stuck
 from tests.lab.servers import DEADLINE, Machine, machines, wait_for
 from tests.lab.stream import records
 from zkboot.model import ClusterIdentity, Configuration, Mode
-from zkboot.zookeeper import formats
-from zkboot.zookeeper.pulse import CONNECT
+from zkboot.zookeeper.file_formats import data_files
+from zkboot.zookeeper.protocol.health_probe import CONNECT_REQUEST
 
 pytestmark = pytest.mark.slow
 
@@ -39,14 +39,14 @@ def has_zxid_twice(machine: Machine) -> bool:
 
 
 def newest_snapshot(machine: Machine) -> int:
-    snapshots = formats.named(f"{machine.data}/version-2", formats.SNAPSHOT)
-    return max(zxid for zxid, path in snapshots if formats.is_sealed(path))
+    snapshots = data_files.list_data_files(f"{machine.data}/version-2", data_files.SNAPSHOT_PREFIX)
+    return max(zxid for zxid, path in snapshots if data_files.is_snapshot_finished(path))
 
 
 def send_malformed_request(through: Machine, leader: Machine) -> socket.socket:
     """Send a write and a malformed request while the member's disk hangs. Return the connection, which the caller closes."""
     connection = socket.create_connection((through.address, 2181), DEADLINE)
-    connection.sendall(len(CONNECT).to_bytes(4) + CONNECT)
+    connection.sendall(len(CONNECT_REQUEST).to_bytes(4) + CONNECT_REQUEST)
     connection.recv(1024)
     before = count_proposals(leader)
     with stuck(pid_of(through), FSYNC):

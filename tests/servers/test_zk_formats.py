@@ -13,7 +13,7 @@ from tests.lab.servers import DEADLINE, IDENTITY, Machine, machines, wait_for
 from tests.lab.zk_data import UNLOADABLE, own, tree, write_snapshot, znode
 from zkboot.backup import survey
 from zkboot.model import Configuration, DiskState, Mode
-from zkboot.zookeeper import formats, txnlog
+from zkboot.zookeeper.file_formats import data_files, txnlog
 
 NODES = 120
 SNAP_COUNT = 25  # a server takes the next snapshot after 13 to 25 transactions
@@ -52,22 +52,28 @@ def write_past_a_snapshot(client: KazooClient, folder: Path) -> None:
     while logs(folder)[-1] == log:
         client.create("/more-", sequence=True)
     # The write that ended the former log began the snapshot, which may lack that write, and may be finished already.
-    least = formats.zxid_of_name(logs(folder)[-1].name, formats.LOG) - 2
-    wait_for("its snapshot", lambda: formats.zxid_of_name(snapshots(folder)[-1].name, formats.SNAPSHOT) >= least)
+    least = data_files.zxid_from_file_name(logs(folder)[-1].name, data_files.LOG_PREFIX) - 2
+    wait_for(
+        "its snapshot", lambda: data_files.zxid_from_file_name(snapshots(folder)[-1].name, data_files.SNAPSHOT_PREFIX) >= least
+    )
     for _ in range(AFTER_SNAPSHOT):
         client.create("/more-", sequence=True)
 
 
 def logs(folder: Path) -> list[Path]:
-    return [Path(path) for _, path in formats.named(str(folder), formats.LOG)]
+    return [Path(path) for _, path in data_files.list_data_files(str(folder), data_files.LOG_PREFIX)]
 
 
 def snapshots(folder: Path) -> list[Path]:
     """The finished snapshots: a server may have been killed while it wrote the last one."""
-    return [Path(path) for _, path in formats.named(str(folder), formats.SNAPSHOT) if formats.is_sealed(path)]
+    return [
+        Path(path)
+        for _, path in data_files.list_data_files(str(folder), data_files.SNAPSHOT_PREFIX)
+        if data_files.is_snapshot_finished(path)
+    ]
 
 
-def records(log: Path) -> list[formats.Record]:
+def records(log: Path) -> list[data_files.LogEntry]:
     return list(txnlog.read_log(str(log), LARGEST))
 
 
@@ -99,19 +105,19 @@ def nothing(folder: Path, zxid: int) -> int:
 
 def last_record_cut(folder: Path, zxid: int) -> int:
     last = records(logs(folder)[-1])[-1]
-    cut(logs(folder)[-1], last.end - 10)
+    cut(logs(folder)[-1], last.end_offset - 10)
     return zxid - 1
 
 
 def last_record_zeroed(folder: Path, zxid: int) -> int:
     last = records(logs(folder)[-1])[-1]
-    zero(logs(folder)[-1], last.offset, last.end)
+    zero(logs(folder)[-1], last.offset, last.end_offset)
     return zxid - 1
 
 
 def last_payload_zeroed(folder: Path, zxid: int) -> int:
     last = records(logs(folder)[-1])[-1]
-    zero(logs(folder)[-1], last.offset + formats.RECORD_HEADER.size, last.end)
+    zero(logs(folder)[-1], last.offset + data_files.RECORD_HEADER_STRUCT.size, last.end_offset)
     return zxid - 1
 
 
@@ -207,7 +213,7 @@ def test_a_snapshot_that_lacks_acls_which_no_log_has_is_out_of_the_way_before_a_
 def newest_log_flipped(folder: Path) -> Path:
     log = logs(folder)[-1]
     middle = records(log)[len(records(log)) // 2]
-    flip(log, middle.end - 3)
+    flip(log, middle.end_offset - 3)
     return log
 
 
@@ -290,7 +296,7 @@ def test_a_log_cut_in_the_middle_of_the_way_is_damage(made: Made, tmp_path: Path
         folder = copy(made, machine)
         for snapshot in snapshots(folder)[1:]:
             snapshot.unlink()
-        cut(logs(folder)[1], records(logs(folder)[1])[-1].end - 1)
+        cut(logs(folder)[1], records(logs(folder)[1])[-1].end_offset - 1)
         assert machine.disk.read().why.startswith(str(logs(folder)[2]))
 
 

@@ -27,7 +27,7 @@ from tests.lab.servers import machines
 from zkboot.backup import archive, survey
 from zkboot.backup.archive import Written
 from zkboot.errors import Damaged, UnknownFact
-from zkboot.zookeeper import formats, transactions, txnlog
+from zkboot.zookeeper.file_formats import data_files, transactions, txnlog
 
 LARGEST = 2 * 1_048_575
 AT_AN_OFFSET = re.compile(r"offset \d+")
@@ -68,8 +68,8 @@ def real(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Real]:
         client.stop()
         kept = tmp_path_factory.mktemp("kept") / "version-2"
         shutil.copytree(machine.data / "version-2", kept)
-    logs = formats.named(str(kept), formats.LOG)
-    snapshots = formats.named(str(kept), formats.SNAPSHOT)
+    logs = data_files.list_data_files(str(kept), data_files.LOG_PREFIX)
+    snapshots = data_files.list_data_files(str(kept), data_files.SNAPSHOT_PREFIX)
     yield Real(kept, Path(logs[-2].path), Path(snapshots[-1].path))
 
 
@@ -110,7 +110,7 @@ def sealed_alike(body: bytes, good: bytes) -> bool:
 def test_a_log(real: Real, tmp_path: Path, steps: list[tuple[str, float, bytes]]) -> None:
     true = list(txnlog.read_log(str(real.log), LARGEST))
     path = tmp_path / real.log.name
-    body = mutated(real.log.read_bytes(), steps, true[-1].end)
+    body = mutated(real.log.read_bytes(), steps, true[-1].end_offset)
     path.write_bytes(body)
     if sealed_alike(body, real.log.read_bytes()):
         return
@@ -136,7 +136,7 @@ def test_a_snapshot(real: Real, tmp_path: Path, steps: list[tuple[str, float, by
     if sealed_alike(body, good):
         return
     with pytest.raises(Damaged, match=AT_AN_OFFSET) as raised:
-        formats.read_snapshot(str(path))
+        data_files.verify_snapshot_file(str(path))
     assert str(path) in str(raised.value)
 
 
@@ -162,11 +162,11 @@ def test_what_a_backup_makes_of_a_folder(real: Real, tmp_path: Path, steps: list
         assert AT_AN_OFFSET.search(str(error)) or isinstance(error, UnknownFact), error
         return
     paths = [str(folder / Path(file.path).name) for file in written.files]
-    true = formats.read_snapshot(str(real.folder / Path(paths[0]).name))
-    assert formats.read_snapshot(paths[0]) == true
+    true = data_files.verify_snapshot_file(str(real.folder / Path(paths[0]).name))
+    assert data_files.verify_snapshot_file(paths[0]) == true
     last = {
         record.zxid: record.payload
-        for log in formats.named(str(real.folder), formats.LOG)
+        for log in data_files.list_data_files(str(real.folder), data_files.LOG_PREFIX)
         for record in txnlog.read_log(log.path, LARGEST)
     }
     for path in paths[1:]:
@@ -202,8 +202,8 @@ def test_a_transaction_that_is_none(real: Real, body: bytes) -> None:
     (first, *_) = txnlog.read_log(str(real.log), LARGEST)
     record = first._replace(payload=first.payload[:32] + body)
     try:
-        effect = transactions.effect_of(record, "log.1")
+        effect = transactions.decode_effect(record, "log.1")
     except Damaged as damage:
         assert "log.1, offset" in str(damage)
     else:
-        assert all(isinstance(path, str) for path, _ in effect.paths)
+        assert all(isinstance(path, str) for path, _ in effect.created_and_deleted_paths)

@@ -20,7 +20,7 @@ from tests.lab.servers import DEADLINE, IDENTITY, PASSWORD, Machine, machines, w
 from zkboot.errors import Stale, UnknownFact, ZkbootError
 from zkboot.model import ClusterIdentity, Configuration, Mode, Reconfiguration, Role, Server
 from zkboot.node_protocols import View
-from zkboot.zookeeper import client_session, membership
+from zkboot.zookeeper.protocol import client_session, ensemble_requests
 from zkboot.zookeeper.server import NodeServer
 
 PATIENCE = 3  # seconds; long enough for answers on a busy machine, but a call without an answer also takes so long
@@ -91,7 +91,7 @@ def test_no_acl_hides_the_members(tmp_path: Path) -> None:
         one.create()
         one.server.prove(one.address, PASSWORD, IDENTITY)
         before = NodeServer(one.settings, password=lambda: pytest.fail("no ACL needs the password yet")).view(one.address)
-        with client_session.session(one.address, 2181, DEADLINE, PASSWORD) as admin:
+        with client_session.open_session(one.address, 2181, DEADLINE, PASSWORD) as admin:
             for path in ("/", "/zookeeper/config", "/zkboot"):
                 admin.client.set_acls(path, [make_digest_acl("admin", "example", all=True)])
         with pytest.raises(ZkbootError, match="an ACL forbids reading /zookeeper/config"):
@@ -105,20 +105,22 @@ def test_an_ensemble_in_use_does_not_begin_to_hide_its_members(tmp_path: Path) -
     """A Curator that has taken their addresses would not learn the next ones."""
     with machines(tmp_path, 1) as (one,):
         one.create()
-        with client_session.session(one.address, 2181, DEADLINE) as anybody:
+        with client_session.open_session(one.address, 2181, DEADLINE) as anybody:
             anybody.client.create("/in-use")
-            membership.prove(one.address, 2181, DEADLINE, PASSWORD, IDENTITY, member="CN=member,O=zk")
+            ensemble_requests.write_identity_znode(
+                one.address, 2181, DEADLINE, PASSWORD, IDENTITY, member_subject="CN=member,O=zk"
+            )
             assert one.address.encode() in anybody.client.get("/zookeeper/config")[0]
 
 
 def test_no_request_waits_for_a_server_that_has_stopped(tmp_path: Path) -> None:
     with machines(tmp_path, 1) as (one,):
         one.create()
-        with client_session.session(one.address, 2181, DEADLINE) as opened:
+        with client_session.open_session(one.address, 2181, DEADLINE) as opened:
             one.server.stop()
             wait_for("the client to notice", lambda: not opened.client.connected)
             with pytest.raises(UnknownFact, match="its server has stopped"):
-                opened.view()
+                opened.read_configuration_and_identity()
 
 
 def test_no_session_waits_for_a_server_that_stops_meanwhile() -> None:
@@ -130,7 +132,7 @@ def test_no_session_waits_for_a_server_that_stops_meanwhile() -> None:
 
     threading.Thread(target=stop_after_one_connection).start()
     with pytest.raises(UnknownFact, match="its server has stopped"):
-        membership.view(*listener.getsockname(), DEADLINE)
+        ensemble_requests.read_configuration_and_identity(*listener.getsockname(), DEADLINE)
 
 
 def test_an_ensemble_grows_changes_roles_and_shrinks(tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ from tests.lab.gray import create_container_as_go_does, falsify
 from tests.lab.servers import Machine, machines
 from tests.lab.settings import SMALL_JVM
 from zkboot.model import ClusterIdentity, Configuration, Mode
-from zkboot.zookeeper import own_load
+from zkboot.zookeeper.data import startup_digest_check
 
 
 def seed_again(machine: Machine, generation: int) -> None:
@@ -123,7 +123,7 @@ def test_a_right_tree_is_never_found_wrong(tmp_path: Path, settings: dict[str, o
                 other.wait("more writes", lambda zxid=reached: (now := ensemble.ask(other.address)) and now.zxid > zxid)
                 other.kill()
                 other.follow(members)
-                trails.append((other.data / own_load.TRAIL).read_text())
+                trails.append((other.data / startup_digest_check.TRACE_FILE).read_text())
                 assert trails[-1].endswith("loaded") and other.disk.read().mismatch == 0, trails[-1]
         print([(trail.count("m"), trail.count(":")) for trail in trails])
         assert any("m" in trail for trail in trails) == ("extra" not in settings)

@@ -11,7 +11,7 @@ import pytest
 
 from tests.lab.servers import IDENTITY, PASSWORD, machines
 from zkboot.model import Reconfiguration
-from zkboot.zookeeper import configuration, pending
+from zkboot.zookeeper.config import dynamic_config, pending_config
 
 TOOLS = ("mkfs.ext4", "mount", "umount")
 
@@ -54,4 +54,4 @@ def test_a_power_cut_that_takes_a_commit_back_leaves_the_proposal(tmp_path: Path
         grown = one.server.reconfigure(one.address, PASSWORD, Reconfiguration((two.line(),), (), now.version))
         shutil.copyfile(image, copy)
     with mounted(copy, one.conf) as conf:
-        assert grown in (configuration.committed(str(conf)), pending.proposed(str(conf)))
+        assert grown in (dynamic_config.read_committed(str(conf)), pending_config.read_next_file(str(conf)))

@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.lab.zk_data import LOG_HEADER, text
-from zkboot.zookeeper import formats, transactions
-from zkboot.zookeeper.transactions import INT, LONG
+from zkboot.zookeeper.file_formats import data_files, transactions
+from zkboot.zookeeper.file_formats.transactions import INT, LONG
 
 BEGAN = 1_700_000_000  # seconds since 1970
 ACLS = INT.pack(2) + INT.pack(1) + text("world") + text("anyone") + INT.pack(31) + text("digest") + text("admin:hash")
@@ -45,7 +45,7 @@ def delete(path: str) -> Transaction:
 
 
 def refused() -> Transaction:
-    return Transaction(formats.ERROR, INT.pack(-101))
+    return Transaction(data_files.ERROR, INT.pack(-101))
 
 
 def multi(*parts: Transaction) -> Transaction:
@@ -53,17 +53,17 @@ def multi(*parts: Transaction) -> Transaction:
 
 
 def open_session(session: int) -> Transaction:
-    return Transaction(formats.CREATE_SESSION, INT.pack(4000), session)
+    return Transaction(data_files.CREATE_SESSION, INT.pack(4000), session)
 
 
 def close_session(session: int, *ephemerals: str) -> Transaction:
-    return Transaction(formats.CLOSE_SESSION, INT.pack(len(ephemerals)) + b"".join(map(text, ephemerals)), session)
+    return Transaction(data_files.CLOSE_SESSION, INT.pack(len(ephemerals)) + b"".join(map(text, ephemerals)), session)
 
 
 def records(first: int, logged: Iterable[Transaction]) -> list[bytes]:
     """Return the records of consecutive transactions. Each is made as many seconds after BEGAN as its zxid's counter says."""
     return [
-        formats.pack_record(struct.pack(">qiqqi", session, 1, zxid, (BEGAN + zxid % 2**32) * 1000, kind) + body)
+        data_files.encode_record(struct.pack(">qiqqi", session, 1, zxid, (BEGAN + zxid % 2**32) * 1000, kind) + body)
         for zxid, (kind, body, session) in enumerate(logged, first)
     ]
 

@@ -12,7 +12,7 @@ from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, File
 from zkboot.model import ClusterIdentity
 from zkboot.settings.keys import Aws, Backup, Settings
 from zkboot.stream import segments
-from zkboot.zookeeper import formats
+from zkboot.zookeeper.file_formats import data_files
 
 BEGAN = 1_700_000_000  # seconds
 SETTINGS = Settings("test", Aws(bucket="b"), backup=Backup(prefix=BACKUPS, bucket="b"))
@@ -122,7 +122,7 @@ class Cluster:
 
 
 def record(one: Written) -> bytes:
-    return formats.pack_record(struct.pack(">qiqqi", 7, 1, one.zxid, one.instant * 1000, 1) + b"x")
+    return data_files.encode_record(struct.pack(">qiqqi", 7, 1, one.zxid, one.instant * 1000, 1) + b"x")
 
 
 def backed_up_twice() -> tuple[Cluster, str, str]:

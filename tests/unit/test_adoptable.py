@@ -15,7 +15,8 @@ from zkboot.migrate.former_settings import Compared, as_terraform, as_toml, comp
 from zkboot.model import ClusterScope, Configuration, Disk, DiskState, LocalNode, Mode, Server, Unknown
 from zkboot.node_protocols import Peer
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
-from zkboot.zookeeper import client_session, zoo_cfg
+from zkboot.zookeeper.config import zoo_cfg
+from zkboot.zookeeper.protocol import client_session
 
 HERE = Settings("demo", Aws("bucket"))
 
@@ -45,9 +46,9 @@ def test_its_data_is_looked_for_where_its_own_file_says(tmp_path: Path) -> None:
     (elsewhere,) = adoptable.of_the_own_file(settings)
     assert f"in {logs}, not in {data}: set node.data_log_dir" in elsewhere
     assert not list(adoptable.of_the_own_file(settings._replace(node=settings.node._replace(data_log_dir=str(logs)))))
-    zoo_cfg.keep(str(conf))
+    zoo_cfg.save_copy_of_original(str(conf))
     (conf / "zoo.cfg").write_text("zkboot's own")
-    zoo_cfg.keep(str(conf))
+    zoo_cfg.save_copy_of_original(str(conf))
     assert (conf / "zoo.cfg.before-zkboot").read_text() == theirs
 
 
@@ -141,7 +142,7 @@ def test_an_ensemble_of_zookeeper_3_4_shows_no_configuration() -> None:
 
     client = SimpleNamespace(get_async=asked, handler=SimpleNamespace(timeout_exception=TimeoutError))
     with pytest.raises(UnknownFact, match=r"10\.0\.0\.2 has no /zookeeper/config: upgrade"):
-        client_session.Session(client, "10.0.0.2", 2181, 0.0, 0.0).view()  # type: ignore[arg-type]
+        client_session.Session(client, "10.0.0.2", 2181, 0.0, 0.0).read_configuration_and_identity()  # type: ignore[arg-type]
 
 
 def _no_node(timeout: float) -> None:

@@ -22,7 +22,7 @@ from zkboot.backup.compressed import FAST, Inflater
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.sequence import Sequence, Watched
 from zkboot.errors import Damaged, NewerSchema, UnknownFact
-from zkboot.zookeeper import txnlog
+from zkboot.zookeeper.file_formats import txnlog
 
 LARGEST = 2 << 20
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 import pytest
 
 from zkboot.backup.sequence import Sequence
-from zkboot.zookeeper.formats import Record, Snapshot
+from zkboot.zookeeper.file_formats.data_files import LogEntry, SnapshotInfo
 
 E1, E2 = 1 << 32, 2 << 32
 
@@ -14,9 +14,9 @@ E1, E2 = 1 << 32, 2 << 32
 def read(snapshot: int, *records: Iterable[int]) -> Sequence:
     """Return a sequence with logs of sessions that begin and end. None of these records changes the tree."""
     found = Sequence(2 << 20)
-    found.begin(Snapshot(snapshot, snapshot, 100), [])
+    found.begin(SnapshotInfo(snapshot, snapshot, 100), [])
     for zxid in itertools.chain(*records):
-        found.take(Record(zxid, 0, 0, changes=False), "a log")
+        found.take(LogEntry(zxid, 0, 0, changes_tree=False), "a log")
     return found
 
 

@@ -27,7 +27,7 @@ from zkboot.stream import segments
 from zkboot.stream.buckets import Buckets
 from zkboot.stream.point_in_time import END, Point
 from zkboot.upkeep import copies, prune, table, tasks
-from zkboot.zookeeper.generation import Generation
+from zkboot.zookeeper.data.generation_file import GenerationFile
 
 PREFIX = "backups/orders/"
 OLD, EU, US = "20261121T100000Z", "20261122T100000Z", "20261122T150000Z"
@@ -109,7 +109,7 @@ def test_a_cluster_without_a_backup_takes_the_only_others_in_when_told_to(settin
 def test_the_age_of_the_copies_is_that_of_ones_own(settings: Settings) -> None:
     """The alarm rings although the other region's copies still arrive."""
     Path(settings.node.data_dir).mkdir()
-    Generation(ClusterIdentity("eu", 1), 1, seeded=False).write(settings.node.data_dir)
+    GenerationFile(ClusterIdentity("eu", 1), 1, seeded=False).write(settings.node.data_dir)
     first: Any = Shelf(BOTH[:2])
     second: Any = Shelf([BOTH[0], BOTH[2]])
     leaving: Any = SimpleNamespace(  # this node only reads
@@ -136,7 +136,7 @@ def test_while_nothing_is_written_the_copy_is_as_young_as_its_backup(settings: S
 def test_a_drill_of_an_import_does_not_stand_for_ones_own(settings: Settings) -> None:
     """Each import is drilled at once."""
     Path(settings.node.data_dir).mkdir()
-    Generation(ClusterIdentity("eu", 1), 1, seeded=False).write(settings.node.data_dir)
+    GenerationFile(ClusterIdentity("eu", 1), 1, seeded=False).write(settings.node.data_dir)
     shelf = Shelf([(OLD, "eu"), (EU, "imported"), (US, "eu")])
     shelf.objects |= {f"{PREFIX}{name}{DRILLED}": b"" for name in (OLD, EU)}
     daily = settings._replace(backup=settings.backup._replace(drill_interval=86_400))
@@ -163,7 +163,7 @@ def test_what_the_other_region_copied_later_hides_no_lacking_copy() -> None:
 def test_the_rules_of_one_region_delete_nothing_of_the_other(settings: Settings) -> None:
     """Neither its copies, nor the stream that continues them."""
     Path(settings.node.data_dir).mkdir()
-    Generation(ClusterIdentity("eu", 1), 1, seeded=False).write(settings.node.data_dir)
+    GenerationFile(ClusterIdentity("eu", 1), 1, seeded=False).write(settings.node.data_dir)
     first: Any = Shelf([(OLD, "eu"), (EU, "eu")])
     second: Any = Shelf([(OLD, "eu"), ("20261121T110000Z", "us"), (EU, "eu"), (US, "us")])
     streams = {whose: segments.key_of("streams/orders/", ClusterIdentity(whose, 1), 1, 2, 1) for whose in ("eu", "us")}

@@ -23,8 +23,8 @@ from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream.buckets import Buckets
 from zkboot.upkeep import copies, lease, prune, schedule, tasks
 from zkboot.upkeep.node import belongs
-from zkboot.zookeeper.archives import Archives
-from zkboot.zookeeper.generation import Generation
+from zkboot.zookeeper.data.generation_file import GenerationFile
+from zkboot.zookeeper.data.quarantine import Quarantine
 
 E1, DAY = 1 << 32, 86_400
 OWN = ClusterIdentity("c", 1)
@@ -56,7 +56,7 @@ class Member:
         )
         write_snapshot(self.folder, E1)
         write_epochs(self.folder, 1, 1)
-        Generation(OWN, 1, seeded=False).write(node.data_dir)
+        GenerationFile(OWN, 1, seeded=False).write(node.data_dir)
 
     def stop(self) -> None:
         self.running, self.stops = False, self.stops + 1
@@ -163,9 +163,9 @@ def test_a_backup_that_is_due_by_time_is_not_one_for_a_long_stream(member: Membe
 
 def test_the_timer_deletes_an_archive_once_a_newer_backup_is_verified(member: Member, tmp_path: Path) -> None:
     node = member.settings.node
-    archives = Archives(node.data_dir, node.log_dir, node.conf_dir)
-    write_snapshot(Path(archives.clear("1-old")[0]), E1)
-    archives.enter(QuarantineEntry("1-old", OWN, 1, E1))
+    archives = Quarantine(node.data_dir, node.log_dir, node.conf_dir)
+    write_snapshot(Path(archives.create_empty_entry_folders("1-old")[0]), E1)
+    archives.mark_entry_complete(QuarantineEntry("1-old", OWN, 1, E1))
     os.utime(tmp_path / "archive/1-old/archive.json", (jute.BEGAN, jute.BEGAN))
     member.run(tasks.scheduled)
     assert os.listdir(tmp_path / "archive") == ["1-old"], "there was no backup when that run began"

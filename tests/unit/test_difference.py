@@ -5,9 +5,9 @@ from hypothesis import strategies as st
 
 from zkboot.restore import difference
 from zkboot.restore.difference import Change, Plan
-from zkboot.zookeeper.rewind import SKIPPED
-from zkboot.zookeeper.transactions import CONTAINER, Acl
-from zkboot.zookeeper.znodes import Stat, Znode
+from zkboot.zookeeper.data.session_reset import SEQUENCE_SKIP_PER_GENERATION
+from zkboot.zookeeper.file_formats.transactions import CONTAINER_OWNER, Acl
+from zkboot.zookeeper.file_formats.znode_tree import Stat, Znode
 
 EPHEMERAL = 0x100000000000001
 EVERYBODY, NOBODY = (Acl(31, "world", "anyone"),), (Acl(1, "digest", "nobody:x"),)
@@ -53,12 +53,12 @@ def carried_out(plan: Plan, now: dict[str, Znode], limit: int) -> dict[str, Znod
                 assert change.path == "/a" or tree[parent(change.path)].kind != "ephemeral"
                 tree[change.path] = change.then
             else:
-                tree[change.path] = tree[change.path]._replace(data=change.then.data, null=change.then.null)
+                tree[change.path] = tree[change.path]._replace(data=change.then.data, data_is_null=change.then.data_is_null)
     return tree
 
 
 def facts(tree: dict[str, Znode]) -> dict[str, tuple[bytes | None, frozenset[Acl]]]:
-    return {path: (znode.value, frozenset(znode.acl)) for path, znode in tree.items()}
+    return {path: (znode.data_or_none, frozenset(znode.acl)) for path, znode in tree.items()}
 
 
 @given(then=trees, now=trees, delete_newer=st.booleans(), limit=st.integers(1, 1000))
@@ -89,14 +89,18 @@ def counted(created: int, owner: int = 0) -> Znode:
 
 
 def test_each_parent_counts_on_to_its_former_counter() -> None:
-    then = {"/a": counted(9), "/a/drawn": counted(25), "/a/container": counted(5, CONTAINER)}
+    then = {"/a": counted(9), "/a/drawn": counted(25), "/a/container": counted(5, CONTAINER_OWNER)}
     assert difference.plan(then, {}, False).counters == (("/a", 9, 2), ("/a/drawn", 25, 0))
     assert not difference.plan(then, {"/a": counted(8), "/a/drawn": counted(30)}, False).counters
 
 
 def test_a_plain_folder_does_not_count_what_a_generation_skipped() -> None:
-    then = {"/a": counted(SKIPPED + 2), "/a/ids": counted(SKIPPED), "/a/jobs": counted(SKIPPED + 1)}
-    then[f"/a/jobs/{SKIPPED:010}"] = counted(0)
+    then = {
+        "/a": counted(SEQUENCE_SKIP_PER_GENERATION + 2),
+        "/a/ids": counted(SEQUENCE_SKIP_PER_GENERATION),
+        "/a/jobs": counted(SEQUENCE_SKIP_PER_GENERATION + 1),
+    }
+    then[f"/a/jobs/{SEQUENCE_SKIP_PER_GENERATION:010}"] = counted(0)
     assert [counter.path for counter in difference.plan(then, {}, False).counters] == ["/a/ids", "/a/jobs"]
 
 

@@ -24,8 +24,8 @@ from zkboot.policy.terms import CONDITION_SERVER_NOT_SERVING
 from zkboot.remote import reasons, verdict, waiting
 from zkboot.remote.facts import Activity, Facts, Member
 from zkboot.settings.keys import Aws, Node, Settings
-from zkboot.zookeeper import state_file
-from zkboot.zookeeper.probes import last_errors
+from zkboot.zookeeper.data import node_state_file
+from zkboot.zookeeper.process.join_diagnostics import extract_last_errors
 
 LEADS = {"Time": 990, "Quorum": 1, "Znodes": 5, "Decision": "healthy", "Voters": 1, "Tolerance": 0}
 WAITS = {"Time": 990, "Quorum": 1, "Decision": "wait", "Reason": "waiting: server 2 does not follow server 1 yet", "Code": ""}
@@ -127,13 +127,13 @@ def test_the_last_messages_of_a_server_have_no_routine_no_times_and_no_secrets()
         "2026-11-22 10:00:0{0},343 [myid:] ERROR [QuorumPeer[myid=1](plain=a):o.a.z.s.q.Main@99] Invalid config\n"
         "java.io.IOException: password=hunter2\n\tat a.Frame(Frame.java:1)\n\n"
     )
-    assert last_errors(run.format(1) + run.format(2)) == ["Invalid config", "java.io.IOException: password=(not shown)"]
+    assert extract_last_errors(run.format(1) + run.format(2)) == ["Invalid config", "java.io.IOException: password=(not shown)"]
 
 
 def test_settings_that_do_not_fit_the_node_reach_the_metrics(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The first turn ends before it has noted the instance's id, which the metrics need."""
     settings, sent = Settings("demo", Aws("bucket", log_group="logs"), node=Node(state_dir=str(tmp_path))), []
-    disk = SimpleNamespace(load=dict, save=lambda state: state_file.write(settings.node, state))
+    disk = SimpleNamespace(load=dict, save=lambda state: node_state_file.write_node_state(settings.node, state))
     world = SimpleNamespace(disk=disk, clock=SimpleNamespace(boot_id=str), metadata=SimpleNamespace(me=lambda: SERVING.me))
     monkeypatch.setattr(shared, "settings_of", lambda options: settings)
     monkeypatch.setattr(shared, "world", lambda settings: world)
@@ -173,4 +173,4 @@ def test_a_move_between_groups_of_one_name_names_their_vpcs() -> None:
 def test_the_last_message_of_a_server_comes_last_although_it_was_logged_before() -> None:
     others = [f"java.io.IOException: {number}" for number in range(50)]
     fatal = "java.lang.OutOfMemoryError"
-    assert last_errors("\n".join([fatal, *others, fatal]))[-1] == fatal
+    assert extract_last_errors("\n".join([fatal, *others, fatal]))[-1] == fatal

@@ -7,7 +7,7 @@ import pytest
 
 from zkboot.errors import UnknownFact
 from zkboot.settings.keys import Aws, Settings
-from zkboot.zookeeper import jvm, systemd_service
+from zkboot.zookeeper.process import jvm, systemd_service
 
 
 @pytest.mark.parametrize("order", ["start", "stop"])
@@ -27,7 +27,7 @@ def test_it_is_not_taken_for_stopped(
     (tmp_path / "systemctl").write_text(f'#!/bin/sh\n: >"$0-$1"\necho "TasksCurrent={tasks}\nSubState={state}"\n')
     (tmp_path / "systemctl").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
-    monkeypatch.setattr(jvm, "write_arguments", lambda settings: None)
+    monkeypatch.setattr(jvm, "write_argument_file", lambda settings: None)
     with pytest.raises(UnknownFact, match="its disk probably hangs") if hangs else nullcontext():
-        getattr(systemd_service.Systemd(Settings(cluster="zk", aws=Aws(bucket="bucket"))), order)()
+        getattr(systemd_service.SystemdService(Settings(cluster="zk", aws=Aws(bucket="bucket"))), order)()
     assert (tmp_path / "systemctl-start").exists() == (order == "start" and not hangs)

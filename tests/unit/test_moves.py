@@ -40,8 +40,8 @@ from zkboot.restore.succession import NoEvidence
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import beginnings, last_reports, segments
 from zkboot.stream.buckets import Buckets
-from zkboot.zookeeper import formats, transactions
-from zkboot.zookeeper.rewind import EPOCH_MARGIN
+from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
+from zkboot.zookeeper.file_formats import data_files, transactions
 
 OWN = ClusterIdentity("c", 2)
 END = 5 << 32
@@ -246,7 +246,7 @@ def test_a_failed_call_to_the_source_decides_nothing(copies: Bucket, tmp_path: P
 
 def test_newer_backups_of_the_source_make_no_cluster_a_rehearsal(copies: Bucket, tmp_path: Path) -> None:
     """The old cluster makes a last backup when it is scaled to zero after a failover."""
-    ran(copies, ClusterIdentity("new", 3), BEGAN + 10, epoch=5 + LEAP * EPOCH_MARGIN)
+    ran(copies, ClusterIdentity("new", 3), BEGAN + 10, epoch=5 + LEAP * EPOCHS_PER_GENERATION)
     ran(copies, OWN, BEGAN + 20)
     assert Site("new", copies, tmp_path).warning == ""
 
@@ -399,19 +399,19 @@ def test_a_restore_without_the_copy_leaps_over_what_it_may_show(copies: Bucket, 
     site = Site("c", Away(), tmp_path)
     ran(site.first, OWN, BEGAN)
     generation, epoch = site.backups.highest("c")
-    assert generation > OWN.generation + LEAP + 1 and epoch > 5 + (LEAP + 1) * EPOCH_MARGIN
+    assert generation > OWN.generation + LEAP + 1 and epoch > 5 + (LEAP + 1) * EPOCHS_PER_GENERATION
 
 
 def send(bucket: Bucket, zxid: int, kind: int) -> None:
     """Add one transaction of that kind to the stream."""
-    record = formats.pack_record(transactions.HEAD.pack(1, 1, zxid, BEGAN * 1000, kind) + struct.pack(">i", 0))
+    record = data_files.encode_record(transactions.TXN_HEADER_STRUCT.pack(1, 1, zxid, BEGAN * 1000, kind) + struct.pack(">i", 0))
     bucket.put(segments.key_of(STREAMS, OWN, zxid - 1, zxid, 1), segments.pack([record]))
 
 
 def test_the_copy_is_ahead_only_by_writes_and_a_node_remembers_that(copies: Bucket, tmp_path: Path) -> None:
     backups, cut_off = Site("c", copies, tmp_path).backups, Site("c", Away(), tmp_path).backups
     ran(copies, OWN, BEGAN)
-    send(copies, END + 8, formats.CREATE_SESSION)
+    send(copies, END + 8, data_files.CREATE_SESSION)
     assert backups.copy_ahead("c", END + 7) is None
     with pytest.raises(UnknownFact):
         cut_off.copy_ahead("c", END + 7)
@@ -514,7 +514,7 @@ def test_a_restore_leaps_over_what_a_stream_that_it_may_not_list_may_show(
     ran(copies, OWN, BEGAN)
     refuse_to_list_the_stream(copies, monkeypatch)
     generation, epoch = Site("c", copies, tmp_path).backups.highest("c")
-    assert generation > OWN.generation + LEAP + 1 and epoch > 5 + (LEAP + 1) * EPOCH_MARGIN
+    assert generation > OWN.generation + LEAP + 1 and epoch > 5 + (LEAP + 1) * EPOCHS_PER_GENERATION
 
 
 def test_an_empty_copy_is_not_ahead_but_one_whose_stream_is_refused_may_be(

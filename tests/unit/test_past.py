@@ -7,8 +7,8 @@ from typing import Any
 
 from zkboot.cli import past
 from zkboot.restore.history import Event, History
-from zkboot.zookeeper.transactions import Acl
-from zkboot.zookeeper.znodes import Stat, Znode
+from zkboot.zookeeper.file_formats.transactions import Acl
+from zkboot.zookeeper.file_formats.znode_tree import Stat, Znode
 
 AT: Any = SimpleNamespace(
     last=0x500000031, instant=1_795_492_802.12, gap="", age=4.0, manifest=SimpleNamespace(name="20261124T031502Z")

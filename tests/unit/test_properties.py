@@ -11,7 +11,8 @@ from tests.lab.settings_cases import DEFAULT_PROPERTIES, FLAGS_BESIDE_EXTRA, FLA
 from zkboot.errors import SettingsError
 from zkboot.settings import loading, properties, sizing
 from zkboot.settings.keys import KEYS, Aws, Node, Settings, Zookeeper
-from zkboot.zookeeper import configuration, jvm, zoo_cfg
+from zkboot.zookeeper.config import dynamic_config, zoo_cfg
+from zkboot.zookeeper.process import jvm
 
 MEMORY = 4096 * sizing.MIB
 SETTINGS = Settings("test", Aws("bucket"), Node(zookeeper_home=str(zookeeper_home()), service="process"))
@@ -27,8 +28,8 @@ TOLD -= {"zookeeper.tls", "zookeeper.tls_names"}
 
 def told(settings: Settings) -> tuple[object, ...]:
     """Return everything that a server is given: zoo.cfg, its arguments, and the ports in its server line."""
-    text = zoo_cfg.render(settings, 12, "super:abc=", "/etc/zookeeper/zoo.cfg.dynamic.5")
-    return text, jvm.arguments(settings, MEMORY), settings.limits().ports
+    text = zoo_cfg.render_zoo_cfg(settings, 12, "super:abc=", "/etc/zookeeper/zoo.cfg.dynamic.5")
+    return text, jvm.build_arguments(settings, MEMORY), settings.limits().ports
 
 
 @pytest.mark.parametrize("name", sorted(TOLD))
@@ -45,7 +46,7 @@ def test_zkboot_writes_what_the_table_says_that_it_writes() -> None:
     text, arguments, _ = told(SETTINGS._replace(zookeeper=timeouts, node=SETTINGS.node._replace(data_log_dir="/log")))
     written = properties.FROM_SETTINGS.keys() | properties.FIXED.keys() | properties.UNLESS_GIVEN.keys()
     written |= properties.QUICK_VOTES.keys()
-    assert configuration.properties(text).keys() | {"jute.maxbuffer"} == written
+    assert dynamic_config.parse_java_properties(text).keys() | {"jute.maxbuffer"} == written
     refused = properties.refused_as_flags() | {f"-dzookeeper.{name}": refusal for name, refusal in properties.refused().items()}
     options = [argument.partition("=")[0] for argument in arguments if argument.startswith("-D")]
     assert [option for option in options if not properties.named(refused, option)] == ["-Dfile.encoding"], "only a default"
@@ -116,9 +117,9 @@ def test_no_jvm_begins_with_more_than_its_heap(flag: str, heap: str, fits: bool)
 
 def test_a_computed_heap_is_compared_where_the_memory_is_known(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sizing, "memory_of_machine", lambda: MEMORY)
-    jvm.expect_heap(SETTINGS._replace(zookeeper=Zookeeper(jvm_flags=("-Xms2g",))))
+    jvm.check_heap_flags(SETTINGS._replace(zookeeper=Zookeeper(jvm_flags=("-Xms2g",))))
     with pytest.raises(SettingsError, match="-Xms2049m: no JVM starts with more than its heap, and zkboot gives it 2048m"):
-        jvm.expect_heap(SETTINGS._replace(zookeeper=Zookeeper(jvm_flags=("-Xms2049m",))))
+        jvm.check_heap_flags(SETTINGS._replace(zookeeper=Zookeeper(jvm_flags=("-Xms2049m",))))
 
 
 @pytest.mark.parametrize(
@@ -128,7 +129,7 @@ def test_a_computed_heap_is_compared_where_the_memory_is_known(monkeypatch: pyte
 def test_four_letter_words_are_added_to_zkboots_own(given: str, words: str) -> None:
     assert refused({"4lw.commands.whitelist": given}) == ""
     text, _, _ = told(SETTINGS._replace(zookeeper=Zookeeper(extra={"4lw.commands.whitelist": given})))
-    assert configuration.properties(str(text))["4lw.commands.whitelist"] == words
+    assert dynamic_config.parse_java_properties(str(text))["4lw.commands.whitelist"] == words
 
 
 def test_the_metrics_have_their_own_ports_and_no_second_provider() -> None:

@@ -16,7 +16,7 @@ from tests.lab.zk_data import LOG_HEADER, own, record, text, tree, write_snapsho
 from zkboot.backup import survey
 from zkboot.errors import Damaged
 from zkboot.restore import difference, top
-from zkboot.zookeeper import blocks, formats, snapshot, txnlog, znodes
+from zkboot.zookeeper.file_formats import data_files, log_blocks, snapshot_parser, txnlog, znode_tree
 
 HEADER = struct.pack(">4siq", b"ZKSN", 2, -1)
 WHOLE = HEADER + tree(*own(b"data"))
@@ -30,8 +30,8 @@ PLACES = {
     "data": WHOLE.index(b"/made") + 5,
 }
 READERS: dict[str, Callable[[Any], object]] = {
-    "verify": lambda file: list(snapshot.read(file, "snapshot.5")),
-    "walk": lambda file: list(znodes.in_snapshot(file, "snapshot.5", b"/other".__eq__)),
+    "verify": lambda file: list(snapshot_parser.verify_and_yield_paths(file, "snapshot.5")),
+    "walk": lambda file: list(znode_tree.read_snapshot_znodes(file, "snapshot.5", b"/other".__eq__)),
 }
 
 
@@ -61,13 +61,13 @@ def little_memory() -> Iterator[None]:
 
 
 @pytest.mark.parametrize("reader", READERS)
-@pytest.mark.parametrize("length", [snapshot.LONGEST + 1, -2])
+@pytest.mark.parametrize("length", [snapshot_parser.MAX_LENGTH_BYTES + 1, -2])
 @pytest.mark.parametrize("place", PLACES)
 def test_an_impossible_length_is_refused_at_once(place: str, length: int, reader: str) -> None:
     file = with_length(PLACES[place], length)
     with pytest.raises(Damaged, match=rf"snapshot.5, offset {PLACES[place]}: the length {length} is wrong"):
         READERS[reader](file)
-    assert file.given == snapshot.PIECE
+    assert file.given == snapshot_parser.CHUNK_BYTES
 
 
 @pytest.mark.parametrize("reader", READERS)
@@ -81,9 +81,9 @@ def test_a_flipped_bit_in_a_length_is_named_and_takes_no_memory(place: str, read
 def test_long_paths_and_long_data_are_read_whole(tmp_path: Path) -> None:
     path, data = "/" + "x" * 3_000_000, bytes(range(256)) * 20_000
     file = write_snapshot(tmp_path, 5, content=tree(*own(b""), znode(path, data), znode(f"{path}/child", None)))
-    assert formats.read_snapshot(str(file)).longest == len(data)
-    found = dict(znodes.in_snapshot(io.BytesIO(file.read_bytes()), "", lambda name: name.startswith(b"/x")))
-    assert [one.value for one in found.values()] == [data, None]
+    assert data_files.verify_snapshot_file(str(file)).largest_data_bytes == len(data)
+    found = dict(znode_tree.read_snapshot_znodes(io.BytesIO(file.read_bytes()), "", lambda name: name.startswith(b"/x")))
+    assert [one.data_or_none for one in found.values()] == [data, None]
 
 
 def test_a_flipped_bit_in_the_length_of_a_record_takes_no_memory(tmp_path: Path) -> None:
@@ -94,24 +94,24 @@ def test_a_flipped_bit_in_the_length_of_a_record_takes_no_memory(tmp_path: Path)
         file.truncate(80 << 20)
     offset = len(LOG_HEADER + record(1))
     with little_memory(), log.open("rb") as file, pytest.raises(Damaged, match=rf"log.1, offset {offset}: the length"):
-        formats.expect_header(file, str(log))
-        list(formats.read_records(file, str(log), len(LOG_HEADER), formats.LONGEST))
+        data_files.read_and_check_log_header(file, str(log))
+        list(data_files.read_records(file, str(log), len(LOG_HEADER), data_files.MAX_LENGTH_BYTES))
 
 
 def test_a_long_record_is_whole_unfinished_or_damaged(tmp_path: Path) -> None:
     log, long = tmp_path / "log.1", record(2, b"aB" * 20 + bytes([7]) * 2_000_000)
     for content, count in ((long, 2), (long[:-9], 1), (long[:-9] + bytes(100), 1)):
         log.write_bytes(LOG_HEADER + record(1) + content)
-        assert len(list(txnlog.read_log(str(log), formats.LONGEST))) == count
+        assert len(list(txnlog.read_log(str(log), data_files.MAX_LENGTH_BYTES))) == count
     log.write_bytes(LOG_HEADER + record(1) + long[:-9] + b"x" + long[-8:])
     with pytest.raises(Damaged, match="fails its checksum"):
-        list(txnlog.read_log(str(log), formats.LONGEST))
+        list(txnlog.read_log(str(log), data_files.MAX_LENGTH_BYTES))
 
 
 def test_a_damaged_snapshot_is_read_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     write_snapshot(tmp_path, 5, content=tree(*own(b""), znode("/a/b")))
-    read, verify = list[object](), formats.verify_snapshot
-    monkeypatch.setattr(formats, "verify_snapshot", lambda *asked: read.append(asked) or verify(*asked))  # type: ignore[func-returns-value]
+    read, verify = list[object](), data_files.verify_snapshot_stream
+    monkeypatch.setattr(data_files, "verify_snapshot_stream", lambda *asked: read.append(asked) or verify(*asked))  # type: ignore[func-returns-value]
     with (
         pytest.raises(Damaged, match="without its parent"),
         survey.survey(survey.DataFolders(str(tmp_path), str(tmp_path), 99), -1),
@@ -130,14 +130,14 @@ SHAPES: dict[str, Callable[[int], list[str]]] = {
 def read_all(paths: list[str]) -> None:
     """Each znode is ephemeral, and then its session ends without naming it, as in the logs of ZooKeeper 3.5."""
     content = HEADER + tree(znode(""), *(znode(path, b"data", owner=100 + number) for number, path in enumerate(paths)))
-    counts, subtree = top.Counts(), znodes.Subtree("/")
+    counts, subtree = top.Counts(), znode_tree.Subtree("/")
     counts.load(io.BytesIO(content), "")
     counts.subtrees(lambda tally: (tally.znodes, tally.size), 10)
-    subtree.load(io.BytesIO(content), "")
+    subtree.load_snapshot(io.BytesIO(content), "")
     difference.plan({}, subtree.znodes, delete_newer=True)
     for number in range(len(paths)):
-        payload = struct.pack(">qiqqi", 100 + number, 1, number + 2, 0, formats.CLOSE_SESSION)
-        subtree.follow(formats.Record(number + 2, 0, 0, True, payload), "")
+        payload = struct.pack(">qiqqi", 100 + number, 1, number + 2, 0, data_files.CLOSE_SESSION)
+        subtree.apply_transaction(data_files.LogEntry(number + 2, 0, 0, True, payload), "")
     assert list(subtree.znodes) == ["/"]
 
 
@@ -176,7 +176,7 @@ def test_top_sees_znodes_that_grow_and_shrink_in_place(monkeypatch: pytest.Monke
         sets = [
             text(path) + text("x" * sizes[parent][1]) + bytes(4) for parent in ("/cursors", "/emptied") for path in paths[parent]
         ]
-        counts.follow(blocks.split(b"".join(record(zxid, body, 5) for zxid, body in enumerate(sets, 2)), 0)[0][0])
+        counts.follow(log_blocks.parse_blocks(b"".join(record(zxid, body, 5) for zxid, body in enumerate(sets, 2)), 0)[0][0])
         for parent, (before, after) in sizes.items():
             tally = counts.paths[parent.encode()]
             assert tally.size == pytest.approx(2000 * (after + len(paths[parent][0])), rel=error)

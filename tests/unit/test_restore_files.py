@@ -36,9 +36,10 @@ from zkboot.settings import sizing
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import last_reports, search, segments
 from zkboot.stream.point_in_time import END, Point
-from zkboot.zookeeper import contents, formats
-from zkboot.zookeeper.archives import Archives
-from zkboot.zookeeper.generation import Generation
+from zkboot.zookeeper.data import folder_contents
+from zkboot.zookeeper.data.generation_file import GenerationFile
+from zkboot.zookeeper.data.quarantine import Quarantine
+from zkboot.zookeeper.file_formats import data_files
 
 E1 = 1 << 32
 BACKED_UP, LAST = E1 + 2, E1 + 5
@@ -52,7 +53,7 @@ class Site:
     def __init__(self, root: Path) -> None:
         node = Node(data_log_dir=f"{root}/data", **{f"{name}_dir": f"{root}/{name}" for name in ("conf", "data", "state", "run")})
         self.settings = Settings("test", Aws("b"), node, backup=Backup(prefix=BACKUPS, bucket="b"))
-        self.archives = Archives(node.data_dir, node.log_dir, node.conf_dir)
+        self.archives = Quarantine(node.data_dir, node.log_dir, node.conf_dir)
         self.bucket = Bucket()
         self.repository = repository(self.bucket)
         write_snapshot(root / "old/version-2", E1)
@@ -79,14 +80,14 @@ class Site:
     def choose(self, before: Point | None = None, **more: Any) -> plans.Chosen:
         return whole.choose(self.world, self.repository, self.settings, plans.Asked(None, before, True, **more), print)
 
-    def download(self, last: int | None) -> contents.Contents:
+    def download(self, last: int | None) -> folder_contents.FolderContents:
         download = unpack.find(self.repository, Source(BACKUPS, self.manifest.name, last))
         unpack.to_archive(download, self.settings, "restored", NEXT, 1, print)
-        return held_in(self.archives.folders("restored")[0])
+        return held_in(self.archives.entry_data_and_log_dirs("restored")[0])
 
 
-def held_in(data_dir: str | Path) -> contents.Contents:
-    return contents.Reader(str(data_dir), str(data_dir), LARGEST).read()
+def held_in(data_dir: str | Path) -> folder_contents.FolderContents:
+    return folder_contents.DataFolderReader(str(data_dir), str(data_dir), LARGEST).read_contents()
 
 
 @pytest.fixture
@@ -99,7 +100,7 @@ def site(tmp_path: Path) -> Site:
 
 def test_the_stream_is_measured_before_it_is_restored(site: Site) -> None:
     creation, *others = map(len, jute.records(1, STREAMED))
-    around = formats.RECORD_HEADER.size + len(formats.RECORD_END)
+    around = data_files.RECORD_HEADER_STRUCT.size + len(data_files.RECORD_END_BYTE)
     state, measured = verify_stream(search.find(site.repository, END, IDENTITY.cluster_id))
     assert (state.last, measured) == (LAST, Verified(creation + sum(others), creation - around, creation))
 
@@ -155,9 +156,9 @@ def test_a_path_is_read_as_it_was_in_the_recorded_cluster(site: Site) -> None:
 @pytest.mark.parametrize("last", [None, LAST - 1], ids=["the backup alone", "with the stream"])
 def test_a_download_becomes_an_archive_from_which_the_seed_can_start(site: Site, last: int | None) -> None:
     held = site.download(last)
-    (archive,) = site.archives.whole()
+    (archive,) = site.archives.list_complete_entries()
     assert (held.zxid, held.damage, archive.zxid) == (last or BACKED_UP, "", last or BACKED_UP)
-    assert Generation.read(site.archives.folders(archive.name)[0]) == Generation(NEXT, 1, seeded=True)
+    assert GenerationFile.read(site.archives.entry_data_and_log_dirs(archive.name)[0]) == GenerationFile(NEXT, 1, seeded=True)
 
 
 def test_a_stream_that_does_not_fit_leaves_no_archive_and_blocks_no_shorter_restore(
@@ -167,7 +168,7 @@ def test_a_stream_that_does_not_fit_leaves_no_archive_and_blocks_no_shorter_rest
     monkeypatch.setattr(files, "room", lambda folder: needed + len(jute.records(1, STREAMED)[0]))
     with pytest.raises(unpack.DoesNotFit):
         site.download(LAST)
-    assert not site.archives.whole()
+    assert not site.archives.list_complete_entries()
     assert site.download(BACKED_UP + 1).zxid == BACKED_UP + 1
 
 

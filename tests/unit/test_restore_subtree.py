@@ -13,9 +13,9 @@ from zkboot.errors import Stale
 from zkboot.restore import difference, restore_path, subtree
 from zkboot.restore.difference import COUNTING, Change, Count
 from zkboot.restore.restore_path import Living, Past
-from zkboot.zookeeper.client_session import Session
-from zkboot.zookeeper.transactions import CREATE, DELETE, INT, SET_DATA
-from zkboot.zookeeper.znodes import ANYBODY, parent_of
+from zkboot.zookeeper.file_formats.transactions import CREATE, DELETE, INT, SET_DATA
+from zkboot.zookeeper.file_formats.znode_tree import OPEN_ACL, parent_path
+from zkboot.zookeeper.protocol.client_session import Session
 
 EMPTY = COUNTING
 ROLLED_BACK, NOT_TRIED = exceptions.RolledBackError.code, exceptions.RuntimeInconsistency.code
@@ -61,7 +61,7 @@ class Client:
         return self.answer(path, ([], ZnodeStat(*[0] * 11)))
 
     def get_children_async(self, path: str) -> Answer:
-        return self.answer(path, [child.rpartition("/")[2] for child in self.paths if parent_of(child) == path])
+        return self.answer(path, [child.rpartition("/")[2] for child in self.paths if parent_path(child) == path])
 
     def set_acls_async(self, path: str, acls: list[Any], version: int) -> Answer:
         self.acls[path] = acls
@@ -87,7 +87,7 @@ def test_a_znode_that_is_deleted_while_the_tree_is_read_hides_no_other() -> None
 
 def test_acls_are_set_also_at_the_end_of_a_long_restore() -> None:
     client = Client("/a")
-    subtree.set_acls(session_of(client), "/a", ANYBODY, 0)
+    subtree.set_acls(session_of(client), "/a", OPEN_ACL, 0)
     assert [acl.id.id for acl in client.acls["/a"]] == ["anyone"]
 
 

@@ -7,7 +7,7 @@ import pytest
 
 from zkboot.actions import seeding
 from zkboot.model import ClusterRecord, ClusterScope, Configuration, DiskData, GenerationState, QuarantineEntry
-from zkboot.zookeeper.rewind import EPOCH_MARGIN
+from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
 
 HIGHEST = 90
 IN_HIGHEST = (HIGHEST << 32) + 1
@@ -46,7 +46,7 @@ def disk(data: DiskData | None = DATA, archive: QuarantineEntry = ARCHIVE) -> Si
 @pytest.mark.parametrize("where", DISKS)
 def test_the_next_epoch_is_above_the_highest_on_the_seeds_disk_or_in_a_report(where: str) -> None:
     ahead = disk(*DISKS[where])
-    assert next_record(ahead, disk()).zk_epoch == next_record(disk(), ahead).zk_epoch == HIGHEST + EPOCH_MARGIN
+    assert next_record(ahead, disk()).zk_epoch == next_record(disk(), ahead).zk_epoch == HIGHEST + EPOCHS_PER_GENERATION
 
 
 def test_a_generation_begins_although_neither_s3_nor_auto_scaling_has_told_the_time() -> None:

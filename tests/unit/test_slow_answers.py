@@ -12,13 +12,13 @@ from tests.lab.situation import TURN
 from zkboot.cli import output, status
 from zkboot.model import Mode, Server
 from zkboot.node_protocols import Peer
-from zkboot.zookeeper import fourletter
+from zkboot.zookeeper.protocol import four_letter_words
 
 FIGURES = b"zk_quorum_size\t3\nzk_synced_followers\t2\n"
 
 
 @contextmanager
-def leader(mntr: Callable[[threading.Event], Iterator[bytes]]) -> Iterator[fourletter.Endpoint]:
+def leader(mntr: Callable[[threading.Event], Iterator[bytes]]) -> Iterator[four_letter_words.Endpoint]:
     over = threading.Event()
 
     class Handler(socketserver.BaseRequestHandler):
@@ -40,15 +40,15 @@ def test_a_leader_whose_figures_are_late_still_leads(monkeypatch: pytest.MonkeyP
         over.wait()
         yield from ()
 
-    monkeypatch.setattr(fourletter, "monitor", lambda serving, _: fourletter.send_word(b"mntr", serving, 0.05))
+    monkeypatch.setattr(four_letter_words, "send_mntr", lambda serving, _: four_letter_words.send_word(b"mntr", serving, 0.05))
     with leader(silent) as endpoint:
-        peer = fourletter.ask([endpoint], 30)[endpoint]
+        peer = four_letter_words.query_server_stats([endpoint], 30)[endpoint]
     assert peer is not None and peer.mode is Mode.LEADER and peer.late
 
 
 @pytest.mark.parametrize("whole", [True, False], ids=["whole", "cut off"])
 def test_status_says_if_counters_are_unknown(whole: bool) -> None:
-    counters = f"{fourletter.REJECTED}\t0\n{fourletter.MISMATCHES}\t0\n".encode()
+    counters = f"{four_letter_words.REJECTED_CONNECTIONS_METRIC}\t0\n{four_letter_words.DIGEST_MISMATCHES_METRIC}\t0\n".encode()
     with leader(lambda over: iter([FIGURES + counters * whole])) as (address, port):
         told = status.Status(TURN, status.ask([Server(1, address, client_port=port)], 30))
     assert ("it is unknown whether the tree of server 1 differs" in output.status(told)) != whole
@@ -62,13 +62,13 @@ def test_an_answer_that_has_begun_is_read_to_its_end_in_little_memory() -> None:
         yield b"".join(b"zk_cnt_job%d_write_per_namespace\t1\n" % number for number in range(100_000)) + FIGURES
 
     with leader(huge) as endpoint:
-        answer = fourletter.send_word(b"mntr", [endpoint], 1)[endpoint] or ""
-    values = fourletter.parse_mntr(answer)
-    assert len(answer) < 2 * fourletter.KEPT and values["zk_quorum_size"] == "3"
-    assert len(values) - 4 + int(values[fourletter.LEFT_OUT]) == 100_000
+        answer = four_letter_words.send_word(b"mntr", [endpoint], 1)[endpoint] or ""
+    values = four_letter_words.parse_mntr(answer)
+    assert len(answer) < 2 * four_letter_words.UNFILTERED_RESPONSE_BYTES and values["zk_quorum_size"] == "3"
+    assert len(values) - 4 + int(values[four_letter_words.DROPPED_LINES_METRIC]) == 100_000
 
 
 def test_a_leader_whose_answer_is_cut_off_still_leads() -> None:
     peer = Peer(Mode.LEADER, 1)
-    assert fourletter.add_mntr(peer, "zk_version\t3.9\nzk_server_state\tleader\n") == peer._replace(late=True)
-    assert fourletter.add_mntr(peer, fourletter.NOT_SERVING) is None
+    assert four_letter_words.add_leader_metrics(peer, "zk_version\t3.9\nzk_server_state\tleader\n") == peer._replace(late=True)
+    assert four_letter_words.add_leader_metrics(peer, four_letter_words.NOT_SERVING_TEXT) is None

@@ -14,8 +14,9 @@ from zkboot.loop.quorum_discovery import assemble
 from zkboot.model import ClusterIdentity, Configuration, Server
 from zkboot.settings import loading, sizing
 from zkboot.upkeep import schedule
-from zkboot.zookeeper import configuration, fourletter, zoo_cfg
+from zkboot.zookeeper.config import dynamic_config, zoo_cfg
 from zkboot.zookeeper.disk import NodeDisk
+from zkboot.zookeeper.protocol import four_letter_words
 
 USUAL = {"snapCount": "100000"}
 LIMITS = {"snapSizeLimitInKb": "196608", "txnLogSizeLimitInKb": "16384", "preAllocSize": "2048"}
@@ -32,7 +33,7 @@ def new_disk(root: Path, given: dict[str, str]) -> NodeDisk:
 
 def start_beside(disk: NodeDisk, znodes: int | None) -> None:
     """Configure the server as a turn does that has found a leader with so many znodes, or no leader."""
-    leader = fourletter.parse_srvr(f"Zxid: 0x100000007\nMode: leader\nNode count: {znodes}\n")
+    leader = four_letter_words.parse_srvr(f"Zxid: 0x100000007\nMode: leader\nNode count: {znodes}\n")
     quorum = assemble("10.0.0.1", {"10.0.0.1": leader}, MEMBERS, True) if znodes else None
     context: Any = SimpleNamespace(
         view=SimpleNamespace(quorum=quorum), world=SimpleNamespace(disk=disk), decision=SimpleNamespace(aside=False)
@@ -41,8 +42,8 @@ def start_beside(disk: NodeDisk, znodes: int | None) -> None:
 
 
 def written(root: Path) -> dict[str, str]:
-    found = configuration.properties((root / "conf/zoo.cfg").read_text())
-    return {name: found[name] for name in zoo_cfg.OF_SNAPSHOTS if name in found}
+    found = dynamic_config.parse_java_properties((root / "conf/zoo.cfg").read_text())
+    return {name: found[name] for name in zoo_cfg.SNAPSHOT_FREQUENCY_KEYS if name in found}
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,8 @@ from zkboot.backup import survey
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.stream import purge, sent
 from zkboot.stream.tail import Tail
-from zkboot.zookeeper import contents, formats
+from zkboot.zookeeper.data import folder_contents
+from zkboot.zookeeper.file_formats import data_files
 
 E1 = 1 << 32
 
@@ -33,12 +34,12 @@ class Disk:
     def purge(self, shipped: int) -> str:
         sent.write(self.settings.node.run_dir, shipped)
         said, node = purge.purge(self.settings), self.settings.node
-        found = contents.Reader(node.data_dir, node.log_dir, 1000).read()
+        found = folder_contents.DataFolderReader(node.data_dir, node.log_dir, 1000).read_contents()
         assert (found.zxid, found.damage) == (self.last, "")
         return said
 
     def has(self, kind: str) -> list[int]:
-        return [zxid - E1 for zxid, _ in formats.named(str(self.folder), kind)]
+        return [zxid - E1 for zxid, _ in data_files.list_data_files(str(self.folder), kind)]
 
 
 @pytest.fixture

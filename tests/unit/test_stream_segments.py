@@ -11,7 +11,7 @@ from zkboot.model import ClusterIdentity
 from zkboot.stream import segments
 from zkboot.stream.segments import Segment
 from zkboot.stream.ship import end_of
-from zkboot.zookeeper import formats
+from zkboot.zookeeper.file_formats import data_files
 
 ENSEMBLE = ClusterIdentity("c0ffee", 3)
 PREFIX = "streams/orders/"
@@ -44,7 +44,7 @@ def test_a_segment_gives_back_its_records_and_any_damage_is_found() -> None:
     content = segments.pack(written)
     found = list(segments.unpack(content, "k"))
     assert [record.zxid for record in found] == [0x100000001, 0x100000002]
-    assert [formats.pack_record(record.payload) for record in found] == written
+    assert [data_files.encode_record(record.payload) for record in found] == written
     assert list(segments.unpack(segments.pack([]), "k")) == []
     plain = gzip.decompress(content)
     for damaged in (content[:-9], b"", b"no gzip", gzip.compress(plain[:-1]), gzip.compress(plain[:60] + b"?" + plain[61:])):

@@ -7,8 +7,8 @@ import pytest
 
 from tests.lab import zk_data
 from zkboot.restore import top
-from zkboot.zookeeper import blocks
-from zkboot.zookeeper.transactions import DELETE, SET_DATA
+from zkboot.zookeeper.file_formats import log_blocks
+from zkboot.zookeeper.file_formats.transactions import DELETE, SET_DATA
 
 
 def test_many_small_parents_and_one_large_znode(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -23,5 +23,5 @@ def test_many_small_parents_and_one_large_znode(monkeypatch: pytest.MonkeyPatch)
     counts.begin()
     grow = zk_data.text("/small") + zk_data.text("x" * 50_000) + bytes(4)
     log = zk_data.record(1, zk_data.text("/blob"), DELETE) + zk_data.record(2, grow, SET_DATA) + zk_data.record(3, grow, SET_DATA)
-    counts.follow(blocks.split(log, 0)[0][0])
+    counts.follow(log_blocks.parse_blocks(log, 0)[0][0])
     assert counts.subtrees(lambda tally: (0, tally.size - tally.size_before), 3) == [("/small", 0, 50_000)]

@@ -6,7 +6,8 @@ import pytest
 
 from tests.lab.zk_data import LARGE_TREE, large_tree, write_epochs, write_log, write_snapshot
 from zkboot.errors import UnknownFact
-from zkboot.zookeeper import contents, formats, walks
+from zkboot.zookeeper.data import folder_contents, snapshot_verifier
+from zkboot.zookeeper.file_formats import data_files
 
 E1 = 1 << 32
 
@@ -23,8 +24,8 @@ def snapshot(tmp_path):
 @pytest.fixture
 def walked(monkeypatch):
     """The paths that were walked."""
-    read_snapshot, paths = formats.read_snapshot, []
-    monkeypatch.setattr(formats, "read_snapshot", lambda path, *rest: paths.append(path) or read_snapshot(path, *rest))
+    read_snapshot, paths = data_files.verify_snapshot_file, []
+    monkeypatch.setattr(data_files, "verify_snapshot_file", lambda path, *rest: paths.append(path) or read_snapshot(path, *rest))
     return paths
 
 
@@ -32,9 +33,9 @@ def walked(monkeypatch):
 def reader(tmp_path):
     """Returns the reader of a new process."""
 
-    def new(server_runs=lambda: False, folder="data", largest=1 << 20, kind=walks.Walks):
+    def new(server_runs=lambda: False, folder="data", largest=1 << 20, kind=snapshot_verifier.SnapshotVerifier):
         data = str(tmp_path / folder)
-        return contents.Reader(data, data, largest, kind(largest, str(tmp_path / "run"), server_runs))
+        return folder_contents.DataFolderReader(data, data, largest, kind(largest, str(tmp_path / "run"), server_runs))
 
     return new
 
@@ -79,24 +80,24 @@ def test_decay_is_noticed_as_soon_as_the_server_has_stopped(snapshot, reader, mo
 
 def test_decay_is_noticed_within_an_hour_while_the_server_runs(tmp_path, snapshot, reader, walked, monkeypatch):
     def quick_check():
-        walks.Walks(1 << 20, str(tmp_path / "run")).ahead(str(tmp_path / "data"))
+        snapshot_verifier.SnapshotVerifier(1 << 20, str(tmp_path / "run")).verify_newest(str(tmp_path / "data"))
 
     quick_check()
     decay(snapshot, monkeypatch)
     quick_check()
     assert len(walked) == 1 and not reader(lambda: True).read().damage
-    later = walks.time.monotonic() + walks.AGAIN
-    monkeypatch.setattr(walks.time, "monotonic", lambda: later)
+    later = snapshot_verifier.time.monotonic() + snapshot_verifier.RECHECK_INTERVAL_SECONDS
+    monkeypatch.setattr(snapshot_verifier.time, "monotonic", lambda: later)
     quick_check()
     assert "seal is missing or wrong" in reader(lambda: True).read().damage
 
 
-@pytest.mark.parametrize("seconds", [walks.TRUSTED, -60], ids=["expired", "from before a boot"])
+@pytest.mark.parametrize("seconds", [snapshot_verifier.MAX_TRUSTED_AGE_SECONDS, -60], ids=["expired", "from before a boot"])
 def test_a_note_that_the_quick_check_has_not_renewed_is_not_trusted(snapshot, reader, monkeypatch, seconds):
     reader().read()
     decay(snapshot, monkeypatch)
-    now = walks.time.monotonic() + seconds
-    monkeypatch.setattr(walks.time, "monotonic", lambda: now)
+    now = snapshot_verifier.time.monotonic() + seconds
+    monkeypatch.setattr(snapshot_verifier.time, "monotonic", lambda: now)
     assert "seal is missing or wrong" in reader(lambda: True).read().damage
 
 
@@ -109,12 +110,12 @@ def test_a_lower_limit_is_noticed(snapshot, reader):
 @pytest.mark.parametrize("notes", ["", "{", "[]", '{"a": 1}', '{"a": [0, [1]]}'])
 def test_notes_that_cannot_be_read_cost_a_walk(tmp_path, snapshot, reader, walked, notes):
     first = reader().read()
-    (tmp_path / "run" / walks.NOTES).write_text(notes)
+    (tmp_path / "run" / snapshot_verifier.CACHE_FILE).write_text(notes)
     assert (reader(lambda: True).read(), len(walked)) == (first, 2)
 
 
 def test_a_last_report_reads_no_large_snapshot_and_never_reaches_too_short(snapshot, reader, walked):
-    assert (reader(kind=walks.BySeal).read().zxid, walked) == (E1 + 4, [])
+    assert (reader(kind=snapshot_verifier.SealOnlyVerifier).read().zxid, walked) == (E1 + 4, [])
     overwrite(write_snapshot(snapshot.parent, E1 + 9, content=large_tree()))
-    assert reader(kind=walks.BySeal).read().zxid == E1 + 9
+    assert reader(kind=snapshot_verifier.SealOnlyVerifier).read().zxid == E1 + 9
     assert reader().read().damage, "a last report leaves no note"

@@ -9,8 +9,9 @@ import pytest
 from tests.lab.zk_data import LOG_HEADER, WHOLE, record, text, tree, write_snapshot, znode
 from zkboot.backup import survey
 from zkboot.errors import Damaged
-from zkboot.zookeeper import acls, contents, formats, snappy, znodes
-from zkboot.zookeeper.transactions import CREATE, SET_ACL, SET_DATA, Acl
+from zkboot.zookeeper.data import acl_repair, folder_contents
+from zkboot.zookeeper.file_formats import data_files, snappy, znode_tree
+from zkboot.zookeeper.file_formats.transactions import CREATE, SET_ACL, SET_DATA, Acl
 
 LARGEST = 2_000_000
 OWNER = (Acl(31, "digest", "ann:hash"),)
@@ -29,13 +30,13 @@ def write_transactions(folder: Path, names: list[str], first: int = 1) -> None:
     (folder / f"log.{first:x}").write_bytes(LOG_HEADER + b"".join(records))
 
 
-def prepare_load(data: Path) -> contents.Contents:
-    return contents.Reader(str(data), str(data), LARGEST).prepare_load()
+def prepare_load(data: Path) -> folder_contents.FolderContents:
+    return folder_contents.DataFolderReader(str(data), str(data), LARGEST).prepare_snapshots_for_start()
 
 
-def read_znodes(path: Path) -> dict[str, znodes.Znode]:
-    with path.open("rb") as plain, formats.unpacked(plain, str(path)) as file:
-        return dict(znodes.in_snapshot(file, str(path), lambda _: True))
+def read_znodes(path: Path) -> dict[str, znode_tree.Znode]:
+    with path.open("rb") as plain, data_files.open_decompressed(plain, str(path)) as file:
+        return dict(znode_tree.read_snapshot_znodes(file, str(path), lambda _: True))
 
 
 CHOICES = {  # the complete snapshots, those that lack a list, the log from zxid 1 on, and the snapshots of a start and a backup
@@ -62,8 +63,8 @@ def test_the_snapshot_of_a_start_and_of_a_backup(
         assert (found.sequence.first, found.last) == (backup, last)
     held = prepare_load(tmp_path)
     assert (held.zxid, held.damage) == (last, "")
-    newest = formats.named(str(folder), formats.SNAPSHOT)[-1]
-    assert newest.zxid == start and not formats.read_snapshot(newest.path).without_acls
+    newest = data_files.list_data_files(str(folder), data_files.SNAPSHOT_PREFIX)[-1]
+    assert newest.zxid == start and not data_files.verify_snapshot_file(newest.path).paths_missing_acls
 
 
 @pytest.mark.parametrize("suffix", ["", ".gz", ".snappy"])
@@ -74,17 +75,21 @@ def test_completing_changes_nothing_but_the_lists(tmp_path: Path, version: str, 
     path, written = plain.with_name(plain.name + suffix), plain.read_bytes()
     plain.unlink()
     with path.open("wb") as file:
-        (snappy.Writer(file) if suffix == ".snappy" else file).write(gzip.compress(written) if suffix == ".gz" else written)
-    before, facts = read_znodes(path), formats.read_snapshot(str(path))
+        (snappy.SnappyLiteralWriter(file) if suffix == ".snappy" else file).write(
+            gzip.compress(written) if suffix == ".gz" else written
+        )
+    before, facts = read_znodes(path), data_files.verify_snapshot_file(str(path))
     prepare_load(tmp_path)
-    after = formats.read_snapshot(str(path))
-    assert (after.without_acls, after.digest, after.nodes) == ((), facts.digest, facts.nodes)
-    assert read_znodes(path) == {**before, "/lacks": before["/lacks"]._replace(acl=acls.LOST)}
+    after = data_files.verify_snapshot_file(str(path))
+    assert (after.paths_missing_acls, after.digest, after.znode_count) == ((), facts.digest, facts.znode_count)
+    assert read_znodes(path) == {**before, "/lacks": before["/lacks"]._replace(acl=acl_repair.LOST_ACL_PLACEHOLDER)}
     assert [file for file in tmp_path.rglob("*") if file.is_file()] == [path]
 
 
-@pytest.mark.parametrize(("shared", "expected"), [(False, OWNER), (True, acls.LOST)], ids=["alone", "shared with a ruined znode"])
-def test_a_created_znode_gets_its_true_list(tmp_path: Path, shared: bool, expected: acls.AclList) -> None:
+@pytest.mark.parametrize(
+    ("shared", "expected"), [(False, OWNER), (True, acl_repair.LOST_ACL_PLACEHOLDER)], ids=["alone", "shared with a ruined znode"]
+)
+def test_a_created_znode_gets_its_true_list(tmp_path: Path, shared: bool, expected: acl_repair.AclList) -> None:
     """An exported folder may go to a ZooKeeper before 3.9.4, which ignores a replayed `create` of a znode that it has."""
     ruined = [znode("/ruined", acls=77)] if shared else []
     path = write_snapshot(tmp_path / "version-2", 0, content=tree(*WHOLE, znode("/lacks", acls=77), *ruined))
@@ -95,10 +100,10 @@ def test_a_created_znode_gets_its_true_list(tmp_path: Path, shared: bool, expect
 
 def test_a_snapshot_that_went_bad_gets_no_new_seal(tmp_path: Path) -> None:
     path = write_snapshot(tmp_path / "version-2", 1, content=LACKING)
-    facts, damaged = formats.read_snapshot(str(path)), path.read_bytes().replace(b"data", b"ants")
+    facts, damaged = data_files.verify_snapshot_file(str(path)), path.read_bytes().replace(b"data", b"ants")
     path.write_bytes(damaged)
     with pytest.raises(Damaged, match="no longer matches its seal"):
-        acls.complete_snapshot(facts, str(path.parent), str(path.parent), LARGEST)
+        acl_repair.add_missing_acl_lists(facts, str(path.parent), str(path.parent), LARGEST)
     assert path.read_bytes() == damaged
 
 
@@ -107,5 +112,7 @@ def test_a_loaded_znode_with_another_acl_than_the_files_is_found(tmp_path: Path,
     first = write_snapshot(tmp_path, 0, content=tree(*WHOLE, znode("/lacks")))
     write_transactions(tmp_path, ["set acl"])
     loaded = write_snapshot(tmp_path, 1, content=tree(*WHOLE, znode("/lacks", acls=number)))
-    expected = acls.expected_acls(formats.Named(0, str(first)), str(tmp_path), 1)
-    assert acls.check_loaded(str(loaded), expected) == acls.Findings(lost=[], wrong=["/lacks"])
+    expected = acl_repair.compute_expected_acls(data_files.DataFile(0, str(first)), str(tmp_path), 1)
+    assert acl_repair.verify_loaded_acls(str(loaded), expected) == acl_repair.AclProblems(
+        lost_paths=[], mismatched_paths=["/lacks"]
+    )

@@ -19,7 +19,8 @@ from zkboot.errors import NewerSchema, UnknownFact, ZkbootError
 from zkboot.model import ClusterIdentity, Configuration, Disk, DiskData, DiskState, Report, ReportedState, Role, Server
 from zkboot.record import documents
 from zkboot.settings.keys import Aws, Node, Settings
-from zkboot.zookeeper import archives, configuration, pending
+from zkboot.zookeeper.config import dynamic_config, pending_config
+from zkboot.zookeeper.data import quarantine
 from zkboot.zookeeper.disk import NodeDisk
 
 E1 = 1 << 32
@@ -97,9 +98,9 @@ def fill(at: Folders) -> Folders:
     write_snapshot(at.data / "version-2", 0)
     write_log(at.log / "version-2", range(E1 + 1, E1 + 10))
     write_epochs(at.data / "version-2", 1, 1)
-    configuration.write(str(at.conf), THREE)
-    text = configuration.text_with_version(FOUR)
-    Path(pending.next_file(str(at.conf))).write_text(text)
+    dynamic_config.write_committed(str(at.conf), THREE)
+    text = dynamic_config.format_with_version(FOUR)
+    Path(pending_config.next_file_path(str(at.conf))).write_text(text)
     at.disk.prepare_start(DIGEST, aside=False)
     return at
 
@@ -269,17 +270,17 @@ def test_data_that_zkboot_never_named_has_no_identity(folders: Folders) -> None:
 
 def test_a_pending_configuration_ends_when_it_or_a_later_one_is_committed(folders: Folders) -> None:
     fill(folders)
-    Path(pending.next_file(str(folders.conf))).unlink()  # a start does this
+    Path(pending_config.next_file_path(str(folders.conf))).unlink()  # a start does this
     assert folders.disk.read() == FULL
     # A later leader may have committed the configuration, and a power cut may have undone the file.
     write_log(folders.log / "version-2", [(2 << 32) + 1])
     write_epochs(folders.data / "version-2", 2, 2)
     assert folders.disk.read().data == DiskData(2, 2, (2 << 32) + 1, THREE, FOUR)
     for committed in (FOUR, THREE._replace(version=(2 << 32) + 1)):
-        configuration.write(str(folders.conf), committed)
+        dynamic_config.write_committed(str(folders.conf), committed)
         assert folders.disk.read().data == DiskData(2, 2, (2 << 32) + 1, committed)
     folders.disk.prepare_start(None, aside=False)
-    assert not Path(pending.kept_file(str(folders.conf))).exists()
+    assert not Path(pending_config.saved_copy_path(str(folders.conf))).exists()
 
 
 # --- building
@@ -310,7 +311,7 @@ def test_a_joiner_built_again_keeps_its_data_and_loses_a_marker(folders: Folders
 
 
 def test_a_seed_is_built_from_data_without_a_pending_configuration(folders: Folders) -> None:
-    pending.set_aside(str(fill(folders).conf))
+    pending_config.set_files_aside(str(fill(folders).conf))
     folders.disk.build_from_own(NEW, 1, ALONE, EPOCH)
     assert folders.disk.read().data == DiskData(EPOCH, EPOCH, E1 + 9, ALONE)
 
@@ -419,7 +420,7 @@ def test_a_first_copy_that_filled_the_disk_tells_what_to_do(folders: Folders, mo
     write_epochs(version_2, -1, 1)
     (version_2 / "snapshot.100000000").write_bytes(b"x" * (3 << 20))
     for free, says in (
-        (archives.FULL, ""),
+        (quarantine.DISK_FULL_THRESHOLD_BYTES, ""),
         (0, "the leader's data does not fit into the 3 MiB that are free here: enlarge the volume, or"),
     ):
         monkeypatch.setattr(files, "room", lambda folder, free=free: free)
@@ -506,19 +507,19 @@ def test_an_archive_is_made_or_not_begun(folders: Folders) -> None:
     assert disk.archives[0].identity == OLD and disk.archives[0].current_epoch == 1
     assert DIGEST in (folders.conf / "zoo.cfg").read_text()
     assert not any(DIGEST in p.read_text() for p in (folders.root / "volume/archive").rglob("zoo.cfg"))
-    assert configuration.dynamic_names(str(folders.conf)) == []
+    assert dynamic_config.list_dynamic_file_names(str(folders.conf)) == []
     assert folders.disk.archive() is None
 
 
 def test_an_archive_has_its_generation_in_its_name_and_takes_the_configuration_along(folders: Folders) -> None:
     fill(folders)
-    members = {name: (folders.conf / name).read_text() for name in configuration.dynamic_names(str(folders.conf))}
+    members = {name: (folders.conf / name).read_text() for name in dynamic_config.list_dynamic_file_names(str(folders.conf))}
     made = folders.disk.archive()
     assert made is not None and made.name.startswith(f"{OLD.generation}-")
     kept = folders.root / "volume/archive" / made.name / "conf"
     assert members and {name: (kept / name).read_text() for name in members} == members
     assert "dynamicConfigFile" in (kept / "zoo.cfg").read_text()
-    assert configuration.pointer(str(folders.conf)) is None
+    assert dynamic_config.read_committed_config_path(str(folders.conf)) is None
 
 
 def test_a_joiner_is_built_over_an_interrupted_archive(folders: Folders) -> None:
@@ -566,10 +567,10 @@ def test_an_archive_that_is_given_up_is_there_whole_or_gone(folders: Folders) ->
 
     def act(at: Folders) -> None:
         node = at.settings.node
-        kept = archives.Archives(node.data_dir, node.data_log_dir, node.conf_dir)
-        for archive in kept.whole():
-            kept.give_up(archive)
-        kept.remove_given_up()
+        kept = quarantine.Quarantine(node.data_dir, node.data_log_dir, node.conf_dir)
+        for archive in kept.list_complete_entries():
+            kept.mark_for_deletion(archive)
+        kept.delete_marked_entries()
 
     def look(at: Folders) -> None:
         assert not at.disk.read().archives or whole_logs(at) == 2
@@ -610,7 +611,7 @@ def test_a_build_from_the_own_data_is_what_was_until_it_is_whole(folders: Folder
                 path.write_text(path.read_text().replace(str(at.root), relocated))
             beside.disk.prepare_start(None, aside=False)
             assert beside.disk.read() == FULL
-            assert Path(pending.next_file(str(beside.conf))).exists()
+            assert Path(pending_config.next_file_path(str(beside.conf))).exists()
             assert not (beside.data / "zkboot-build.json").exists()
             assert (beside.data / "version-2/currentEpoch").read_text() == "1\n"
             assert (beside.data / "myid").read_text() == "1\n"
@@ -618,14 +619,14 @@ def test_a_build_from_the_own_data_is_what_was_until_it_is_whole(folders: Folder
 
     assert at_every_step(folders, fill, lambda at: at.disk.build_from_own(NEW, 5, alone, EPOCH), look) > 6
     assert folders.disk.read() == seed and not (folders.data / "zkboot-build.json").exists()
-    assert not Path(pending.next_file(str(folders.conf))).exists()
+    assert not Path(pending_config.next_file_path(str(folders.conf))).exists()
 
 
 @pytest.mark.parametrize("aside", [False, True])
 def test_a_start_prepared_at_any_step_keeps_the_pending_configuration(folders: Folders, aside: bool) -> None:
     def prepare(at: Folders) -> None:
         fill(at)
-        Path(pending.next_file(str(at.conf))).unlink()  # a start does this
+        Path(pending_config.next_file_path(str(at.conf))).unlink()  # a start does this
 
     def look(at: Folders) -> None:
         data = at.disk.read().data
@@ -633,9 +634,9 @@ def test_a_start_prepared_at_any_step_keeps_the_pending_configuration(folders: F
         assert data.pending == FOUR or (aside and data.pending is None)
 
     at_every_step(folders, prepare, lambda at: at.disk.prepare_start(None, aside=aside), look)
-    assert Path(pending.next_file(str(folders.conf))).exists() is not aside
+    assert Path(pending_config.next_file_path(str(folders.conf))).exists() is not aside
     if aside:
-        assert "server.4" in Path(pending.kept_file(str(folders.conf)) + ".aside").read_text()
+        assert "server.4" in Path(pending_config.saved_copy_path(str(folders.conf)) + ".aside").read_text()
 
 
 def test_a_damaged_disk_without_one_whole_transaction_is_archived_and_told(folders: Folders) -> None:

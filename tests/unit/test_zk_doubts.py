@@ -7,8 +7,9 @@ import pytest
 from tests.lab.zk_data import tree, write_log, write_snapshot, znode
 from zkboot.backup import survey
 from zkboot.settings.keys import Aws, Node, Settings
-from zkboot.zookeeper import contents, doubts, formats
+from zkboot.zookeeper.data import folder_contents, suspect_snapshots
 from zkboot.zookeeper.disk import NodeDisk
+from zkboot.zookeeper.file_formats import data_files
 
 LARGEST = 2_000_000
 E1, E2, E3 = 1 << 32, 2 << 32, 3 << 32
@@ -36,9 +37,9 @@ def test_the_snapshot_to_begin_with(
     for zxids in logs:
         write_log(folder, zxids)
     last = max(*snapshots, *logs[-1])
-    held = contents.Reader(str(tmp_path), str(tmp_path), LARGEST).to_load()
+    held = folder_contents.DataFolderReader(str(tmp_path), str(tmp_path), LARGEST).choose_contents_for_start()
     assert (held.zxid, held.damage) == (last, "")
-    assert held.obstacles == tuple(path for zxid, path in paths.items() if zxid > first)
+    assert held.excluded_snapshot_paths == tuple(path for zxid, path in paths.items() if zxid > first)
     with survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), last, doubting=True) as found:
         assert (found.sequence.first, found.last) == (first, last)
 
@@ -47,18 +48,18 @@ def loaded_by_a_start(data: Path) -> int:
     """Prepare a start as a member does, and return the zxid of the newest snapshot that its server then finds."""
     node = Node(conf_dir=f"{data}/conf", data_dir=str(data), data_log_dir=str(data), run_dir=f"{data}/run", volume="")
     NodeDisk(Settings("test", Aws("bucket"), node)).prepare_start("super:digest=", aside=False)
-    return formats.named(f"{data}/version-2", formats.SNAPSHOT)[-1].zxid
+    return data_files.list_data_files(f"{data}/version-2", data_files.SNAPSHOT_PREFIX)[-1].zxid
 
 
 @pytest.mark.parametrize(
     ("later_snapshots", "look_back", "first"),
-    [(1, 0, E1), (2, 0, E1), (4, doubts.LOOK_BACK, E1), (4, 0, E1 + 6)],
+    [(1, 0, E1), (2, 0, E1), (4, suspect_snapshots.LOG_SEARCH_LIMIT_BYTES, E1), (4, 0, E1 + 6)],
     ids=["one large log", "two large logs", "many small logs", "many large logs"],
 )
 def test_how_far_a_start_looks_back(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, later_snapshots: int, look_back: int, first: int
 ) -> None:
-    monkeypatch.setattr(doubts, "LOOK_BACK", look_back)
+    monkeypatch.setattr(suspect_snapshots, "LOG_SEARCH_LIMIT_BYTES", look_back)
     folder = tmp_path / "version-2"
     write_snapshot(folder, E1)
     for number in range(later_snapshots):
@@ -73,8 +74,8 @@ def test_a_doubtful_snapshot_is_used_if_the_older_one_is_damaged(tmp_path: Path)
     older.write_bytes(older.read_bytes().replace(b"data", b"ants"))
     write_log(folder, TWICE)
     write_snapshot(folder, E1 + 3)
-    held = contents.Reader(str(tmp_path), str(tmp_path), LARGEST).to_load()
-    assert (held.damage, held.obstacles, held.snapshot and held.snapshot.zxid) == ("", (), E1 + 3)
+    held = folder_contents.DataFolderReader(str(tmp_path), str(tmp_path), LARGEST).choose_contents_for_start()
+    assert (held.damage, held.excluded_snapshot_paths, held.snapshot and held.snapshot.zxid) == ("", (), E1 + 3)
 
 
 @pytest.mark.parametrize(

@@ -25,8 +25,9 @@ from tests.lab.zk_data import (
 from zkboot.backup import survey
 from zkboot.errors import Damaged, UnknownFact
 from zkboot.settings import sizing
-from zkboot.zookeeper import contents, formats, snapshot, txnlog
-from zkboot.zookeeper.contents import Contents
+from zkboot.zookeeper.data import folder_contents
+from zkboot.zookeeper.data.folder_contents import FolderContents
+from zkboot.zookeeper.file_formats import data_files, snapshot_parser, txnlog
 
 LARGEST = 2_000_000
 E1 = 1 << 32
@@ -37,8 +38,8 @@ def zxids(path: Path) -> list[int]:
     return [r.zxid for r in txnlog.read_log(str(path), LARGEST)]
 
 
-def read(folder: Path) -> Contents:
-    return contents.Reader(str(folder), str(folder), LARGEST).read()
+def read(folder: Path) -> FolderContents:
+    return folder_contents.DataFolderReader(str(folder), str(folder), LARGEST).read_contents()
 
 
 @pytest.mark.parametrize("padding", [0, 11, 5000, 3 << 20])
@@ -52,7 +53,7 @@ def test_what_a_server_writes_while_its_log_is_read_is_no_damage(tmp_path: Path)
     end = len(path.read_bytes().rstrip(b"\0"))
     later = [E1 + 2, E1 + 3]
 
-    def read_on(file: BinaryIO, *rest: Any) -> Iterator[formats.Record]:
+    def read_on(file: BinaryIO, *rest: Any) -> Iterator[data_files.LogEntry]:
         yield from read_records(file, *rest)
         if later:
             with open(path, "r+b") as log:
@@ -60,9 +61,9 @@ def test_what_a_server_writes_while_its_log_is_read_is_no_damage(tmp_path: Path)
                 log.write(b"".join(record(zxid) for zxid in later))
             later.clear()
 
-    read_records = formats.read_records
+    read_records = data_files.read_records
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(formats, "read_records", read_on)
+        patch.setattr(data_files, "read_records", read_on)
         assert zxids(path) == [E1 + 1, E1 + 2, E1 + 3]
 
 
@@ -114,7 +115,10 @@ def test_a_whole_record_that_is_longer_than_a_server_reads_is_no_damage(tmp_path
     path.write_bytes(path.read_bytes().rstrip(b"\0") + longer + bytes(1000))
     with pytest.raises(UnknownFact, match=rf"{path}, offset \d+: a record of 2000032 bytes .*_maxbuffer to 1000016 or more"):
         read(tmp_path)
-    assert contents.Reader(str(tmp_path), str(tmp_path), sizing.longest_record(1_000_016)).read().zxid == E1 + 2
+    assert (
+        folder_contents.DataFolderReader(str(tmp_path), str(tmp_path), sizing.longest_record(1_000_016)).read_contents().zxid
+        == E1 + 2
+    )
     path.write_bytes(path.read_bytes().replace(longer, longer[:-2] + b"xB"))
     assert f"{len(longer) - 13} bytes" in read(tmp_path).damage
 
@@ -125,10 +129,12 @@ def test_a_snapshot_tells_the_end_of_its_fuzzy_range(tmp_path: Path, version: st
     path = write_snapshot(tmp_path, E1 + 5, E1 + 9, data, version)
     end, digest = (E1 + 5, None) if version == "3.4" else (E1 + 9, (E1 + 9, 2, 99))
     checksum = zlib.adler32(path.read_bytes())
-    assert formats.read_snapshot(str(path)) == formats.Snapshot(E1 + 5, end, path.stat().st_size, digest, 5, len(data), checksum)
+    assert data_files.verify_snapshot_file(str(path)) == data_files.SnapshotInfo(
+        E1 + 5, end, path.stat().st_size, digest, 5, len(data), checksum
+    )
     compressed = path.with_name(path.name + ".gz")
     compressed.write_bytes(gzip.compress(path.read_bytes()))
-    assert formats.read_snapshot(str(compressed))[:2] == (E1 + 5, end)
+    assert data_files.verify_snapshot_file(str(compressed))[:2] == (E1 + 5, end)
 
 
 @given(st.data())
@@ -139,7 +145,7 @@ def test_no_flipped_bit_passes_for_a_snapshot(tmp_path: Path, data: st.DataObjec
     content[data.draw(st.integers(0, len(content) - 1))] ^= 1 << data.draw(st.integers(0, 7))
     path.write_bytes(content)
     with pytest.raises(Damaged, match="offset"):
-        formats.read_snapshot(str(path))
+        data_files.verify_snapshot_file(str(path))
 
 
 def test_no_cut_snapshot_passes_but_where_an_older_version_ends(tmp_path: Path) -> None:
@@ -149,17 +155,17 @@ def test_no_cut_snapshot_passes_but_where_an_older_version_ends(tmp_path: Path) 
     for size in reversed(range(whole)):
         os.truncate(path, size)
         if size in after_each_seal:
-            assert formats.read_snapshot(str(path)).zxid == E1 + 5
+            assert data_files.verify_snapshot_file(str(path)).zxid == E1 + 5
         else:
             with pytest.raises(Damaged):
-                formats.read_snapshot(str(path))
+                data_files.verify_snapshot_file(str(path))
 
 
 @pytest.mark.parametrize("words", UNLOADABLE)
 def test_a_right_checksum_over_a_tree_that_no_server_loads_is_damage(tmp_path: Path, words: str) -> None:
     path = write_snapshot(tmp_path, E1 + 5, content=UNLOADABLE[words])
     with pytest.raises(Damaged, match=rf"{path}, offset \d+: {words}"):
-        formats.read_snapshot(str(path))
+        data_files.verify_snapshot_file(str(path))
 
 
 @given(st.data())
@@ -169,8 +175,8 @@ def test_znodes_are_found_wherever_a_piece_of_the_file_ends(tmp_path: Path, data
     many = [znode(f"/made/{n}", None if size < 0 else bytes(size)) for n, size in enumerate(sizes)]
     path = write_snapshot(tmp_path, 5, content=tree(*WHOLE, *many, znode("/later"), znode("/later/x")))
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(snapshot, "PIECE", data.draw(st.integers(1, 300)))
-        assert formats.read_snapshot(str(path)).nodes == len(WHOLE) + len(many) + 2
+        patch.setattr(snapshot_parser, "CHUNK_BYTES", data.draw(st.integers(1, 300)))
+        assert data_files.verify_snapshot_file(str(path)).znode_count == len(WHOLE) + len(many) + 2
 
 
 def test_a_cut_compressed_snapshot_is_damaged(tmp_path: Path) -> None:
@@ -178,9 +184,9 @@ def test_a_cut_compressed_snapshot_is_damaged(tmp_path: Path) -> None:
     compressed = path.with_name(path.name + ".gz")
     compressed.write_bytes(gzip.compress(path.read_bytes())[:3000])
     with pytest.raises(Damaged, match="gzip"):
-        formats.read_snapshot(str(compressed))
+        data_files.verify_snapshot_file(str(compressed))
     with pytest.raises(Damaged, match="Snappy"):
-        formats.read_snapshot(str(path.rename(path.with_name(path.name + ".snappy"))))
+        data_files.verify_snapshot_file(str(path.rename(path.with_name(path.name + ".snappy"))))
 
 
 @pytest.mark.parametrize(
@@ -188,21 +194,21 @@ def test_a_cut_compressed_snapshot_is_damaged(tmp_path: Path) -> None:
     [("log.1f", 31), ("log.1f.gz", 31), ("log.zz", -1), ("log", -1), ("snapshot.1f", -1), ("log.", -1), ("logs.1f", -1)],
 )
 def test_names(name: str, zxid: int) -> None:
-    assert formats.zxid_of_name(name, formats.LOG) == zxid
+    assert data_files.zxid_from_file_name(name, data_files.LOG_PREFIX) == zxid
 
 
 # --- the content of a directory
 
 
 def test_nothing_and_epoch_files_alone_are_empty(tmp_path: Path) -> None:
-    assert read(tmp_path).empty
+    assert read(tmp_path).is_empty
     folder = tmp_path / "version-2"
     folder.mkdir()
-    assert read(tmp_path).empty
+    assert read(tmp_path).is_empty
     write_epochs(folder, -1, -1)
-    assert read(tmp_path).empty
+    assert read(tmp_path).is_empty
     (folder / "snapshot.0").write_bytes(b"half written")
-    assert read(tmp_path).empty
+    assert read(tmp_path).is_empty
 
 
 def made(tmp_path: Path) -> Path:
@@ -222,7 +228,7 @@ def test_the_state_is_the_newest_snapshot_and_what_follows_it(tmp_path: Path) ->
     folder = made(tmp_path)
     held = read(tmp_path)
     assert held.snapshot is not None and held.snapshot[:2] == (E1 + 7, E1 + 8)
-    assert held == Contents(E2 + 3, 2, 3, held.snapshot)
+    assert held == FolderContents(E2 + 3, 2, 3, held.snapshot)
     (folder / f"log.{E1 + 1:x}").unlink()  # older than every state that would be loaded
     assert read(tmp_path).damage == ""
 
@@ -325,7 +331,7 @@ def test_damage_that_stays_is_told_however_much_is_written_since(tmp_path: Path,
     written = [content[:-9] + last]  # half a record, then the whole record: a server continues like this after a full disk
     read_log = txnlog.read_log
 
-    def read_while_written(path: str, *rest: Any) -> Iterator[formats.Record]:
+    def read_while_written(path: str, *rest: Any) -> Iterator[data_files.LogEntry]:
         written.append(written[-1] + record(E2 + 9))
         log.write_bytes(written[-1])
         return read_log(path, *rest)
@@ -336,11 +342,11 @@ def test_damage_that_stays_is_told_however_much_is_written_since(tmp_path: Path,
 
 def test_a_log_that_grows_is_not_read_from_its_beginning_again(tmp_path: Path) -> None:
     log = made(tmp_path) / f"log.{E2 + 1:x}"
-    reader = contents.Reader(str(tmp_path), str(tmp_path), LARGEST)
-    assert reader.read().zxid == E2 + 3
+    reader = folder_contents.DataFolderReader(str(tmp_path), str(tmp_path), LARGEST)
+    assert reader.read_contents().zxid == E2 + 3
     content = log.read_bytes().rstrip(b"\0")
     log.write_bytes(content[:20] + b"damage" + content[26:] + record(E2 + 4))
-    assert (reader.read().zxid, reader.read().damage) == (E2 + 4, "")
+    assert (reader.read_contents().zxid, reader.read_contents().damage) == (E2 + 4, "")
     assert "log.200000001, offset 16: " in read(tmp_path).damage, "whoever comes new reads it all"
 
 
@@ -355,7 +361,7 @@ def test_whoever_reads_on_finds_what_a_new_reader_finds(tmp_path: Path, events: 
     shutil.rmtree(folder, ignore_errors=True)
     write_snapshot(folder, E1)
     written = [E1 + 1]
-    reader = contents.Reader(str(tmp_path), str(tmp_path), LARGEST)
+    reader = folder_contents.DataFolderReader(str(tmp_path), str(tmp_path), LARGEST)
     for time, (event, count) in enumerate(events, 1):
         if event == "write":
             written += range(written[-1] + 1, written[-1] + 1 + count)
@@ -372,7 +378,7 @@ def test_whoever_reads_on_finds_what_a_new_reader_finds(tmp_path: Path, events: 
         path = write_log(folder, written)
         path.write_bytes(path.read_bytes().rstrip(b"\0") + tail + bytes(100))
         os.utime(path, (time, time))
-        assert reader.read() == read(tmp_path)
+        assert reader.read_contents() == read(tmp_path)
 
 
 def test_a_folder_that_cannot_be_read_is_unknown(tmp_path: Path) -> None:

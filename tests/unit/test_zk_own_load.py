@@ -8,7 +8,7 @@ import pytest
 
 from tests.lab.zk_data import own, tree, write_snapshot, znode
 from tests.unit import jute
-from zkboot.zookeeper import own_load
+from zkboot.zookeeper.data import startup_digest_check
 
 E1 = 1 << 32
 NAME = "/müller"
@@ -16,8 +16,8 @@ NAME = "/müller"
 
 def test_only_a_difference_that_is_repeated_after_the_last_match_counts(tmp_path: Path) -> None:
     def loaded(trail: str) -> int:
-        (tmp_path / own_load.TRAIL).write_text(trail)
-        return own_load.mismatch(str(tmp_path), str(tmp_path))
+        (tmp_path / startup_digest_check.TRACE_FILE).write_text(trail)
+        return startup_digest_check.find_mismatch_zxid(str(tmp_path), str(tmp_path))
 
     harmless = ("", "loaded", "m:5 7 8 7 8", ":5 7 8 7 8mloaded", "m:5loaded", "m:5 7 8loaded", "m:5 7 8 9 11loaded")
     assert not any(map(loaded, harmless))
@@ -40,23 +40,23 @@ def load(data: Path, difference: int) -> None:
     writes = {100: jute.set_data("/made", b"one"), 200: jute.set_data("/made", b"two"), 300: jute.set_data(NAME, b"later")}
     logged = (write._replace(body=write.body + struct.pack(">iq", 2, digest)) for digest, write in writes.items())
     jute.write_log(data / "version-2", E1 + 1, *logged)
-    (data / own_load.TRAIL).write_text(f"m:{E1 + 1} 100 {100 - difference} 200 {200 - difference}loaded")
+    (data / startup_digest_check.TRACE_FILE).write_text(f"m:{E1 + 1} 100 {100 - difference} 200 {200 - difference}loaded")
 
 
 @pytest.mark.parametrize(("difference", "mismatch"), [(BY_CHARSET, 0), (BY_CHARSET + 1, E1 + 1)])
 def test_another_charset_excuses_only_the_very_difference_that_it_causes(tmp_path: Path, difference: int, mismatch: int) -> None:
     load(tmp_path, difference)
-    assert own_load.mismatch(str(tmp_path), str(tmp_path)) == mismatch
-    assert own_load.is_excused(str(tmp_path)) == (not mismatch)
+    assert startup_digest_check.find_mismatch_zxid(str(tmp_path), str(tmp_path)) == mismatch
+    assert startup_digest_check.has_only_harmless_mismatches(str(tmp_path)) == (not mismatch)
 
 
 def test_a_mismatch_stays_excused_after_the_snapshot_that_explains_it_is_purged(tmp_path: Path) -> None:
     load(tmp_path, BY_CHARSET)
-    assert own_load.mismatch(str(tmp_path), str(tmp_path)) == 0
+    assert startup_digest_check.find_mismatch_zxid(str(tmp_path), str(tmp_path)) == 0
     (tmp_path / f"version-2/snapshot.{E1:x}").unlink()
-    assert own_load.mismatch(str(tmp_path), str(tmp_path)) == 0
+    assert startup_digest_check.find_mismatch_zxid(str(tmp_path), str(tmp_path)) == 0
 
 
 def test_a_load_without_a_mismatch_needs_no_excuse(tmp_path: Path) -> None:
-    (tmp_path / own_load.TRAIL).write_text("mmmloaded")
-    assert not own_load.is_excused(str(tmp_path))
+    (tmp_path / startup_digest_check.TRACE_FILE).write_text("mmmloaded")
+    assert not startup_digest_check.has_only_harmless_mismatches(str(tmp_path))

@@ -8,13 +8,14 @@ from tests.lab.zk_data import write_epochs, write_snapshot
 from tests.unit import jute
 from zkboot.model import ClusterIdentity, QuarantineEntry
 from zkboot.settings.keys import Node
-from zkboot.zookeeper import contents, rewind, transactions, txnlog
-from zkboot.zookeeper.archives import Archives
-from zkboot.zookeeper.formats import CLOSE_SESSION
-from zkboot.zookeeper.rewind import SKIPPED
+from zkboot.zookeeper.data import folder_contents, session_reset
+from zkboot.zookeeper.data.quarantine import Quarantine
+from zkboot.zookeeper.data.session_reset import SEQUENCE_SKIP_PER_GENERATION
+from zkboot.zookeeper.file_formats import transactions, txnlog
+from zkboot.zookeeper.file_formats.data_files import CLOSE_SESSION
 
 LARGEST = 2 << 20
-E1, EPOCH = 1 << 32, 1 + rewind.EPOCH_MARGIN
+E1, EPOCH = 1 << 32, 1 + session_reset.EPOCHS_PER_GENERATION
 
 
 @pytest.fixture
@@ -34,23 +35,23 @@ def fill(data_dir: str, *logged: jute.Transaction) -> Path:
 
 
 def set_aside(node: Node, name: str, *logged: jute.Transaction) -> Path:
-    archives = Archives(node.data_dir, node.log_dir, node.conf_dir)
-    folder = fill(archives.clear(name)[0], *logged)
-    archives.enter(QuarantineEntry(name, ClusterIdentity("c", 1), 1, E1 + len(logged)))
+    archives = Quarantine(node.data_dir, node.log_dir, node.conf_dir)
+    folder = fill(archives.create_empty_entry_folders(name)[0], *logged)
+    archives.mark_entry_complete(QuarantineEntry(name, ClusterIdentity("c", 1), 1, E1 + len(logged)))
     return folder
 
 
 def rewound(node: Node) -> tuple[str, list[int], list[str], dict[str, int]]:
     """Write the log. Returns the message, the ended sessions, the deleted znodes, and each parent's new counter."""
-    message = rewind.write(node, LARGEST, EPOCH, jute.BEGAN, skip=True)
+    message = session_reset.write_reset_log(node, LARGEST, EPOCH, jute.BEGAN, skip_sequence_numbers=True)
     records = list(txnlog.read_log(f"{node.log_dir}/version-2/log.{(EPOCH << 32) + 1:x}", LARGEST))
-    headers = map(transactions.header_of, records)
-    changes = [change for record in records for change in transactions.effect_of(record, "the log").changes]
+    headers = map(transactions.decode_header, records)
+    changes = [change for record in records for change in transactions.decode_effect(record, "the log").changes]
     return (
         message,
         [header.session for header in headers if header.kind == CLOSE_SESSION],
-        [change.path for change in changes if change.deletes and "/zkboot-" not in change.path],
-        {change.path.rpartition("/")[0]: change.version for change in changes if change.creates},
+        [change.path for change in changes if change.is_delete and "/zkboot-" not in change.path],
+        {change.path.rpartition("/")[0]: change.version for change in changes if change.is_create},
     )
 
 
@@ -58,20 +59,20 @@ def test_sessions_end_with_their_znodes_and_counters_skip(node: Node) -> None:
     lock = jute.create("/made/lock", counter=40, ephemeral=True)._replace(session=8)
     without_counter = jute.create("/made/old", counter=-1)
     fill(node.data_dir, jute.open_session(8), jute.open_session(9), lock, without_counter, jute.close_session(9))
-    assert rewound(node)[1:] == ([7, 8], ["/made/lock"], {"/made": 41 + SKIPPED})
+    assert rewound(node)[1:] == ([7, 8], ["/made/lock"], {"/made": 41 + SEQUENCE_SKIP_PER_GENERATION})
 
 
 def test_an_empty_last_log_is_removed_because_no_server_accepts_it_before_another(node: Node) -> None:
     (fill(node.data_dir, jute.create("/a")) / f"log.{E1 + 2:x}").touch()
     rewound(node)
     write_epochs(Path(node.data_dir, "version-2"), EPOCH, EPOCH)
-    assert not contents.Reader(node.data_dir, node.log_dir, LARGEST).read().damage
+    assert not folder_contents.DataFolderReader(node.data_dir, node.log_dir, LARGEST).read_contents().damage
 
 
 def test_numbers_that_only_the_replaced_data_gave_out_are_skipped_too(node: Node) -> None:
     fill(node.data_dir, jute.create("/queue"))
     set_aside(node, "1-replaced", jute.create("/queue"), jute.create("/queue/job", counter=500))
-    assert rewound(node)[3]["/queue"] == 500 + SKIPPED
+    assert rewound(node)[3]["/queue"] == 500 + SEQUENCE_SKIP_PER_GENERATION
 
 
 def test_replaced_data_that_cannot_be_read_stops_no_restore_and_is_named(node: Node) -> None:

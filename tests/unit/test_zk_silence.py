@@ -15,7 +15,9 @@ from zkboot.monitoring import figures
 from zkboot.node_protocols import Peer
 from zkboot.settings import loading, properties
 from zkboot.settings.keys import Settings
-from zkboot.zookeeper import configuration, fourletter, procfs, silence, zoo_cfg
+from zkboot.zookeeper.config import dynamic_config, zoo_cfg
+from zkboot.zookeeper.process import procfs
+from zkboot.zookeeper.protocol import four_letter_words, tcp_timeouts
 
 OFF, ON = (0, 0), (1, 1500)
 
@@ -26,7 +28,7 @@ def loaded(**given: object) -> Settings:
 
 
 def lines(settings: Settings) -> dict[str, str]:
-    return dict(configuration.properties(zoo_cfg.render(settings, 10, "super:abc=", None)))
+    return dict(dynamic_config.parse_java_properties(zoo_cfg.render_zoo_cfg(settings, 10, "super:abc=", None)))
 
 
 @pytest.mark.parametrize(
@@ -65,7 +67,7 @@ class Ends(NamedTuple):
 
 @pytest.fixture
 def ends(tmp_path: Path) -> Iterator[Ends]:
-    (tmp_path / "zookeeper.pid").write_text(f"{os.getpid()} {procfs._started(os.getpid())}")
+    (tmp_path / "zookeeper.pid").write_text(f"{os.getpid()} {procfs.read_start_ticks(os.getpid())}")
     with ExitStack() as stack:
         quorum, clients = (stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(2))
         follower, client = (stack.enter_context(socket.create_connection(one.getsockname())) for one in (quorum, clients))
@@ -79,29 +81,29 @@ def options(end: socket.socket) -> tuple[int, int]:
 
 def test_the_leaders_end_gets_the_options_only_when_the_other_server_serves(ends: Ends, monkeypatch: pytest.MonkeyPatch) -> None:
     for answer, of_leader in ((None, OFF), (Peer(Mode.NONE, 0), OFF), (Peer(Mode.FOLLOWER, 1), ON)):
-        monkeypatch.setattr(fourletter, "ask", lambda asked, _, answer=answer: dict.fromkeys(asked, answer))
-        silence.watch(ends.settings)
+        monkeypatch.setattr(four_letter_words, "query_server_stats", lambda asked, _, answer=answer: dict.fromkeys(asked, answer))
+        tcp_timeouts.apply_to_quorum_connections(ends.settings)
         assert [options(end) for end in ends[1:]] == [ON, of_leader, OFF]
     ends.of_follower.sendall(b"still open")
     assert ends.of_leader.recv(100) == b"still open" and os.get_blocking(ends.of_leader.fileno())
 
 
 def test_nothing_is_set_without_a_limit_or_a_server(ends: Ends) -> None:
-    silence.watch(ends.settings._replace(timing=ends.settings.timing._replace(silence_limit=0)))
+    tcp_timeouts.apply_to_quorum_connections(ends.settings._replace(timing=ends.settings.timing._replace(silence_limit=0)))
     Path(ends.settings.node.run_dir, "zookeeper.pid").unlink()
-    silence.watch(ends.settings)
+    tcp_timeouts.apply_to_quorum_connections(ends.settings)
     assert options(ends.of_follower) == OFF
 
 
 def test_a_kernel_without_the_system_call_is_named(ends: Ends, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(silence, "PIDFD_GETFD", 100_000)
+    monkeypatch.setattr(tcp_timeouts, "PIDFD_GETFD_SYSCALL", 100_000)
     with pytest.raises(UnknownFact, match=r"connections: Function not implemented; it needs Linux 5\.6.*silence_limit = 0"):
-        silence.watch(ends.settings)
+        tcp_timeouts.apply_to_quorum_connections(ends.settings)
     monkeypatch.setattr(figures, "_ask_own", lambda *_: {"zk_server_state": "leader"})
     assert ("SlowFailover", 1) in figures.measure(ends.settings, figures.HEALTHY, "127.0.0.1")
     monkeypatch.undo()
-    silence.watch(ends.settings)
-    assert silence.failure(ends.settings) == ""
+    tcp_timeouts.apply_to_quorum_connections(ends.settings)
+    assert tcp_timeouts.read_last_failure(ends.settings) == ""
 
 
 def test_the_unit_may_borrow_sockets() -> None:

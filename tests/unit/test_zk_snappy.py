@@ -5,7 +5,7 @@ import io
 import pytest
 
 from zkboot.errors import Damaged
-from zkboot.zookeeper import snappy
+from zkboot.zookeeper.file_formats import snappy
 
 LONG = bytes(range(256)) + b"more"
 BLOCKS = {  # a block begins with the length of its content
@@ -17,8 +17,8 @@ BLOCKS = {  # a block begins with the length of its content
 
 
 def content_of(*blocks: bytes) -> bytes:
-    body = snappy.BEGIN + bytes(8) + b"".join(len(block).to_bytes(4) + block for block in blocks)
-    return snappy.Reader(io.BytesIO(body), "snapshot.1.snappy").readall()
+    body = snappy.MAGIC + bytes(8) + b"".join(len(block).to_bytes(4) + block for block in blocks)
+    return snappy.SnappyReader(io.BytesIO(body), "snapshot.1.snappy").readall()
 
 
 @pytest.mark.parametrize(("block", "content"), BLOCKS.values(), ids=list(BLOCKS))
@@ -30,6 +30,6 @@ def test_a_block_is_expanded_and_a_cut_one_is_damage(block: bytes, content: byte
 
 def test_a_written_literal_states_its_length_less_one_as_the_format_demands() -> None:
     file = io.BytesIO()
-    snappy.Writer(file).write(LONG)
+    snappy.SnappyLiteralWriter(file).write(LONG)
     block, _ = BLOCKS["a long literal"]
-    assert file.getvalue()[snappy.HEADER :] == len(block).to_bytes(4) + block
+    assert file.getvalue()[snappy.HEADER_BYTES :] == len(block).to_bytes(4) + block

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from tests.lab.zk_data import LOG_HEADER, record, write_log
 from zkboot.errors import Damaged
-from zkboot.zookeeper import formats, txnlog
+from zkboot.zookeeper.file_formats import data_files, txnlog
 
 LARGEST = 100_000
 E1 = 1 << 32
@@ -29,11 +29,11 @@ class Writer:
 
     def append(self, whole: bytes) -> None:
         for part in (whole[:8], whole[8:12], whole[12:-1], whole[-1:]):
-            if len(part) >= txnlog.BUFFERED:
+            if len(part) >= txnlog.WRITE_BUFFER_BYTES:
                 self.flush()
                 self.write(part)
             else:
-                if len(part) > txnlog.BUFFERED - len(self.buffer):
+                if len(part) > txnlog.WRITE_BUFFER_BYTES - len(self.buffer):
                     self.flush()
                 self.buffer += part
 
@@ -76,7 +76,7 @@ def written_on(data: st.DataObject, whole: list[bytes]) -> Writer:
 
 
 def mend(path: Path) -> bool:
-    return txnlog.mend(str(path), str(path.with_name("aside")), LARGEST)
+    return txnlog.repair_torn_log(str(path), str(path.with_name("aside")), LARGEST)
 
 
 SIZES = st.lists(st.sampled_from([0, 10, 700, 9_000, 20_000]), min_size=1, max_size=12)
@@ -147,25 +147,30 @@ def test_a_buffer_that_was_written_again_behind_its_torn_copy_is_mended(tmp_path
     writer = Writer()
     writer.written += b"".join([*whole[:3], whole[3][:30], *whole[1:]])
     path = str(log_of(writer, tmp_path))
-    assert txnlog.mend(path, f"{tmp_path}/aside", LARGEST)
+    assert txnlog.repair_torn_log(path, f"{tmp_path}/aside", LARGEST)
     assert Path(path).read_bytes() == LOG_HEADER + b"".join(whole)
 
 
-@pytest.mark.parametrize("size", [20, 2 * formats.PIECE], ids=["short", "long"])
+@pytest.mark.parametrize("size", [20, 2 * data_files.CHUNK_BYTES], ids=["short", "long"])
 def test_an_unfinished_record_ends_the_log_only_if_zeros_follow_it(tmp_path: Path, size: int) -> None:
     path, unfinished = tmp_path / f"log.{E1 + 1:x}", LOG_HEADER + record(E1 + 1) + record(E1 + 2, b"x" * size)[:-1]
     path.write_bytes(unfinished + bytes(100))
-    assert [whole.zxid for whole in txnlog.read_log(str(path), 4 * formats.PIECE)] == [E1 + 1]
+    assert [whole.zxid for whole in txnlog.read_log(str(path), 4 * data_files.CHUNK_BYTES)] == [E1 + 1]
     path.write_bytes(unfinished + b"?" + bytes(100))
     with pytest.raises(Damaged, match="bytes after the end"):
-        list(txnlog.read_log(str(path), 4 * formats.PIECE))
+        list(txnlog.read_log(str(path), 4 * data_files.CHUNK_BYTES))
 
 
 def test_a_length_that_reaches_into_the_zeros_is_not_taken_for_an_unfinished_record(tmp_path: Path) -> None:
     whole = record(E1 + 1)
-    checksum, length = formats.RECORD_HEADER.unpack_from(whole)
+    checksum, length = data_files.RECORD_HEADER_STRUCT.unpack_from(whole)
     path = tmp_path / f"log.{E1 + 1:x}"
-    path.write_bytes(LOG_HEADER + formats.RECORD_HEADER.pack(checksum, length + 64) + whole[txnlog.HEAD :] + bytes(100))
+    path.write_bytes(
+        LOG_HEADER
+        + data_files.RECORD_HEADER_STRUCT.pack(checksum, length + 64)
+        + whole[txnlog.RECORD_HEADER_BYTES :]
+        + bytes(100)
+    )
     with pytest.raises(Damaged, match="the length of a record is wrong"):
         list(txnlog.read_log(str(path), LARGEST))
 
@@ -173,8 +178,8 @@ def test_a_length_that_reaches_into_the_zeros_is_not_taken_for_an_unfinished_rec
 def test_a_record_that_is_too_short_for_a_transaction_does_not_end_a_tear(tmp_path: Path) -> None:
     """It is one byte short, so the mark at its end, 0x42, reads as the last byte of the next zxid."""
     path = write_log(tmp_path, [E1 + 0x41], padding=0)
-    short = formats.pack_record(record(E1 + 0x42)[12:31])
+    short = data_files.encode_record(record(E1 + 0x42)[12:31])
     path.write_bytes(path.read_bytes() + short[:20] + short + bytes(1000))
     with pytest.raises(Damaged) as raised:
         list(txnlog.read_log(str(path), LARGEST))
-    assert not isinstance(raised.value, txnlog.Torn)
+    assert not isinstance(raised.value, txnlog.TornLog)

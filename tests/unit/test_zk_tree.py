@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from tests.lab.zk_data import LOG_HEADER, own, record, text, tree, write_snapshot, znode
-from zkboot.zookeeper import transactions
-from zkboot.zookeeper.tree import of_files
+from zkboot.zookeeper.file_formats import transactions
+from zkboot.zookeeper.file_formats.tree_summary import summarize_snapshot_and_logs
 
 
 @pytest.mark.parametrize(("version", "digest_of", "held"), [("3.4", None, 3), ("3.9", 5, 0), ("3.9", 5, 1), ("3.9", 7, 3)])
@@ -17,7 +17,7 @@ def test_a_znode_that_a_snapshot_has_already_counts_once(tmp_path: Path, version
     snapshot = write_snapshot(tmp_path, 5, digest_of, version=version, content=tree(*own(b""), *map(znode, paths[:held])))
     log = tmp_path / "log.6"
     log.write_bytes(LOG_HEADER + b"".join(created(zxid, path) for zxid, path in enumerate(paths, 6)) + bytes(1000))
-    assert of_files(str(snapshot), [str(log)], 1000).nodes == len(own(b"")) + len(paths)
+    assert summarize_snapshot_and_logs(str(snapshot), [str(log)], 1000).znode_count == len(own(b"")) + len(paths)
 
 
 def created(zxid: int, path: str) -> bytes:

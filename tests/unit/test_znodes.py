@@ -7,25 +7,25 @@ import pytest
 
 from tests.lab.zk_data import own, text, tree, znode
 from zkboot.errors import UsageError
-from zkboot.zookeeper import formats
-from zkboot.zookeeper.transactions import CREATE, CREATE_TTL, DELETE, SET_DATA, TTL, Acl
-from zkboot.zookeeper.znodes import Subtree, path_of
+from zkboot.zookeeper.file_formats import data_files
+from zkboot.zookeeper.file_formats.transactions import CREATE, CREATE_TTL, DELETE, SET_DATA, TTL_OWNER_FLAG, Acl
+from zkboot.zookeeper.file_formats.znode_tree import Subtree, parse_znode_path
 
-SOON_AFTER_BOOT = TTL + (60_000 << 16)  # a session of server 255 that looks exactly like a time to live
+SOON_AFTER_BOOT = TTL_OWNER_FLAG + (60_000 << 16)  # a session of server 255 that looks exactly like a time to live
 OF_3_4_5 = 0xFF9B_2C3D_4E5F_0001 - (1 << 64)
 
 
 def loaded(*znodes: bytes, session: int = 7) -> Subtree:
     content = struct.pack(">4siq", b"ZKSN", 2, -1) + struct.pack(">iqi", 1, session, 4000) + tree(*own(b""), *znodes)[16:]
     subtree = Subtree("/made")
-    subtree.load(io.BytesIO(content), "snapshot")
+    subtree.load_snapshot(io.BytesIO(content), "snapshot")
     return subtree
 
 
 def follow(subtree: Subtree, zxid: int, kind: int, body: bytes, session: int = 7) -> None:
-    packed = formats.pack_record(struct.pack(">qiqqi", session, 1, zxid, 0, kind) + body)
-    (record,) = formats.read_records(io.BytesIO(packed), "log", 0, 1000)
-    subtree.follow(record, "log")
+    packed = data_files.encode_record(struct.pack(">qiqqi", session, 1, zxid, 0, kind) + body)
+    (record,) = data_files.read_records(io.BytesIO(packed), "log", 0, 1000)
+    subtree.apply_transaction(record, "log")
 
 
 def creating(data: str, perms: int = 31, end: bytes = struct.pack(">?i", False, 1)) -> bytes:
@@ -62,7 +62,7 @@ def test_a_session_that_begins_with_0xff_is_no_time_to_live(session: int) -> Non
 def test_a_time_to_live_stays_one_whoever_creates_it() -> None:
     in_log = loaded()
     follow(in_log, 2, CREATE_TTL, creating("", end=struct.pack(">iq", 1, 5000)), SOON_AFTER_BOOT)
-    assert in_log.znodes["/made/a"].kind == loaded(znode("/made/a", owner=TTL + 5000)).znodes["/made/a"].kind == "ttl"
+    assert in_log.znodes["/made/a"].kind == loaded(znode("/made/a", owner=TTL_OWNER_FLAG + 5000)).znodes["/made/a"].kind == "ttl"
 
 
 def test_a_persistent_znode_from_a_log_is_not_taken_for_an_ephemeral_one() -> None:
@@ -74,8 +74,8 @@ def test_a_persistent_znode_from_a_log_is_not_taken_for_an_ephemeral_one() -> No
 @pytest.mark.parametrize("typed", ["", "a/b", "//a", "/./a", "/..", "/a//b", "/a/.."])
 def test_a_relative_path_or_an_empty_name_is_refused(typed: str) -> None:
     with pytest.raises(UsageError):
-        path_of(typed)
+        parse_znode_path(typed)
 
 
 def test_a_slash_at_the_end_of_a_path_is_dropped_except_for_the_root() -> None:
-    assert [path_of(typed) for typed in ("/a/b/", "/a", "/")] == ["/a/b", "/a", "/"]
+    assert [parse_znode_path(typed) for typed in ("/a/b/", "/a", "/")] == ["/a/b", "/a", "/"]

@@ -29,7 +29,7 @@ from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.world import World
-from zkboot.zookeeper.rewind import EPOCH_MARGIN
+from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
 
 LEAP = 64  # generations that an ensemble elsewhere may begin unseen; 31 bits of epoch allow 500 such leaps
 
@@ -51,7 +51,7 @@ def create(a: ActionContext) -> str | None:
         seed=a.me.instance_id,
         started=False,
         created=old.created if old else (),
-        zk_epoch=old.zk_epoch + EPOCH_MARGIN if old else 0,
+        zk_epoch=old.zk_epoch + EPOCHS_PER_GENERATION if old else 0,
         members={a.settings.ensemble.id_offset + 1: own_claim(a, old.members if old else {})},
     )
     if old:
@@ -104,7 +104,7 @@ def restoring(a: ActionContext, backup: BackupSummary, source: str) -> ClusterRe
     location, or the record is new, the backup's ensemble may still exist. That ensemble must never reach the new epochs, so the
     margin is larger.
     """
-    margin = EPOCH_MARGIN * (LEAP if source_of(source).place or not a.record.created else 1)
+    margin = EPOCHS_PER_GENERATION * (LEAP if source_of(source).place or not a.record.created else 1)
     new = next_generation(a, GenerationState.RESTORING, source, backup.zxid, backup.identity)
     return new._replace(
         generation=max(new.generation, backup.identity.generation + 1),
@@ -126,7 +126,7 @@ def next_generation(
         state=state,
         seed=a.me.instance_id,
         started=False,
-        zk_epoch=highest_epoch(a) + EPOCH_MARGIN,
+        zk_epoch=highest_epoch(a) + EPOCHS_PER_GENERATION,
         source=source,
         intent=None,
         origin=GenerationOrigin(date, zxid, a.decision.lossless, parent),

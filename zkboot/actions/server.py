@@ -6,7 +6,7 @@ from zkboot.errors import Stale, UnknownFact
 from zkboot.model import ClusterRecord, Configuration, TlsStage
 from zkboot.policy.start_configuration import choose_replacement_configuration, first_configuration_version
 from zkboot.steps import step
-from zkboot.zookeeper.zoo_cfg import super_digest
+from zkboot.zookeeper.config.zoo_cfg import compute_super_digest
 
 NO_CONFIGURATION = Configuration(-1, ())
 
@@ -54,7 +54,7 @@ def prepare_tls(a: ActionContext, record: ClusterRecord | None) -> str:
 def configure(a: ActionContext, secret: str | None) -> None:
     znodes = a.view.quorum.znodes if a.view.quorum else 0  # a new member has no tree yet, and may never be started again
     with step("configure"):
-        a.world.disk.prepare_start(super_digest(secret) if secret else None, a.decision.aside, znodes)
+        a.world.disk.prepare_start(compute_super_digest(secret) if secret else None, a.decision.aside, znodes)
 
 
 def start(a: ActionContext, secret: str | None) -> None:

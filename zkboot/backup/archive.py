@@ -20,7 +20,7 @@ from zkboot.backup.manifest import ARCHIVE, PIECE, File, Manifest
 from zkboot.backup.sequence import Sequence, Watched
 from zkboot.backup.survey import Survey
 from zkboot.errors import Damaged
-from zkboot.zookeeper.formats import Snapshot
+from zkboot.zookeeper.file_formats.data_files import SnapshotInfo
 
 # This is a level of ISA-L. For ZooKeeper's files, it is 3 times as fast as zlib's level 1, and its result is a tenth smaller.
 # It is 8 times as fast as tar's level 6. Speed matters because a backup shares the machine with a server.
@@ -98,7 +98,7 @@ def check(
     keep: Callable[[str, bytes], None],
     known: bool = False,
     library: Inflater = zlib,
-) -> Snapshot | None:
+) -> SnapshotInfo | None:
     """Verify a tarball while it streams in: a server must be able to start from its files.
 
     `on_content(path, bytes)` gets the content of the files, in order. `checksums_only` is for files whose content was verified

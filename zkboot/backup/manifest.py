@@ -24,7 +24,7 @@ from typing import Any, NamedTuple
 
 from zkboot.errors import Damaged, NewerSchema
 from zkboot.record.fields import Field, Wrong
-from zkboot.zookeeper import formats
+from zkboot.zookeeper.file_formats import data_files
 
 SCHEMA = 1
 ARCHIVE = ".tar.gz"
@@ -174,7 +174,7 @@ def _file(field: Field) -> File:
 
 def _in_order(paths: list[str]) -> bool:
     """Whether the paths are in the order in which a server reads them: a snapshot, then the logs, oldest first."""
-    zxids = [formats.zxid_of_name(os.path.basename(path), formats.LOG) for path in paths]  # -1 for a snapshot
+    zxids = [data_files.zxid_from_file_name(os.path.basename(path), data_files.LOG_PREFIX) for path in paths]  # -1 for a snapshot
     return zxids[0] < 0 and all(one < other for one, other in itertools.pairwise(zxids))
 
 

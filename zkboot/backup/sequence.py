@@ -13,8 +13,8 @@ from zkboot.backup.manifest import Manifest
 from zkboot.errors import Damaged, Unfit
 from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
-from zkboot.zookeeper import formats
-from zkboot.zookeeper.contents import ends_too_early, follows
+from zkboot.zookeeper.data.folder_contents import detect_missing_log_end, is_next_zxid
+from zkboot.zookeeper.file_formats import data_files
 
 
 class Gap(Damaged):
@@ -78,7 +78,7 @@ class Sequence:
     transaction that a start from these files reaches. The methods raise Damaged with file and offset.
     """
 
-    def __init__(self, largest: int, known: formats.Snapshot | None = None) -> None:
+    def __init__(self, largest: int, known: data_files.SnapshotInfo | None = None) -> None:
         self.largest = largest
         self.snapshot = known
         self.first = -1
@@ -93,9 +93,9 @@ class Sequence:
 
     def file(self, stream: Watched, path: str, size: int) -> None:
         """Verify the next file to its end. The file's name tells whether it is a snapshot or a log."""
-        with io.BufferedReader(stream, formats.PIECE) as buffered:
+        with io.BufferedReader(stream, data_files.CHUNK_BYTES) as buffered:
             file = cast(BinaryIO, buffered)
-            if formats.zxid_of_name(os.path.basename(path), formats.SNAPSHOT) >= 0:
+            if data_files.zxid_from_file_name(os.path.basename(path), data_files.SNAPSHOT_PREFIX) >= 0:
                 self._snapshot(file, path, size)
             else:
                 self._log(file, path, size)
@@ -104,45 +104,45 @@ class Sequence:
         if self.first >= 0:
             raise Damaged(f"{path}: a second snapshot")
         if self.snapshot is None:
-            self.begin(formats.verify_snapshot(file, path, size, self.largest), [])
-        elif formats.checksum(file, path) == self.snapshot.checksum:
+            self.begin(data_files.verify_snapshot_stream(file, path, size, self.largest), [])
+        elif data_files.compute_snapshot_checksum(file, path) == self.snapshot.checksum:
             self.begin(self.snapshot, [])
         else:
             raise Damaged(f"{path}: changed since it was surveyed")
 
-    def begin(self, snapshot: formats.Snapshot, lost: list[int]) -> None:
+    def begin(self, snapshot: data_files.SnapshotInfo, lost: list[int]) -> None:
         """Start the sequence with a verified snapshot.
 
         The logs must have the transactions of the later snapshots in `damaged_snapshot_zxids`.
         """
         self.snapshot = snapshot
         self.first = snapshot.zxid
-        self.fuzzy_end = snapshot.fuzzy_end
+        self.fuzzy_end = snapshot.fuzzy_end_zxid
         self.last = snapshot.zxid
-        self.longest = snapshot.longest
+        self.longest = snapshot.largest_data_bytes
         self._seen_after = snapshot.zxid
         self._lost = lost
 
     def _log(self, file: BinaryIO, path: str, size: int) -> None:
         if self.first < 0:
             raise Damaged(f"{path}: a transaction log before any snapshot")
-        formats.expect_header(file, path)
-        end = formats.LOG_HEADER.size
-        for record in formats.read_records(file, path, end, self.largest):
+        data_files.read_and_check_log_header(file, path)
+        end = data_files.LOG_HEADER_STRUCT.size
+        for record in data_files.read_records(file, path, end, self.largest):
             self.take(record, path)
-            end = record.end
+            end = record.end_offset
         if end != size:
             raise Damaged(f"{path}, offset {end}: no whole record, and {size - end} more bytes of the file")
 
-    def take(self, record: formats.Record, path: str) -> None:
+    def take(self, record: data_files.LogEntry, path: str) -> None:
         """Add the next log entry to the sequence. An entry that is already in the snapshot does not change `last_zxid`."""
         self._look_back(record.zxid)
         self.longest = max(self.longest, len(record.payload))
-        if record.changes:
+        if record.changes_tree:
             self._changed = max(self._changed, record.zxid)
         if record.zxid <= self.last:
             return
-        if not follows(record.zxid, self.last, self._lost):
+        if not is_next_zxid(record.zxid, self.last, self._lost):
             missing = f"transaction 0x{record.zxid:x} follows 0x{self.last:x}: those between are missing"
             raise Gap(f"{path}, offset {record.offset}: {missing}")
         self.last = record.zxid
@@ -169,7 +169,7 @@ class Sequence:
             raise Damaged(f"{path}: no snapshot, without which no server starts")
         if self.last < self.fuzzy_end:
             raise Damaged(f"{path}: the snapshot reaches into 0x{self.fuzzy_end:x}, the logs end with 0x{self.last:x}")
-        if damage := ends_too_early(self._lost, self.last, path):
+        if damage := detect_missing_log_end(self._lost, self.last, path):
             raise damage
 
 

@@ -16,8 +16,9 @@ from zkboot import files
 from zkboot.backup.manifest import is_path
 from zkboot.backup.sequence import Gap, Sequence
 from zkboot.errors import Damaged, UnknownFact
-from zkboot.zookeeper import acls, doubts, formats
-from zkboot.zookeeper.walks import Walks
+from zkboot.zookeeper.data import acl_repair, suspect_snapshots
+from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
+from zkboot.zookeeper.file_formats import data_files
 
 ATTEMPTS = 5
 TAIL_ATTEMPTS = 40  # a server may be writing the end of the log
@@ -86,19 +87,19 @@ def _preferred(source: DataFolders, chosen: Survey, doubting: bool, opened: Exit
                 chosen = older
 
     def lacks_acls() -> bool:
-        return bool(chosen.sequence.snapshot and chosen.sequence.snapshot.without_acls)
+        return bool(chosen.sequence.snapshot and chosen.sequence.snapshot.paths_missing_acls)
 
-    walks = Walks(source.largest)
+    walks = SnapshotVerifier(source.largest)
     if doubting:
-        pass_over(doubts.of_snapshots(*source))
+        pass_over(suspect_snapshots.find_snapshots_that_may_lack_a_write(*source))
     if lacks_acls():  # a restore would add the lists, but a server that starts from the extracted tarball alone would not
-        pass_over(acls.incomplete_snapshots(source.snapshots, walks, passed_over))
+        pass_over(acl_repair.find_snapshots_missing_acls(source.snapshots, walks, passed_over))
     if lacks_acls():
-        pass_over(acls.ruined_snapshots(*source, walks, passed_over))
+        pass_over(acl_repair.find_snapshots_with_unrecoverable_acls(*source, walks, passed_over))
     return chosen
 
 
-def following(snapshot: int, logs: list[formats.Named]) -> list[formats.Named]:
+def following(snapshot: int, logs: list[data_files.DataFile]) -> list[data_files.DataFile]:
     """Return the logs that a start from this snapshot reads: the last log that begins at or before it, and all later logs."""
     older = [log.zxid for log in logs if log.zxid <= snapshot]
     return [log for log in logs if log.zxid >= max(older, default=0)]
@@ -138,7 +139,7 @@ def _attempt(source: DataFolders, wanted: int, passed_over: Mapping[int, Damaged
     sequence = Sequence(source.largest)
     snapshot = _newest_snapshot(source, sequence, passed_over, damaged, opened)
     parts = [snapshot]
-    logs = following(sequence.first, _named(source.logs, formats.LOG))
+    logs = following(sequence.first, _named(source.logs, data_files.LOG_PREFIX))
     for log in logs:
         part = _log(log, sequence, wanted, log is logs[-1], opened)
         if part is not None:
@@ -152,7 +153,7 @@ def _newest_snapshot(
 ) -> Part:
     damage = None
     lost: list[int] = []
-    for zxid, path in reversed(_named(source.snapshots, formats.SNAPSHOT)):
+    for zxid, path in reversed(_named(source.snapshots, data_files.SNAPSHOT_PREFIX)):
         descriptor = _open(path, opened)
         fcntl.flock(descriptor, fcntl.LOCK_SH)  # the purge keeps a locked snapshot, and the logs after it
         stat = os.fstat(descriptor)
@@ -163,11 +164,13 @@ def _newest_snapshot(
             if known:
                 raise known
             with _reading(descriptor, 0) as file:
-                found = formats.verify_snapshot(file, path, size, source.largest)
+                found = data_files.verify_snapshot_stream(file, path, size, source.largest)
         except Damaged as error:  # an older snapshot with more logs is as good
             damage = damage or error
             damaged[same] = error
-            if formats.is_sealed(path):  # a snapshot without a seal is being written, or the power failed while it was written
+            if data_files.is_snapshot_finished(
+                path
+            ):  # a snapshot without a seal is being written, or the power failed while it was written
                 lost.append(zxid)
             continue
         sequence.begin(found, lost)
@@ -181,23 +184,23 @@ def _newest_snapshot(
     )
 
 
-def _log(log: formats.Named, sequence: Sequence, wanted: int, newest: bool, opened: ExitStack) -> Part | None:
+def _log(log: data_files.DataFile, sequence: Sequence, wanted: int, newest: bool, opened: ExitStack) -> Part | None:
     """Return the part of a log up to its last complete entry, or None if the log has no entry yet."""
     descriptor = _open(log.path, opened)
     if os.fstat(descriptor).st_size == 0:
         return None
-    end = formats.LOG_HEADER.size
+    end = data_files.LOG_HEADER_STRUCT.size
     attempts = 0
     while True:
         before = end
         try:
             with _reading(descriptor, 0) as file:
-                formats.expect_header(file, log.path)
+                data_files.read_and_check_log_header(file, log.path)
             with _reading(descriptor, end) as file:
-                for record in formats.read_records(file, log.path, end, sequence.largest):
+                for record in data_files.read_records(file, log.path, end, sequence.largest):
                     sequence.take(record, log.path)
-                    end = record.end
-                formats.expect_zeros(file, log.path)
+                    end = record.end_offset
+                data_files.require_only_zeros_to_end(file, log.path)
             break
         except Gap:  # no later write fills a gap, so a retry is useless
             raise
@@ -211,12 +214,12 @@ def _log(log: formats.Named, sequence: Sequence, wanted: int, newest: bool, open
             if attempts == TAIL_ATTEMPTS:
                 raise
             time.sleep(PAUSE)
-    return Part(_name(log.path), descriptor, end) if end > formats.LOG_HEADER.size else None
+    return Part(_name(log.path), descriptor, end) if end > data_files.LOG_HEADER_STRUCT.size else None
 
 
-def _named(folder: str, kind: str) -> list[formats.Named]:
+def _named(folder: str, kind: str) -> list[data_files.DataFile]:
     """List a folder's logs or snapshots, without files such as `snapshot.5.tmp`, which ZooKeeper mistakes for its own."""
-    return [file for file in formats.named(folder, kind) if is_path(_name(file.path))]
+    return [file for file in data_files.list_data_files(folder, kind) if is_path(_name(file.path))]
 
 
 def _name(path: str) -> str:
@@ -234,5 +237,5 @@ def _open(path: str, opened: ExitStack) -> int:
 def _reading(descriptor: int, offset: int) -> Iterator[BinaryIO]:
     """Open a reader with an empty buffer at `offset` of the file."""
     os.lseek(descriptor, offset, os.SEEK_SET)
-    with io.BufferedReader(io.FileIO(descriptor, closefd=False), formats.PIECE) as file:
+    with io.BufferedReader(io.FileIO(descriptor, closefd=False), data_files.CHUNK_BYTES) as file:
         yield cast(BinaryIO, file)

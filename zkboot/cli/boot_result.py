@@ -8,14 +8,14 @@ from zkboot.host.logs import where_to_look
 from zkboot.model import Mode
 from zkboot.settings.keys import Settings
 from zkboot.tls import wish
-from zkboot.zookeeper import configuration, tls_folder
+from zkboot.zookeeper.config import dynamic_config, tls_files
 from zkboot.zookeeper.server import NodeServer
 
 
 def why_plain_text(settings: Settings) -> str:
     """Return why this node serves without TLS although the settings do not ask for plain text, or "" if it does not."""
     with suppress(ZkbootError, OSError):
-        installed = tls_folder.read(settings.node.conf_dir)
+        installed = tls_files.read_state(settings.node.conf_dir)
         stage = (installed.level or 0) if installed else 0
         reason = wish.why_off(settings.zookeeper, [stage])
         if reason and serving(settings):
@@ -43,8 +43,8 @@ def serving(settings: Settings) -> str:
     """Return the role in which this node serves as a member, or "" if it does not serve. Raises UnknownFact, SettingsError."""
     mode = NodeServer(settings).process().mode
     with files.unknown_on_error():
-        server_id = configuration.own_id(settings.node.data_dir)
-        members = configuration.committed(settings.node.conf_dir)
+        server_id = dynamic_config.read_myid(settings.node.data_dir)
+        members = dynamic_config.read_committed(settings.node.conf_dir)
     own = members.find_server(server_id) if members and server_id is not None else None
     if mode is Mode.NONE or own is None or members is None:
         return ""

@@ -63,12 +63,12 @@ def show(options: Namespace) -> int:
     """
     from zkboot.cli import past
     from zkboot.restore import moment
-    from zkboot.zookeeper.znodes import Depth
+    from zkboot.zookeeper.file_formats.znode_tree import SubtreeDepth
 
     point = restore_point_parser.point_of(options.before) if options.at is None else restore_point_parser.up_to(options.at)
     _, repository, cluster_id = open_cluster_backups(options)
     found = search.find(repository, point, cluster_id)
-    depth = Depth.ALONE if options.raw else Depth.NAMES
+    depth = SubtreeDepth.ZNODE_ONLY if options.raw else SubtreeDepth.CHILD_NAMES
     told = past.seen(options.path, found, moment.znodes_at(repository, found, options.path, depth))
     if not options.raw:
         print_as(options, told, past.show, past.show_json)

@@ -13,7 +13,7 @@ from zkboot.restore.history import Event, History
 from zkboot.restore.top import Top
 from zkboot.stream.point_in_time import Moment, missing
 from zkboot.text import for_shell, instant_in_ms, mib, readable, span, table
-from zkboot.zookeeper.znodes import Znode
+from zkboot.zookeeper.file_formats.znode_tree import Znode
 
 KEPT = "\n\t"  # in a znode's data
 SHOWN = 4000
@@ -131,7 +131,7 @@ def show(told: Seen) -> str:
             f"{told.znode.kind}, created {instant_in_ms(stat.ctime / 1000)} (0x{stat.czxid:x}){changed}, version {stat.version}",
             f"ACLs: {acls}",
             f"children: {', '.join(map(readable, told.children[:CHILDREN])) or 'none'}{more}",
-            "data: null" if told.znode.null else f"data: {len(data)} bytes",
+            "data: null" if told.znode.data_is_null else f"data: {len(data)} bytes",
             *((text[:SHOWN],) if data else ()),
             *((f"... These are the first {SHOWN} characters; --raw writes all.",) if len(text) > SHOWN else ()),
         )

@@ -40,10 +40,10 @@ def open_cluster_backups(options: Namespace) -> tuple[Settings, "Repository", st
     If the command has a znode path, this also normalizes that path in `options`.
     """
     from zkboot.restore.source_selection import whose
-    from zkboot.zookeeper.znodes import path_of
+    from zkboot.zookeeper.file_formats.znode_tree import parse_znode_path
 
     if getattr(options, "path", None) is not None:
-        options.path = path_of(options.path)
+        options.path = parse_znode_path(options.path)
     show_progress(options)
     settings, repository = opened(options)
     return settings, repository, meant(options, repository) or whose(world(settings), repository, settings)

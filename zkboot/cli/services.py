@@ -153,11 +153,11 @@ def shutdown(options: Namespace) -> int:
     that nothing was lost. At any other time, also at a reboot, it does nothing.
     """
     from zkboot.loop.shutdown import shut_down
+    from zkboot.zookeeper.data.snapshot_verifier import SealOnlyVerifier
     from zkboot.zookeeper.disk import NodeDisk
-    from zkboot.zookeeper.walks import BySeal
 
     settings = settings_of(options)
     speak = speaker(options)
     with node_lock(settings.node.state_dir, 10.0, speak, NodeClock()):
-        speak(shut_down(world(settings)._replace(disk=NodeDisk(settings, BySeal)), settings))
+        speak(shut_down(world(settings)._replace(disk=NodeDisk(settings, SealOnlyVerifier)), settings))
     return DONE

@@ -40,7 +40,7 @@ def world(settings: Settings) -> "World":
     from zkboot.tls.node import NodeTls
     from zkboot.world import NO_NAMES, World
     from zkboot.zookeeper.disk import NodeDisk
-    from zkboot.zookeeper.probes import NodeProbes
+    from zkboot.zookeeper.process.join_diagnostics import NodeJoinDiagnostics
     from zkboot.zookeeper.server import NodeServer
 
     metadata = node_metadata(settings)
@@ -64,7 +64,7 @@ def world(settings: Settings) -> "World":
         backups=NodeBackups(places.buckets(settings, quick=True), settings, back_up),
         tls=tls,
         names=Route53(settings) if settings.dns.name else NO_NAMES,
-        probes=NodeProbes(settings),
+        probes=NodeJoinDiagnostics(settings),
     )
 
 

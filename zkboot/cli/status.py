@@ -30,7 +30,8 @@ from zkboot.tls.problems import find_auth_problem
 from zkboot.tls.status import TlsStatus
 from zkboot.upkeep import schedule
 from zkboot.world import World
-from zkboot.zookeeper import fourletter, silence, tls_folder
+from zkboot.zookeeper.config import tls_files
+from zkboot.zookeeper.protocol import four_letter_words, tcp_timeouts
 
 Due = float | None | Unknown  # seconds until something is due: 0 if it is due now, None if it is switched off
 
@@ -116,10 +117,10 @@ def gather(world: World, settings: Settings, store: ObjectStore) -> Status:
     servers = quorum.configuration.servers if isinstance(quorum, Quorum) else ()
     claims = seen.record.members if seen and isinstance(seen.record, ClusterRecord) else {}
     with files.unknown_on_error():
-        days = tls_folder.days(settings.node.conf_dir, NodeClock().now())
+        days = tls_files.days_until_expiry(settings.node.conf_dir, NodeClock().now())
         stream = streamed(settings)
         backup = age_file.read(settings.node.state_dir)
-        unwatched = silence.failure(settings)
+        unwatched = tcp_timeouts.read_last_failure(settings)
         auth_problem = find_auth_problem(settings)
     levels = {server.id: claims[server.id].tls for server in servers if server.id in claims}
     figures = ask(servers, settings.timing.ask_timeout)
@@ -168,23 +169,24 @@ def streamed(settings: Settings) -> Stream | None:
 def ask(servers: Iterable[Server], timeout: float) -> dict[int, Figures]:
     """Ask all servers at once for their statistics. `timeout` is in seconds; servers that serve get longer for `mntr`."""
     endpoints = {server.id: (server.address, server.client_port) for server in servers}
-    states = fourletter.send_word(b"srvr", endpoints.values(), timeout)
-    peers = {server_id: fourletter.parse_srvr(states[endpoint] or "") for server_id, endpoint in endpoints.items()}
+    states = four_letter_words.send_word(b"srvr", endpoints.values(), timeout)
+    peers = {server_id: four_letter_words.parse_srvr(states[endpoint] or "") for server_id, endpoint in endpoints.items()}
     serving = [endpoints[server_id] for server_id, peer in peers.items() if peer.mode is not Mode.NONE]
-    counts = fourletter.monitor(serving, timeout)
+    counts = four_letter_words.send_mntr(serving, timeout)
     leader = next((peer for peer in peers.values() if peer.mode is Mode.LEADER), None)
     found = {}
     for server_id, endpoint in endpoints.items():
-        values = fourletter.parse_mntr(counts.get(endpoint) or "")
-        connections, uptime = (fourletter.number(values, name) for name in ("zk_num_alive_connections", "zk_uptime"))
+        values = four_letter_words.parse_mntr(counts.get(endpoint) or "")
+        connections, uptime = (four_letter_words.metric_value(values, name) for name in ("zk_num_alive_connections", "zk_uptime"))
         found[server_id] = Figures(
             version=values["zk_version"].partition("-")[0] if "zk_version" in values else None,
             behind=peers[server_id].behind(leader) if leader else None,
             connections=None if connections is None else max(int(connections) - 1, 0),  # minus the connection for `mntr`
             uptime=None if uptime is None else uptime / 1000,
-            refused=int(fourletter.number(values, fourletter.REJECTED) or 0),
-            mismatches=int(fourletter.number(values, fourletter.MISMATCHES) or 0),
-            unknown=endpoint in serving and not {fourletter.REJECTED, fourletter.MISMATCHES} <= values.keys(),
+            refused=int(four_letter_words.metric_value(values, four_letter_words.REJECTED_CONNECTIONS_METRIC) or 0),
+            mismatches=int(four_letter_words.metric_value(values, four_letter_words.DIGEST_MISMATCHES_METRIC) or 0),
+            unknown=endpoint in serving
+            and not {four_letter_words.REJECTED_CONNECTIONS_METRIC, four_letter_words.DIGEST_MISMATCHES_METRIC} <= values.keys(),
         )
     return found
 

@@ -17,7 +17,7 @@ from collections.abc import Iterable
 from zkboot import files
 from zkboot.errors import UnknownFact
 from zkboot.model import Ports
-from zkboot.zookeeper import configuration
+from zkboot.zookeeper.config import dynamic_config
 
 LOOPBACK = ("127.0.0.1", "::1")
 PIECE = 1 << 16
@@ -28,9 +28,9 @@ AGAIN = 0.5  # between two checks whether the server listens
 
 def own_endpoint(conf_dir: str) -> tuple[str, int]:
     """Return the address and the port at which this machine's server listens for clients. Raises `UnknownFact` or OSError."""
-    static = configuration.properties(files.read_text(configuration.zoo_cfg(conf_dir)) or "")
-    server_id = configuration.own_id(static.get("dataDir", ""))
-    own = configuration.own_server(conf_dir, server_id) if server_id is not None else None
+    static = dynamic_config.parse_java_properties(files.read_text(dynamic_config.zoo_cfg_path(conf_dir)) or "")
+    server_id = dynamic_config.read_myid(static.get("dataDir", ""))
+    own = dynamic_config.find_local_server_entry(conf_dir, server_id) if server_id is not None else None
     if own is None:
         raise UnknownFact(f"{conf_dir} does not say where this machine's server listens")
     return own.address, own.client_port

@@ -9,9 +9,10 @@ from zkboot.backup.source import source_of
 from zkboot.restore import difference, subtree
 from zkboot.restore.restore_point_parser import point_of
 from zkboot.settings.properties import REFUSED
-from zkboot.zookeeper import formats, fourletter
-from zkboot.zookeeper.client_session import Session
-from zkboot.zookeeper.formats import Record
+from zkboot.zookeeper.file_formats import data_files
+from zkboot.zookeeper.file_formats.data_files import LogEntry
+from zkboot.zookeeper.protocol import four_letter_words
+from zkboot.zookeeper.protocol.client_session import Session
 
 LATER = ("pause", "resume")  # commands that version 0.1.0 did not have yet
 RECOVERY, SERVER = "zkboot-recover", "zookeeper"
@@ -29,10 +30,15 @@ Piece = namedtuple("Piece", "data transactions")
 Help = namedtuple("Help", "what more example")
 
 
-def refused(endpoints: Iterable[fourletter.Endpoint], timeout: float) -> dict[fourletter.Endpoint, int]:
+def refused(endpoints: Iterable[four_letter_words.Endpoint], timeout: float) -> dict[four_letter_words.Endpoint, int]:
     """How many connections each server has refused because it had too many. Servers that refused none are left out."""
-    answers = fourletter.send_word(b"mntr", endpoints, timeout)
-    counts = {at: fourletter.number(fourletter.parse_mntr(text or ""), fourletter.REJECTED) for at, text in answers.items()}
+    answers = four_letter_words.send_word(b"mntr", endpoints, timeout)
+    counts = {
+        at: four_letter_words.metric_value(
+            four_letter_words.parse_mntr(text or ""), four_letter_words.REJECTED_CONNECTIONS_METRIC
+        )
+        for at, text in answers.items()
+    }
     return {endpoint: int(count) for endpoint, count in counts.items() if count}
 
 
@@ -60,6 +66,6 @@ def count_on(session: Session, path: str, more: int) -> None:
         subtree.commit(session, part)
 
 
-def as_log(records: Iterable[Record]) -> Iterator[Piece]:
-    yield Piece(formats.LOG_BEGIN + bytes(8), 0)
-    yield from (Piece(formats.pack_record(record.payload), 1) for record in records)
+def as_log(records: Iterable[LogEntry]) -> Iterator[Piece]:
+    yield Piece(data_files.LOG_MAGIC_AND_VERSION + bytes(8), 0)
+    yield from (Piece(data_files.encode_record(record.payload), 1) for record in records)

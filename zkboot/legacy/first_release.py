@@ -29,10 +29,10 @@ from zkboot.settings.keys import Aws, Settings
 from zkboot.stream.point_in_time import Point
 from zkboot.upkeep import inventory
 from zkboot.world import World
-from zkboot.zookeeper.transactions import CREATE, DELETE, Change, Digest, Effect
-from zkboot.zookeeper.tree import Tree
+from zkboot.zookeeper.file_formats.transactions import CREATE, DELETE, TransactionEffect, TreeDigest, ZnodeChange
+from zkboot.zookeeper.file_formats.tree_summary import TreeSummary
 
-__all__ = ["ActionContext", "Effect", "Ended", "Facts", "Turn"]
+__all__ = ["ActionContext", "Ended", "Facts", "TransactionEffect", "Turn"]
 
 
 def _also(present: Function) -> Callable[[Function], Function]:
@@ -56,22 +56,22 @@ bytes_of = overloaded(sizing.bytes_of, renamed(sizing.bytes_of, size="heap"))
 
 
 @_also(drill.compare)
-def compare(manifest: Manifest, wanted: Tree, found: Tree) -> None:
+def compare(manifest: Manifest, wanted: TreeSummary, found: TreeSummary) -> None:
     drill.compare(manifest, wanted, found, manifest.last)
 
 
 @_also(drill.expected)
-def expected(manifest: Manifest, data_dir: str) -> Tree:
+def expected(manifest: Manifest, data_dir: str) -> TreeSummary:
     return drill.expected(data_dir)
 
 
 @_also(drill.loaded)
-def loaded(manifest: Manifest, data_dir: str) -> Tree:
+def loaded(manifest: Manifest, data_dir: str) -> TreeSummary:
     return drill.loaded(manifest, data_dir, manifest.last)
 
 
 @_also(drill.sentence)
-def sentence(manifest: Manifest, wanted: Tree, found: Tree, took: drill.Took, age: float) -> str:
+def sentence(manifest: Manifest, wanted: TreeSummary, found: TreeSummary, took: drill.Took, age: float) -> str:
     return drill.sentence(manifest, None, wanted, found, took, age)
 
 
@@ -141,12 +141,12 @@ def watch_addresses(seen: Observation) -> frozenset[str]:
     return resting.watch_addresses(seen, Action.WAIT)
 
 
-def _effect(cls: type, paths: tuple[tuple[str, bool], ...], digest: Digest | None) -> Effect:
-    return Effect(tuple(Change(CREATE if exists else DELETE, path) for path, exists in paths), digest)
+def _effect(cls: type, paths: tuple[tuple[str, bool], ...], digest: TreeDigest | None) -> TransactionEffect:
+    return TransactionEffect(tuple(ZnodeChange(CREATE if exists else DELETE, path) for path, exists in paths), digest)
 
 
 extend_constructor(ActionContext, renamed(ActionContext, view="words"))
-extend_constructor(Effect, _effect)
+extend_constructor(TransactionEffect, _effect)
 extend_constructor(Ended, renamed(Ended, left="stands"))
 extend_constructor(Facts, renamed(Facts, terminating="taken"))
 extend_constructor(Turn, renamed(Turn, nothing_done="beaten"))

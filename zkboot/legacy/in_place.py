@@ -14,8 +14,8 @@ from zkboot.legacy.arguments import Function, ignoring, renamed
 from zkboot.model import Claim, Decision, Disk, Observation
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.table import Row
-from zkboot.zookeeper import formats
-from zkboot.zookeeper.client_session import Session
+from zkboot.zookeeper.file_formats import data_files
+from zkboot.zookeeper.protocol.client_session import Session
 
 
 def _own_claim(a: ActionContext) -> Claim:
@@ -25,7 +25,9 @@ def _own_claim(a: ActionContext) -> Claim:
 def _written(
     cls: type, files: tuple[File, ...], first: int, last: int, size: int, sha256: str, pieces: tuple[str, ...]
 ) -> Written:
-    return Written(files=files, first=first, last=last, largest=formats.LONGEST, size=size, sha256=sha256, pieces=pieces)
+    return Written(
+        files=files, first=first, last=last, largest=data_files.MAX_LENGTH_BYTES, size=size, sha256=sha256, pieces=pieces
+    )
 
 
 def _row(cls: type, number: int, when: Callable[[ClusterView], bool], then: Callable[[ClusterView], Decision]) -> Row:

@@ -29,8 +29,10 @@ from zkboot.settings.loading import load
 from zkboot.stream.purge import purge
 from zkboot.tls.problems import read_secret_failure
 from zkboot.tls.status import is_late
-from zkboot.zookeeper import configuration, fourletter, own_load, pulse, silence, state_file, tls_folder
-from zkboot.zookeeper.walks import Walks
+from zkboot.zookeeper.config import dynamic_config, tls_files
+from zkboot.zookeeper.data import node_state_file, startup_digest_check
+from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
+from zkboot.zookeeper.protocol import four_letter_words, health_probe, tcp_timeouts
 
 TIMER = ["recover", "--quiet"]
 OTHERS_AUDIT = 6  # the other members run a full check this many times less often than the leader
@@ -72,12 +74,14 @@ def healthy(settings: Settings) -> str:
                 print(purged, file=sys.stderr)
         facts = _gather(settings)
         with suppress(ZkbootError):  # the next full check reports the error
-            silence.watch(settings)
+            tcp_timeouts.apply_to_quorum_connections(settings)
         if doubt(facts) or facts.answer is None or not _writes_come_back(settings, facts):
             return ""
         figures.write(settings, figures.HEALTHY)
         with suppress(OSError):
-            Walks(sizing.longest_record(settings.zookeeper.jute_maxbuffer), settings.node.run_dir).ahead(settings.node.data_dir)
+            SnapshotVerifier(sizing.longest_record(settings.zookeeper.jute_maxbuffer), settings.node.run_dir).verify_newest(
+                settings.node.data_dir
+            )
     except Exception:
         return ""  # the full check meets the same error and reports it
     return f"healthy: server {facts.state['server_id']} serves as {facts.answer.mode} in generation {facts.state['created']}"
@@ -158,22 +162,22 @@ def until_audit(state: Noted, boot_id: str, uptime: float, audit_interval: float
 def _gather(settings: Settings) -> Facts:
     """Gather the facts, cheapest first. A fact that cannot be read may raise any exception."""
     node = settings.node
-    state = cast(Noted, state_file.read(node))
+    state = cast(Noted, node_state_file.read_node_state(node))
     server = (state["address"], settings.zookeeper.client_port)
     clock = NodeClock()
     return Facts(
         state=state,
         generation=_read_json(f"{node.data_dir}/zkboot.json"),
-        configuration=configuration.committed(node.conf_dir),
-        answer=_settled(lambda: fourletter.ask([server], settings.timing.ask_timeout)[server]),
+        configuration=dynamic_config.read_committed(node.conf_dir),
+        answer=_settled(lambda: four_letter_words.query_server_stats([server], settings.timing.ask_timeout)[server]),
         terminating=Imds(settings.aws.metadata_endpoint).terminating(),
         boot_id=clock.boot_id(),
         uptime=clock.monotonic(),
         audit_interval=settings.timing.audit_interval,
         stored=any(name.startswith("snapshot.") for name in files.listing(f"{node.data_dir}/version-2"))
         and any(name.startswith("log.") for name in files.listing(f"{node.log_dir}/version-2")),
-        certificate_days=tls_folder.days(node.conf_dir, clock.now()),
-        mismatch=own_load.mismatch(node.data_dir, node.log_dir),
+        certificate_days=tls_files.days_until_expiry(node.conf_dir, clock.now()),
+        mismatch=startup_digest_check.find_mismatch_zxid(node.data_dir, node.log_dir),
         secret_failure=read_secret_failure(settings),
     )
 
@@ -192,9 +196,9 @@ def pulses(facts: Facts, take: Callable[[str], ProbeResult | None]) -> Noted:
 
 def _writes_come_back(settings: Settings, facts: Facts) -> bool:
     """Run the health probes, save their result if the node lock is free, and return whether no server has a symptom."""
-    if found := pulses(facts, lambda address: pulse.take(settings, address)):
+    if found := pulses(facts, lambda address: health_probe.probe_member(settings, address)):
         with suppress(Busy, OSError), node_lock(settings.node.state_dir, 0.0, print, NodeClock()):
-            state_file.write(settings.node, state_file.read(settings.node) | found)
+            node_state_file.write_node_state(settings.node, node_state_file.read_node_state(settings.node) | found)
     return found.get("healthy", True)
 
 

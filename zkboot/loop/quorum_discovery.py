@@ -18,7 +18,7 @@ from zkboot.node_protocols import Peer
 from zkboot.policy.terms import majority_of
 from zkboot.policy.trust import leader_has_outdated_configuration, leader_is_of_our_generation
 from zkboot.world import World
-from zkboot.zookeeper.zoo_cfg import WHITELIST
+from zkboot.zookeeper.config.zoo_cfg import FOUR_LETTER_WHITELIST_LINE
 
 
 def candidates(me: LocalNode, disk: Disk, record: ClusterRecord | None | Unknown, group: Group | Unknown) -> frozenset[str]:
@@ -71,7 +71,9 @@ def find_quorum(
             found = found or Unknown(f"the leader at {address} answers `mntr` too late: raise timing.ask_timeout if this lasts")
             continue
         if not leader.quorum_size:
-            found = found or Unknown(f"the leader at {address} refuses `mntr`: write {WHITELIST} into its zoo.cfg, restart it")
+            found = found or Unknown(
+                f"the leader at {address} refuses `mntr`: write {FOUR_LETTER_WHITELIST_LINE} into its zoo.cfg, restart it"
+            )
             continue
         if address == stalled:
             found = found or Unknown(f"the leader at {address} commits nothing")

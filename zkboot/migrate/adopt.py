@@ -23,7 +23,7 @@ from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.world import World
-from zkboot.zookeeper.zoo_cfg import super_digest
+from zkboot.zookeeper.config.zoo_cfg import compute_super_digest
 
 
 def adopt_live(world: World, settings: Settings, say: Say, through: str) -> int:
@@ -47,7 +47,7 @@ def adopt_live(world: World, settings: Settings, say: Say, through: str) -> int:
     assert secret is not None
     if not world.server.process().running:
         with step("configure"):
-            world.disk.prepare_start(super_digest(secret), False)
+            world.disk.prepare_start(compute_super_digest(secret), False)
         with step("start"):
             world.server.start()
     await_service(world, settings)

@@ -20,7 +20,9 @@ from zkboot.operator.preconditions import Refused
 from zkboot.policy.terms import majority_of
 from zkboot.settings.keys import EXTRA, Settings
 from zkboot.settings.loading import DEFAULT_PATH
-from zkboot.zookeeper import client_session, configuration, fourletter, membership, service, zoo_cfg
+from zkboot.zookeeper.config import dynamic_config, zoo_cfg
+from zkboot.zookeeper.process import server_service
+from zkboot.zookeeper.protocol import client_session, ensemble_requests, four_letter_words
 
 # Debian writes the machine's own name with 127.0.1.1 into /etc/hosts. 0.0.0.0 is in server lines of containers.
 OWN_MACHINE = ("127.0.0.1", "127.0.1.1", "0.0.0.0", "::1", "::")
@@ -32,7 +34,7 @@ def check(
     through: str,
     given: Callable[[str], bool] = lambda setting: False,
     file: str = DEFAULT_PATH,
-    tls: Mapping[str, Any] = client_session.PLAIN_TEXT,
+    tls: Mapping[str, Any] = client_session.NO_TLS_OPTIONS,
 ) -> list[str]:
     """Check that this server can be adopted, and return sentences about what will change for the server.
 
@@ -41,7 +43,9 @@ def check(
 
     Raises Refused with every obstacle and its remedy, and UnknownFact if a member cannot be asked.
     """
-    members = membership.view(through, settings.zookeeper.client_port, settings.timing.client_timeout, tls).configuration
+    members = ensemble_requests.read_configuration_and_identity(
+        through, settings.zookeeper.client_port, settings.timing.client_timeout, tls
+    ).configuration
     with files.unknown_on_error():
         found = _of_this_server(settings, limits_of(settings, through), given, None)
         obstacles = [*_of_a_second_server(settings, members), *found.impossible]
@@ -65,22 +69,24 @@ def while_it_runs(settings: Settings, former: Former, through: str, given: Calla
     live: dict[str, str] = {}
     try:
         listed = former_server.members(former.properties)
-        own = configuration.own_id(settings.node.data_dir)
+        own = dynamic_config.read_myid(settings.node.data_dir)
         if listed is None or len(listed.voters) < 3:
             raise Refused(f"{former.file} does not name three voters with one address each", "move the data with `zkboot import`")
         if not any(server.client_port for server in listed.servers):
             raise Refused(f"{former.file} has no port without TLS, which zkboot needs", "add clientPort on every server")
-        members = configuration.resolved(listed)
+        members = dynamic_config.resolve_host_names(listed)
         others = [(server.address, server.client_port or port) for server in members.voters if server.id != own]
         serving = [
-            at for (at, _), peer in fourletter.ask(others, timing.ask_timeout).items() if peer and peer.mode is not Mode.NONE
+            at
+            for (at, _), peer in four_letter_words.query_server_stats(others, timing.ask_timeout).items()
+            if peer and peer.mode is not Mode.NONE
         ]
         if len(serving) < majority_of(len(members.voters)):
             obstacles.append(f"the quorum would end with this server: {len(serving)} of the other {len(others)} voters serve")
         through = through or next(iter(serving), "")
         if through:
             member_conf = limits_of(settings, through)
-            live_members = membership.view(through, port, timing.client_timeout).configuration
+            live_members = ensemble_requests.read_configuration_and_identity(through, port, timing.client_timeout).configuration
             live = member_conf  # the limits count only if the member has answered both requests
             obstacles += [*of_the_configuration(settings, live_members), *of_the_others(settings, live_members)]
     except ZkbootError as error:
@@ -124,9 +130,13 @@ def _of_a_second_server(settings: Settings, members: Configuration) -> Iterator[
     if former:
         yield f"{stop} ({former.how_to_stop}), and make sure that nothing starts it again"
     elif node.service == "process":
-        own = members.find_server(configuration.own_id(node.data_dir) or 0)
-        answers = fourletter.send_word(b"srvr", [(own.address, own.client_port)] if own else [], settings.timing.ask_timeout)
-        if own and any(answers.values()) and service.of(settings).age() is None:  # in a container, for example
+        own = members.find_server(dynamic_config.read_myid(node.data_dir) or 0)
+        answers = four_letter_words.send_word(
+            b"srvr", [(own.address, own.client_port)] if own else [], settings.timing.ask_timeout
+        )
+        if (
+            own and any(answers.values()) and server_service.from_settings(settings).uptime_seconds() is None
+        ):  # in a container, for example
             yield f"{stop} (it answers at {own.address})"
         for unit in former_server.units_that_start_it():
             yield f"systemd would start a second server on the same data: sudo systemctl disable --now {unit}"
@@ -134,7 +144,7 @@ def _of_a_second_server(settings: Settings, members: Configuration) -> Iterator[
 
 def _of_host_names(listed: Configuration | None, own: Mapping[str, str]) -> Iterator[str]:
     """Yield the settings that depend on host names, which break because zkboot writes IP addresses into the server lines."""
-    if listed is None or all(configuration.IP_ADDRESS.fullmatch(server.address) for server in listed.servers):
+    if listed is None or all(dynamic_config.IP_ADDRESS_PATTERN.fullmatch(server.address) for server in listed.servers):
         return
     if own.get("sslQuorum", "").lower() == "true" and own.get("ssl.quorum.hostnameVerification", "").lower() != "false":
         yield (
@@ -151,8 +161,12 @@ def _of_host_names(listed: Configuration | None, own: Mapping[str, str]) -> Iter
 def limits_of(settings: Settings, through: str) -> dict[str, str]:
     """Return the member's answer to `conf`, or an empty dict if the member does not answer that command."""
     endpoint = through, settings.zookeeper.client_port
-    said = fourletter.send_word(b"conf", [endpoint], settings.timing.ask_timeout)[endpoint]
-    return configuration.properties(said) if said is not None and fourletter.REFUSED not in said else {}
+    said = four_letter_words.send_word(b"conf", [endpoint], settings.timing.ask_timeout)[endpoint]
+    return (
+        dynamic_config.parse_java_properties(said)
+        if said is not None and four_letter_words.NOT_WHITELISTED_TEXT not in said
+        else {}
+    )
 
 
 def to_write(missing: Mapping[str, str], file: str) -> str:
@@ -182,7 +196,7 @@ def of_the_configuration(settings: Settings, members: Configuration) -> Iterator
 
 
 def of_the_others(
-    settings: Settings, members: Configuration, tls: Mapping[str, Any] = client_session.PLAIN_TEXT
+    settings: Settings, members: Configuration, tls: Mapping[str, Any] = client_session.NO_TLS_OPTIONS
 ) -> Iterator[str]:
     """Yield the reasons why other servers could not run beside a server that zkboot has started.
 
@@ -192,26 +206,28 @@ def of_the_others(
     port = settings.zookeeper.client_port
     timing = settings.timing
     endpoints = [(s.address, port) for s in members.servers]
-    briefly = fourletter.send_word(b"srvr", endpoints, timing.ask_timeout)
+    briefly = four_letter_words.send_word(b"srvr", endpoints, timing.ask_timeout)
     for (address, _), said in briefly.items():
         version = startable.version_in(said or "")
         if version and version < OLDEST_BESIDE:
             yield f"{address} runs ZooKeeper {'.'.join(map(str, version))}: upgrade it to 3.8 or newer"
-    answers = fourletter.send_word(b"mntr", endpoints, timing.ask_timeout)
+    answers = four_letter_words.send_word(b"mntr", endpoints, timing.ask_timeout)
     unfit = []
     for server in members.servers:
         said = answers[server.address, port] or briefly[server.address, port]  # a busy server's `mntr` may be late
-        if said is None or fourletter.NOT_SERVING in said:
+        if said is None or four_letter_words.NOT_SERVING_TEXT in said:
             continue  # this node's own server is stopped for the adoption
         if (
-            fourletter.REFUSED in said
-            or not membership.view(server.address, port, timing.client_timeout, tls).configuration.version
+            four_letter_words.NOT_WHITELISTED_TEXT in said
+            or not ensemble_requests.read_configuration_and_identity(
+                server.address, port, timing.client_timeout, tls
+            ).configuration.version
         ):
             unfit.append(str(server.id))
     if unfit:
         yield (
             f"server {', '.join(unfit)} could not run beside one that zkboot has started: write reconfigEnabled=true and "
-            f"{zoo_cfg.WHITELIST} into the zoo.cfg of every server, and restart one after the other, the leader last."
+            f"{zoo_cfg.FOUR_LETTER_WHITELIST_LINE} into the zoo.cfg of every server, and restart one after the other, the leader last."
             " Keep your other four-letter words. With these lines a server starts only if its user may write in that folder"
         )
 

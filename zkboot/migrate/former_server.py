@@ -15,11 +15,12 @@ from typing import NamedTuple
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Configuration
 from zkboot.settings.keys import Node
-from zkboot.zookeeper import configuration, jvm, systemd_service
+from zkboot.zookeeper.config import dynamic_config
+from zkboot.zookeeper.process import jvm, systemd_service
 
 FILES = ("zoo.cfg", "zookeeper.properties")  # Kafka and Confluent use the second name
 UNITS = ("zookeeper", "zookeeper-server", "confluent-zookeeper", "kafka-zookeeper")  # of the usual packages and modules
-MAINS = (jvm.MAIN, "org.apache.zookeeper.server.ZooKeeperServerMain")
+MAINS = (jvm.MAIN_CLASS, "org.apache.zookeeper.server.ZooKeeperServerMain")
 IN_ENVIRONMENT = ("JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS")  # a JVM reads options from these too
 
 
@@ -87,7 +88,7 @@ def _of_process(process: Path) -> Former | None:
         user=int(_text(process / "status").partition("\nUid:")[2].split()[0]),
         flags=tuple(flag for flag in flags if flag.startswith("-")),
         file=str(file),
-        properties=configuration.properties(_text(file)),
+        properties=dynamic_config.parse_java_properties(_text(file)),
         home=next((os.path.realpath(home) for home in homes if any(Path(home).glob("lib/zookeeper-[0-9]*.jar"))), ""),
         unit=unit[1] if unit else "",
     )
@@ -104,15 +105,15 @@ def file_in(conf_dir: str) -> str:
 
 
 def properties_in(conf_dir: str) -> dict[str, str]:
-    return configuration.properties(_text(Path(file_in(conf_dir))))
+    return dynamic_config.parse_java_properties(_text(Path(file_in(conf_dir))))
 
 
 def members(properties: Mapping[str, str]) -> Configuration | None:
     """Return the members that the server's files name, or None if zkboot understands none of them. Raises Unsupported."""
     lines = "".join(f"{name}={value}\n" for name, value in properties.items())
     try:
-        lines += _text(Path(properties.get(configuration.POINTER, "")))
-        return configuration.parse(lines, client_port=int(properties.get("clientPort", 0)))
+        lines += _text(Path(properties.get(dynamic_config.DYNAMIC_CONFIG_FILE_KEY, "")))
+        return dynamic_config.parse_configuration(lines, client_port=int(properties.get("clientPort", 0)))
     except ValueError:
         return None
 
@@ -129,7 +130,7 @@ def place(former: Former) -> dict[str, str]:
         "node.data_log_dir": os.path.realpath(logs) if os.path.isabs(logs) and logs != data else "",
     }
     listed = members(former.properties)
-    own = listed.find_server(configuration.own_id(data) or 0) if listed else None
+    own = listed.find_server(dynamic_config.read_myid(data) or 0) if listed else None
     if own:
         found |= {f"zookeeper.{name}": str(getattr(own, name) or "") for name in ("client_port", "quorum_port", "election_port")}
     return {name: value for name, value in found.items() if value}
@@ -137,7 +138,7 @@ def place(former: Former) -> dict[str, str]:
 
 def has_own_unit() -> bool:
     """Whether zookeeper.service comes from zkboot's image. Packages have a unit of the same name, which ignores the settings."""
-    return "/java.arguments" in _systemctl("cat", systemd_service.UNIT)
+    return "/java.arguments" in _systemctl("cat", systemd_service.ZOOKEEPER_UNIT)
 
 
 def units_that_start_it() -> list[str]:
@@ -151,7 +152,7 @@ def _systemctl(*arguments: str) -> str:
     command = ["systemctl", *arguments]
     try:
         return subprocess.run(
-            command, capture_output=True, text=True, timeout=systemd_service.SYSTEMCTL_SECONDS, check=False
+            command, capture_output=True, text=True, timeout=systemd_service.SYSTEMCTL_TIMEOUT_SECONDS, check=False
         ).stdout.strip()
     except FileNotFoundError:
         return ""  # a machine without systemd

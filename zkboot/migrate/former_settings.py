@@ -13,7 +13,7 @@ from zkboot.migrate.needs import defined, java_properties
 from zkboot.settings import properties, secrets, sizing
 from zkboot.settings.keys import EXTRA, FLAGS, Settings
 from zkboot.settings.problems import in_force
-from zkboot.zookeeper import configuration, zoo_cfg
+from zkboot.zookeeper.config import dynamic_config, zoo_cfg
 
 RETAINED = "autopurge.snapRetainCount"
 FEWEST_RETAINED = 3  # ZooKeeper keeps three snapshots even if its zoo.cfg says fewer
@@ -80,7 +80,7 @@ def compare(
     if "autopurge.purgeInterval" not in theirs and settings.zookeeper.autopurge_interval:
         kept = settings.zookeeper.autopurge_retain
         found.changed.append(f"only the newest {kept} snapshots are kept: zookeeper.autopurge_interval = 0 keeps all")
-    if ADMIN not in theirs and zoo_cfg.passed_on(settings.zookeeper).get(ADMIN) == "false":
+    if ADMIN not in theirs and zoo_cfg.extra_properties_with_defaults(settings.zookeeper).get(ADMIN) == "false":
         found.changed.append(f'the AdminServer is off: "{ADMIN}" = true in [{EXTRA}] keeps it, reachable from this machine only')
     return found
 
@@ -143,7 +143,7 @@ def _limits(
 
 def _properties(found: Compared, theirs: Mapping[str, str], settings: Settings, given: Callable[[str], bool]) -> None:
     """Compare all other properties, which `[zookeeper.extra]` can set."""
-    rendered = configuration.properties(zoo_cfg.render(settings, 0, "", None))
+    rendered = dynamic_config.parse_java_properties(zoo_cfg.render_zoo_cfg(settings, 0, "", None))
     refused = properties.refused()
     now = in_force(settings)
     ours = {**java_properties(settings.zookeeper), **rendered}

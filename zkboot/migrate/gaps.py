@@ -13,9 +13,9 @@ from zkboot import files
 from zkboot.errors import Damaged
 from zkboot.migrate.inputs import Given, names
 from zkboot.text import instant
-from zkboot.zookeeper import formats, txnlog, znodes
-from zkboot.zookeeper.contents import CURRENT_EPOCH
-from zkboot.zookeeper.transactions import SET_DATA, Change, effect_of, header_of
+from zkboot.zookeeper.data.folder_contents import CURRENT_EPOCH_FILE
+from zkboot.zookeeper.file_formats import data_files, txnlog, znode_tree
+from zkboot.zookeeper.file_formats.transactions import SET_DATA, ZnodeChange, decode_effect, decode_header
 
 FIRST = (1, 1 << 32 | 1)  # the first zxid of a single server, and of an ensemble
 OTHER_FOLDER = "If the server has a dataLogDir, name it with --data-log-dir"
@@ -23,7 +23,7 @@ OTHER_FOLDER = "If the server has a dataLogDir, name it with --data-log-dir"
 
 def last_transaction(found: Given) -> str:
     """Return a sentence that names the last readable transaction in the logs, with its time."""
-    for log in reversed(_named(found.logs, formats.LOG)):
+    for log in reversed(_named(found.logs, data_files.LOG_PREFIX)):
         if record := _last_record(log.path):
             return f"the last transaction in the logs is {_dated(record)}"
     return "there is no transaction log"
@@ -34,7 +34,7 @@ def at_the_beginning(found: Given) -> None:
 
     ZooKeeper 3.4 often writes no snapshot before its 100,000th transaction.
     """
-    first = _named(found.logs, formats.LOG)[0].zxid
+    first = _named(found.logs, data_files.LOG_PREFIX)[0].zxid
     if first not in FIRST:
         raise Damaged(
             f"there is no snapshot, and the logs begin with transaction 0x{first:x}: all earlier data is missing",
@@ -47,9 +47,9 @@ def in_the_middle(snapshot: str, logs: Sequence[str]) -> Iterator[str]:
 
     Since ZooKeeper 3.6, the tree's digest finds such gaps more reliably.
     """
-    first = formats.zxid_of_name(os.path.basename(snapshot), formats.SNAPSHOT)
+    first = data_files.zxid_from_file_name(os.path.basename(snapshot), data_files.SNAPSHOT_PREFIX)
     last = first
-    jumps: list[formats.Record] = []
+    jumps: list[data_files.LogEntry] = []
     touched: set[bytes] = set()
     for record, changes in _transactions(logs, first):
         if record.zxid != last + 1:
@@ -68,33 +68,33 @@ def in_the_middle(snapshot: str, logs: Sequence[str]) -> Iterator[str]:
 
 
 def _expect_no_contradiction(
-    snapshot: str, transactions: Iterator[tuple[formats.Record, Sequence[Change]]], touched: set[bytes], since: int
+    snapshot: str, transactions: Iterator[tuple[data_files.LogEntry, Sequence[ZnodeChange]]], touched: set[bytes], since: int
 ) -> None:
     """Raise Damaged if a change from `since_zxid` on does not find its znode, or skips a version or a count of children."""
     counts: dict[str, list[int]] = {}  # by path, with "" for the root: the version, and the children that were ever created
-    with open(snapshot, "rb") as plain, formats.unpacked(plain, snapshot) as file:
-        for path, znode in znodes.in_snapshot(file, snapshot, touched.__contains__):
-            counts[path.rstrip("/")] = [znode.stat.version, znode.stat.created]
+    with open(snapshot, "rb") as plain, data_files.open_decompressed(plain, snapshot) as file:
+        for path, znode in znode_tree.read_snapshot_znodes(file, snapshot, touched.__contains__):
+            counts[path.rstrip("/")] = [znode.stat.version, znode.stat.children_ever_created]
             since = max(since, znode.stat.mzxid + 1, znode.stat.pzxid + 1)  # writes went on while the snapshot was written
     for record, changes in transactions:
         for change in changes:
-            path = _parent(change) if change.creates else change.path.rstrip("/")
+            path = _parent(change) if change.is_create else change.path.rstrip("/")
             known = counts.get(path)
-            counted = change.creates or change.kind == SET_DATA
-            counter = 1 if change.creates else 0  # a create raises the parent's count of children, a setData the version
+            counted = change.is_create or change.kind == SET_DATA
+            counter = 1 if change.is_create else 0  # a create raises the parent's count of children, a setData the version
             follows = known is not None and (not counted or change.version <= known[counter] + 1)
             if not follows and record.zxid >= since and not path.startswith("/zookeeper/"):
                 raise Damaged(f"a log is missing: transaction {_dated(record)} needs earlier changes of {path or '/'!r}")
             if known is not None and counted:
                 known[counter] = max(known[counter], change.version)
-            if change.creates:
+            if change.is_create:
                 counts[change.path] = [0, 0]
 
 
 def at_the_end(found: Given, last: int) -> Iterator[str]:
     """Check that the server did not get further than `last_zxid`, and yield warnings."""
-    snapshot = _named(found.snapshots, formats.SNAPSHOT)[-1]
-    logs = _named(found.logs, formats.LOG)
+    snapshot = _named(found.snapshots, data_files.SNAPSHOT_PREFIX)[-1]
+    logs = _named(found.logs, data_files.LOG_PREFIX)
     if snapshot.zxid > last:
         raise Damaged(f"{snapshot.path} is incomplete, and the logs end before it: the newest data is missing")
     if found.exported:
@@ -108,22 +108,22 @@ def at_the_end(found: Given, last: int) -> Iterator[str]:
     record = _last_record(log.path)
     if record is None:
         yield f"{os.path.basename(log.path)} has no transaction: its copy may have been cut short"
-    elif record.end == os.path.getsize(log.path):
+    elif record.end_offset == os.path.getsize(log.path):
         yield f"{os.path.basename(log.path)} lacks the zeros that end a server's log: its copy may have been cut short"
-    elif _ends_in_a_record(log.path, record.end):
+    elif _ends_in_a_record(log.path, record.end_offset):
         raise Damaged(
             f"{log.path} is cut short in the middle of a transaction",
-            f"copy it again. If the original ends there too, drop that transaction in the copy: truncate -s {record.end} FILE",
+            f"copy it again. If the original ends there too, drop that transaction in the copy: truncate -s {record.end_offset} FILE",
         )
     if log.zxid <= snapshot.zxid:
         yield (
             f"no log begins after {os.path.basename(snapshot.path)}: if clients wrote after that snapshot, a log is missing."
             f" {OTHER_FOLDER}"
         )
-    epoch = (files.read_text(f"{found.snapshots}/{CURRENT_EPOCH}") or "").strip()
+    epoch = (files.read_text(f"{found.snapshots}/{CURRENT_EPOCH_FILE}") or "").strip()
     if epoch.isdecimal() and int(epoch) > last >> 32:
         yield (
-            f"{CURRENT_EPOCH} is {epoch}, but the data ends in epoch {last >> 32}: if clients wrote after the last election, a"
+            f"{CURRENT_EPOCH_FILE} is {epoch}, but the data ends in epoch {last >> 32}: if clients wrote after the last election, a"
             f" log is missing. {OTHER_FOLDER}"
         )
 
@@ -131,35 +131,37 @@ def at_the_end(found: Given, last: int) -> Iterator[str]:
 def _ends_in_a_record(log: str, offset: int) -> bool:
     """Whether the file ends before the log entry at `offset` does. After a mere crash, the preallocated zeros still follow."""
     with open(log, "rb") as file:
-        head = os.pread(file.fileno(), formats.RECORD_HEADER.size, offset)
-    return len(head) < formats.RECORD_HEADER.size or (
-        offset + len(head) + formats.RECORD_HEADER.unpack(head)[1] >= os.path.getsize(log)
+        head = os.pread(file.fileno(), data_files.RECORD_HEADER_STRUCT.size, offset)
+    return len(head) < data_files.RECORD_HEADER_STRUCT.size or (
+        offset + len(head) + data_files.RECORD_HEADER_STRUCT.unpack(head)[1] >= os.path.getsize(log)
     )
 
 
-def _transactions(logs: Sequence[str], after: int) -> Iterator[tuple[formats.Record, Sequence[Change]]]:
+def _transactions(logs: Sequence[str], after: int) -> Iterator[tuple[data_files.LogEntry, Sequence[ZnodeChange]]]:
     for log in logs:
-        for record in txnlog.read_log(log, formats.LONGEST):
+        for record in txnlog.read_log(log, data_files.MAX_LENGTH_BYTES):
             if record.zxid > after:
                 after = record.zxid
-                yield record, effect_of(record, log).changes
+                yield record, decode_effect(record, log).changes
 
 
-def _last_record(log: str) -> formats.Record | None:
+def _last_record(log: str) -> data_files.LogEntry | None:
     last = None
     with suppress(Damaged):
-        for record in txnlog.read_log(log, formats.LONGEST):
+        for record in txnlog.read_log(log, data_files.MAX_LENGTH_BYTES):
             last = record
     return last
 
 
-def _named(folder: str, kind: str) -> list[formats.Named]:
-    return sorted(formats.Named(formats.zxid_of_name(name, kind), f"{folder}/{name}") for name in names(folder, kind))
+def _named(folder: str, kind: str) -> list[data_files.DataFile]:
+    return sorted(
+        data_files.DataFile(data_files.zxid_from_file_name(name, kind), f"{folder}/{name}") for name in names(folder, kind)
+    )
 
 
-def _parent(change: Change) -> str:
+def _parent(change: ZnodeChange) -> str:
     return change.path.rpartition("/")[0]
 
 
-def _dated(record: formats.Record) -> str:
-    return f"0x{record.zxid:x} of {instant(header_of(record).time / 1000)}"
+def _dated(record: data_files.LogEntry) -> str:
+    return f"0x{record.zxid:x} of {instant(decode_header(record).time_ms / 1000)}"

@@ -26,15 +26,17 @@ from zkboot.restore.unpack import SPARE
 from zkboot.settings.forms import BUCKET
 from zkboot.settings.keys import Settings
 from zkboot.text import mib
-from zkboot.zookeeper import formats, snappy, snapshot, znodes
-from zkboot.zookeeper.contents import CURRENT_EPOCH
+from zkboot.zookeeper.data.folder_contents import CURRENT_EPOCH_FILE
+from zkboot.zookeeper.file_formats import data_files, snappy, snapshot_parser, znode_tree
 
 EXHIBITOR = "exhibitor-"
 GZIP = b"\x1f\x8b"
 OTHERS = {b"PK\x03\x04": "zip", b"BZh": "bzip2", b"\xfd7zXZ\x00": "xz", b"\x28\xb5\x2f\xfd": "zstd"}  # by a file's first bytes
 MOST_FILES = 100_000
 LONGEST_HEADER = 4 << 20  # the most that tarfile may read at once; an archive's header can claim any size
-FIRST_ZXID = struct.Struct(f">{formats.LOG_HEADER.size + formats.RECORD_HEADER.size + formats.ZXID_AT}xq")
+FIRST_ZXID = struct.Struct(
+    f">{data_files.LOG_HEADER_STRUCT.size + data_files.RECORD_HEADER_STRUCT.size + data_files.ZXID_OFFSET}xq"
+)
 
 
 class Given(NamedTuple):
@@ -72,8 +74,8 @@ def find(path: str, log_dir: str | None, folder: str) -> Given:
         raise ZkbootError(f"{path} is not a folder, so --data-log-dir has no use: nothing was done")
     else:
         found = Given(folder, folder, alone=_unpack(path, folder))
-    logs = names(found.logs, formats.LOG)
-    if not logs and not names(found.snapshots, formats.SNAPSHOT):
+    logs = names(found.logs, data_files.LOG_PREFIX)
+    if not logs and not names(found.snapshots, data_files.SNAPSHOT_PREFIX):
         example = next((f"such as {os.path.dirname(name)}" for name in _data_below(path)), "or an archive of it")
         raise ZkbootError(f"{path} holds no snapshot and no transaction log of ZooKeeper:", f"name a server's dataDir, {example}")
     if not logs and log_dir is not None:
@@ -116,8 +118,8 @@ def _version_2(path: str) -> str:
 
 def _unswapped(given: Given) -> Given:
     """Swap the folders if necessary: ZooKeeper 3.4.11 wrote snapshots into the dataLogDir, and logs into the dataDir."""
-    is_swapped = names(given.snapshots, formats.LOG) and not names(given.snapshots, formats.SNAPSHOT)
-    return Given(given.logs, given.snapshots) if is_swapped and not names(given.logs, formats.LOG) else given
+    is_swapped = names(given.snapshots, data_files.LOG_PREFIX) and not names(given.snapshots, data_files.SNAPSHOT_PREFIX)
+    return Given(given.logs, given.snapshots) if is_swapped and not names(given.logs, data_files.LOG_PREFIX) else given
 
 
 def _data_below(path: str) -> list[str]:
@@ -127,7 +129,9 @@ def _data_below(path: str) -> list[str]:
 
 def names(folder: str, kind: str) -> list[str]:
     """Return the names of the snapshots or logs in a folder, without files such as `snapshot.5.tmp`."""
-    return [name for name in files.listing(folder) if is_path(f"version-2/{name}") and formats.zxid_of_name(name, kind) >= 0]
+    return [
+        name for name in files.listing(folder) if is_path(f"version-2/{name}") and data_files.zxid_from_file_name(name, kind) >= 0
+    ]
 
 
 def _logs(source: str, folder: str) -> str:
@@ -158,14 +162,14 @@ def _unpack(path: str, folder: str) -> bool:
             begin = stream.read(FIRST_ZXID.size)
             stream.seek(0)
             target = _Target(path, folder, file, moved)
-            if begin.startswith(formats.LOG_BEGIN):
+            if begin.startswith(data_files.LOG_MAGIC_AND_VERSION):
                 zxid = FIRST_ZXID.unpack(begin)[0] if len(begin) == FIRST_ZXID.size else 0
                 if zxid > 0:  # else the log has no transaction
                     target.expect_all(stream)
-                    target.write(f"{formats.LOG}.{zxid:x}", stream)
-            elif begin.startswith((snapshot.BEGIN, snappy.BEGIN)):
+                    target.write(f"{data_files.LOG_PREFIX}.{zxid:x}", stream)
+            elif begin.startswith((snapshot_parser.MAGIC_AND_VERSION, snappy.MAGIC)):
                 target.expect_all(stream, times=3)  # a scratch server gets a copy, and writes a new snapshot
-                target.write(_name_of_snapshot(path, stream, begin.startswith(snappy.BEGIN)), stream)
+                target.write(_name_of_snapshot(path, stream, begin.startswith(snappy.MAGIC)), stream)
                 return True
             else:
                 _unpack_tar(path, stream, target)
@@ -177,10 +181,10 @@ def _name_of_snapshot(path: str, stream: BinaryIO, is_snappy: bool) -> str:
 
     The file may have any name, like a snapshot from the AdminServer, or an invented zxid. So the zxid is taken from its content.
     """
-    content = cast(BinaryIO, io.BufferedReader(snappy.Reader(stream, path))) if is_snappy else stream
-    zxid = znodes.last_zxid(content, path)
+    content = cast(BinaryIO, io.BufferedReader(snappy.SnappyReader(stream, path))) if is_snappy else stream
+    zxid = znode_tree.find_highest_zxid_in_snapshot(content, path)
     stream.seek(0)
-    return f"{formats.SNAPSHOT}.{zxid:x}{'.snappy' if is_snappy else ''}"
+    return f"{data_files.SNAPSHOT_PREFIX}.{zxid:x}{'.snappy' if is_snappy else ''}"
 
 
 def _unpack_tar(path: str, stream: BinaryIO, target: "_Target") -> None:
@@ -193,7 +197,7 @@ def _unpack_tar(path: str, stream: BinaryIO, target: "_Target") -> None:
             if count > MOST_FILES:
                 raise ZkbootError(f"{path} holds more than {MOST_FILES} files: unpack it yourself, and name the data folder")
             folder, name = os.path.split(member.name)
-            if not (is_path(f"version-2/{name}") or name in (CURRENT_EPOCH, export.EXPORTED)) or member.isdir():
+            if not (is_path(f"version-2/{name}") or name in (CURRENT_EPOCH_FILE, export.EXPORTED)) or member.isdir():
                 continue
             if not member.isreg():
                 raise ZkbootError(

@@ -25,10 +25,12 @@ from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.text import mib
-from zkboot.zookeeper import client_session, formats, own_load, tree, txnlog, znodes
-from zkboot.zookeeper.contents import CURRENT_EPOCH
-from zkboot.zookeeper.snapshot import LONG
-from zkboot.zookeeper.transactions import effect_of, header_of
+from zkboot.zookeeper.data import startup_digest_check
+from zkboot.zookeeper.data.folder_contents import CURRENT_EPOCH_FILE
+from zkboot.zookeeper.file_formats import data_files, tree_summary, txnlog, znode_tree
+from zkboot.zookeeper.file_formats.snapshot_parser import LONG
+from zkboot.zookeeper.file_formats.transactions import decode_effect, decode_header
+from zkboot.zookeeper.protocol import client_session
 
 
 class Asked(NamedTuple):
@@ -71,7 +73,7 @@ def loaded(settings: Settings, asked: Asked, tell: Tell) -> Iterator[Loaded]:
             first = "nothing was done, because the data needs other settings. Change them on every node, then run this again:"
             raise ZkbootError("\n  ".join([first, *needed.settings]))
         marks = [
-            client_session.parse_identity(znode.data or b"") for _, znode in _znodes(new, client_session.IDENTITY_NODE.encode())
+            client_session.parse_identity(znode.data or b"") for _, znode in _znodes(new, client_session.IDENTITY_ZNODE.encode())
         ]
         folder = os.path.dirname(new)
         with survey(DataFolders(folder, folder, largest(settings)), -1) as snapshot:
@@ -80,7 +82,7 @@ def loaded(settings: Settings, asked: Asked, tell: Tell) -> Iterator[Loaded]:
 
 def _rewritten(settings: Settings, path: str, found: Given, place: scratch.Scratch, tell: Tell) -> tuple[str, list[str]]:
     """Return the path of a new snapshot with all data of the files, and warnings that a file may be missing. Raises Damaged."""
-    if not inputs.names(found.snapshots, formats.SNAPSHOT):
+    if not inputs.names(found.snapshots, data_files.SNAPSHOT_PREFIX):
         gaps.at_the_beginning(found)
         found = found._replace(snapshots=_empty_tree(found, place))
         tell(f"{path} has no snapshot, but its logs begin with the first transaction")
@@ -92,10 +94,10 @@ def _rewritten(settings: Settings, path: str, found: Given, place: scratch.Scrat
             raise
         tell(f"a full disk had torn a log in {path}: in the copy, it is mended without a loss")
         server, copies, warnings = _place(settings, path, mended)
-    wanted = tree.of_files(copies[0], copies[1:], largest(settings))
+    wanted = tree_summary.summarize_snapshot_and_logs(copies[0], copies[1:], largest(settings))
     new = _load(server, f"{place.folder}/new")
-    made = tree.of_snapshot(new)
-    if own_load.is_excused(server.data):
+    made = tree_summary.summarize_snapshot(new)
+    if startup_digest_check.has_only_harmless_mismatches(server.data):
         wanted = wanted._replace(digest=None)
     if wanted.digest is None or made.digest is None:
         warnings += gaps.in_the_middle(copies[0], copies[1:])
@@ -132,20 +134,22 @@ def _needs_extended_types(path: str, copies: Sequence[str], longest: int) -> boo
     has both kinds of znodes.
     """
     snapshot, *logs = copies
-    with open(snapshot, "rb") as plain, formats.unpacked(plain, snapshot) as file:
-        walk = znodes.Walk(file, snapshot)
-        stats = (znodes.Stat(*znodes.STAT.unpack_from(data, end + LONG.size)) for _, _, data, end in walk)
-        owners = {stat.owner for stat in stats if znodes.is_extended(stat.owner)}
+    with open(snapshot, "rb") as plain, data_files.open_decompressed(plain, snapshot) as file:
+        walk = znode_tree.SnapshotScanner(file, snapshot)
+        stats = (znode_tree.Stat(*znode_tree.STAT_STRUCT.unpack_from(data, end + LONG.size)) for _, _, data, end in walk)
+        owners = {stat.ephemeral_owner for stat in stats if znode_tree.is_extended_type_owner(stat.ephemeral_owner)}
         sessions = walk.sessions
-    begin = formats.zxid_of_name(os.path.basename(snapshot), formats.SNAPSHOT)
+    begin = data_files.zxid_from_file_name(os.path.basename(snapshot), data_files.SNAPSHOT_PREFIX)
     for log in logs:
         for record in (record for record in txnlog.read_log(log, longest) if record.zxid > begin):
-            session = header_of(record).session
-            if znodes.is_extended(session):
+            session = decode_header(record).session
+            if znode_tree.is_extended_type_owner(session):
                 sessions.add(session)
-            owners.update(change.owner for change in effect_of(record, log).changes if znodes.is_extended(change.owner))
-    has_ttl = any(znodes.kind_of(owner) == "ttl" for owner in owners - sessions)
-    if has_ttl and any(znodes.kind_of(owner) == "ephemeral" for owner in owners):
+            owners.update(
+                change.owner for change in decode_effect(record, log).changes if znode_tree.is_extended_type_owner(change.owner)
+            )
+    has_ttl = any(znode_tree.znode_kind_from_owner(owner) == "ttl" for owner in owners - sessions)
+    if has_ttl and any(znode_tree.znode_kind_from_owner(owner) == "ephemeral" for owner in owners):
         raise ZkbootError(
             f"{path} has znodes with a time to live, and ephemeral znodes of sessions that begin with 0xff. No server loads both:"
             " nothing was done",
@@ -160,10 +164,10 @@ def _mended(found: Given, folder: str, longest: int) -> Given | None:
     Returns the folders with the repaired logs, or None if no log was torn.
     """
     files.make_folder(folder)
-    logs = formats.named(found.logs, formats.LOG)
+    logs = data_files.list_data_files(found.logs, data_files.LOG_PREFIX)
     _expect_room(folder, sum(os.path.getsize(log.path) for log in logs), 0)
     copies = [shutil.copyfile(log.path, f"{folder}/{os.path.basename(log.path)}") for log in logs]
-    torn = sum(txnlog.mend(copy, f"{folder}/new", longest) for copy in copies)
+    torn = sum(txnlog.repair_torn_log(copy, f"{folder}/new", longest) for copy in copies)
     return found._replace(logs=folder) if torn else None
 
 
@@ -190,7 +194,7 @@ def _load(server: scratch.Scratch, folder: str) -> str:
     with step("start scratch server"):
         server.start()
     server.stop()
-    snapshots = formats.named(f"{server.data}/version-2", formats.SNAPSHOT)
+    snapshots = data_files.list_data_files(f"{server.data}/version-2", data_files.SNAPSHOT_PREFIX)
     # The given snapshot may have the same zxid, and another compression.
     newest = max(snapshots, key=lambda found: (found.zxid, os.path.getmtime(found.path))).path
     files.make_folder(folder)
@@ -199,9 +203,9 @@ def _load(server: scratch.Scratch, folder: str) -> str:
     return new
 
 
-def _znodes(snapshot: str, only: bytes | None = None) -> Iterator[tuple[str, znodes.Znode]]:
-    with open(snapshot, "rb") as plain, formats.unpacked(plain, snapshot) as file:
-        yield from znodes.in_snapshot(file, snapshot, lambda path: only in (None, path))
+def _znodes(snapshot: str, only: bytes | None = None) -> Iterator[tuple[str, znode_tree.Znode]]:
+    with open(snapshot, "rb") as plain, data_files.open_decompressed(plain, snapshot) as file:
+        yield from znode_tree.read_snapshot_znodes(file, snapshot, lambda path: only in (None, path))
 
 
 def _empty_tree(found: Given, server: scratch.Scratch) -> str:
@@ -211,5 +215,5 @@ def _empty_tree(found: Given, server: scratch.Scratch) -> str:
     server.stop()
     folder = f"{server.folder}/empty"
     os.rename(f"{server.data}/version-2", folder)
-    files.write(f"{folder}/{CURRENT_EPOCH}", files.read_text(f"{found.snapshots}/{CURRENT_EPOCH}") or "")
+    files.write(f"{folder}/{CURRENT_EPOCH_FILE}", files.read_text(f"{found.snapshots}/{CURRENT_EPOCH_FILE}") or "")
     return folder

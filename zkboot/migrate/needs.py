@@ -7,8 +7,8 @@ from zkboot.backup.sequence import extended_types
 from zkboot.settings.keys import Settings, Zookeeper
 from zkboot.settings.sasl_properties import JAAS, SASL
 from zkboot.settings.sizing import MIB
-from zkboot.zookeeper import zoo_cfg
-from zkboot.zookeeper.znodes import Znode, is_extended, kind_of
+from zkboot.zookeeper.config import zoo_cfg
+from zkboot.zookeeper.file_formats.znode_tree import Znode, is_extended_type_owner, znode_kind_from_owner
 
 BUILT_IN = ("world", "digest", "ip")  # every server knows these schemes
 REQUEST = 20  # the size of a setData request without its path and data
@@ -32,7 +32,10 @@ def of(tree: Iterable[tuple[str, Znode]], settings: Settings) -> Needs:
     for path, znode in tree:
         if not ttl and znode.kind == "ttl":
             ttl = path
-        if is_extended(znode.stat.owner) and kind_of(znode.stat.owner) == "ephemeral":
+        if (
+            is_extended_type_owner(znode.stat.ephemeral_owner)
+            and znode_kind_from_owner(znode.stat.ephemeral_owner) == "ephemeral"
+        ):
             unloadable = path
         largest = max(largest, (REQUEST + len(path.encode()) + len(znode.data or b""), path))
         for acl in znode.acl:
@@ -75,4 +78,4 @@ def defined(flags: Iterable[str]) -> dict[str, str]:
 def java_properties(zookeeper: Zookeeper) -> Mapping[str, str]:
     """Return the properties that the settings pass to a server, as a JVM flag or in zoo.cfg, by their names in zoo.cfg."""
     from_flags = {name.removeprefix("zookeeper."): value for name, value in defined(zookeeper.jvm_flags).items()}
-    return from_flags | zoo_cfg.passed_on(zookeeper)
+    return from_flags | zoo_cfg.extra_properties_with_defaults(zookeeper)

@@ -15,7 +15,7 @@ from zkboot.migrate.former_settings import HIDDEN
 from zkboot.migrate.needs import java_properties
 from zkboot.settings.keys import Node, Settings
 from zkboot.settings.sasl_properties import JAAS, SASL
-from zkboot.zookeeper import jvm, service, systemd_service
+from zkboot.zookeeper.process import jvm, server_service, systemd_service
 
 OLDEST = (3, 9, 5)  # for a server that zkboot starts
 DISTRIBUTION = "unpack Apache's binary distribution, 3.9.5 or newer, and set node.zookeeper_home to its folder"
@@ -32,11 +32,11 @@ def obstacles(settings: Settings, user: int | None) -> Iterator[str]:
     node = settings.node
     own = java_properties(settings.zookeeper)
     if user is None:
-        user = service.owners(node).get(f"{node.data_dir}/version-2", os.geteuid())
+        user = server_service.read_file_owners(node).get(f"{node.data_dir}/version-2", os.geteuid())
     if node.service == "process":
         yield from _of_the_owner(node, user)
     elif not former_server.has_own_unit():
-        yield f'this machine does not have the image\'s {systemd_service.UNIT}: set node.service = "process"'
+        yield f'this machine does not have the image\'s {systemd_service.ZOOKEEPER_UNIT}: set node.service = "process"'
     for path in named_files(own):
         if _run(user, "test", "-r", path).returncode:
             yield f"the user {_name(user)} cannot read {path}: put the file there, or correct the setting that names it"
@@ -62,9 +62,9 @@ def login_modules(own: Mapping[str, str]) -> list[str]:
 
 
 def _of_the_owner(node: Node, user: int) -> Iterator[str]:
-    if service.user_of(node) == user:
+    if server_service.choose_server_uid(node) == user:
         return
-    others = [path for path, owner in service.owners(node).items() if owner != user]
+    others = [path for path, owner in server_service.read_file_owners(node).items() if owner != user]
     if others:
         data = [] if others == [node.conf_dir] else dict.fromkeys((node.data_dir, node.log_dir))
         yield (
@@ -79,8 +79,8 @@ def _of_the_jars(settings: Settings, user: int, own: Mapping[str, str]) -> Itera
         yield f"there is no ZooKeeper in {home}/lib, and zkboot cannot use the jars of a package: {DISTRIBUTION}"
         return
     try:
-        java = jvm.java(settings)
-        jars = jvm.jars(settings)
+        java = jvm.find_java_executable(settings)
+        jars = jvm.find_jars(settings)
     except SettingsError as error:
         yield str(error)
         return
@@ -107,7 +107,9 @@ def version_in(text: str) -> tuple[int, ...]:
 
 
 def _run(user: int, *command: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([*service.as_user(user), *command], capture_output=True, text=True, cwd="/", check=False)
+    return subprocess.run(
+        [*server_service.run_as_user_prefix(user), *command], capture_output=True, text=True, cwd="/", check=False
+    )
 
 
 def _path(value: str) -> str:

@@ -26,10 +26,12 @@ from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
 from zkboot.stream import sent
 from zkboot.tls.problems import find_auth_problem
-from zkboot.zookeeper import configuration, fourletter, silence, state_file
-from zkboot.zookeeper import tls_folder as certificates
-from zkboot.zookeeper.fourletter import number
-from zkboot.zookeeper.pulse import LONGEST
+from zkboot.zookeeper.config import dynamic_config
+from zkboot.zookeeper.config import tls_files as certificates
+from zkboot.zookeeper.data import node_state_file
+from zkboot.zookeeper.protocol import four_letter_words, tcp_timeouts
+from zkboot.zookeeper.protocol.four_letter_words import metric_value
+from zkboot.zookeeper.protocol.health_probe import MAX_PROBE_SECONDS
 
 JOURNAL = "/run/systemd/journal/socket"
 IDENTIFIER = "zkboot-metrics"
@@ -67,7 +69,7 @@ def write(settings: Settings, verdict: Verdict) -> None:
     """
     if not settings.aws.log_group and not settings.zookeeper.metrics_port:
         return
-    notes = state_file.read(settings.node)
+    notes = node_state_file.read_node_state(settings.node)
     me = notes.get("me")
     if not me:
         return  # no cycle has stored this node's instance id and address yet
@@ -108,7 +110,7 @@ def to_journal(line: str, identifier: str, priority: int) -> None:
 def measure(settings: Settings, verdict: Verdict, address: str) -> Iterator[tuple[str, float | None]]:
     """Yield the name and the value of each metric, for the node at `address`. An unknown value is None, or is left out."""
     server = _ask_own(settings, address)
-    notes = state_file.read(settings.node)
+    notes = node_state_file.read_node_state(settings.node)
     mode = server.get("zk_server_state", "")
     serves = mode in SERVING_MODES
     # A leader may continue for a while although it can commit nothing. So if the cycle got no session, a server that says that it
@@ -127,12 +129,12 @@ def measure(settings: Settings, verdict: Verdict, address: str) -> Iterator[tupl
     yield from _backups(settings)
     yield "CertificateDays", _certificate_days(settings)
     if serves:
-        yield "Znodes", number(server, "zk_znode_count")
+        yield "Znodes", metric_value(server, "zk_znode_count")
         yield "HeapUsed", _heap_used(settings, server)
         if pulse := notes.get("pulse"):
-            limit = min(settings.timing.client_timeout / 3, LONGEST)
+            limit = min(settings.timing.client_timeout / 3, MAX_PROBE_SECONDS)
             yield "Pulse", round(1000 * (limit if pulse["seconds"] is None else pulse["seconds"]), 1)
-        alive = number(server, "zk_num_alive_connections")
+        alive = metric_value(server, "zk_num_alive_connections")
         yield "Connections", alive and alive - 1  # without the connection that asks
         yield "ZxidLag", 0 if mode == Mode.LEADER else _lag(settings, address)
         if "zk_version" in server:  # the server has answered `mntr` in time
@@ -140,7 +142,7 @@ def measure(settings: Settings, verdict: Verdict, address: str) -> Iterator[tupl
         # Only a serving server reports the stream: without a leader there is nothing to upload, and `Quorum` shows that.
         yield from _stream(settings, server)
         with contextlib.suppress(OSError):
-            yield "SlowFailover", int(bool(silence.failure(settings)))
+            yield "SlowFailover", int(bool(tcp_timeouts.read_last_failure(settings)))
         with contextlib.suppress(OSError):
             yield "AuthProblem", int(bool(find_auth_problem(settings)))
     if mode == Mode.LEADER:
@@ -148,15 +150,15 @@ def measure(settings: Settings, verdict: Verdict, address: str) -> Iterator[tupl
 
 
 def _of_the_leader(server: Mapping[str, str], notes: Mapping[str, Any]) -> Iterator[tuple[str, float | None]]:
-    voters = number(server, "zk_quorum_size")
-    followers = number(server, "zk_synced_followers")
-    strangers = number(server, "zk_synced_non_voting_followers")
+    voters = metric_value(server, "zk_quorum_size")
+    followers = metric_value(server, "zk_synced_followers")
+    strangers = metric_value(server, "zk_synced_non_voting_followers")
     yield "Voters", voters
     if voters is not None and followers is not None:
         # A dead voter may be both out of sync and "mute" (it answers no write). `min` avoids subtracting that voter twice.
         working = min(followers - (strangers or 0) + 1, voters - notes.get("mute", 0))
         yield "Tolerance", working - (voters // 2 + 1)
-    yield "Spares", number(server, "zk_synced_observers")
+    yield "Spares", metric_value(server, "zk_synced_observers")
     if "crowded" in notes:
         yield "ZoneMajority", int(notes["crowded"])
     if "dns_failure" in notes:
@@ -168,8 +170,8 @@ def _of_the_leader(server: Mapping[str, str], notes: Mapping[str, Any]) -> Itera
 
 def _heap_used(settings: Settings, server: Mapping[str, str]) -> float | None:
     """Estimate the share of the heap that the tree needs. The JVM's own figure for the used heap would count garbage too."""
-    data = number(server, "zk_approximate_data_size")
-    znodes = number(server, "zk_znode_count")
+    data = metric_value(server, "zk_approximate_data_size")
+    znodes = metric_value(server, "zk_znode_count")
     heap = sizing.bytes_of(settings.zookeeper.heap or sizing.heap(sizing.memory_of_machine()))
     return None if data is None or znodes is None else round(100 * (data + ZNODE * znodes) / heap, 1)
 
@@ -178,9 +180,9 @@ def _ask_own(settings: Settings, address: str) -> Mapping[str, str]:
     """Return the values in this server's response to `mntr`, or only the server's mode if that response is late."""
     endpoint = (address, settings.zookeeper.client_port)
     timeout = settings.timing.ask_timeout
-    mode = fourletter.parse_srvr(fourletter.send_word(b"srvr", [endpoint], timeout)[endpoint] or "").mode
-    answer = fourletter.monitor([endpoint], timeout)[endpoint] if mode in SERVING_MODES else None
-    return {"zk_server_state": mode, **fourletter.parse_mntr(answer or "")}
+    mode = four_letter_words.parse_srvr(four_letter_words.send_word(b"srvr", [endpoint], timeout)[endpoint] or "").mode
+    answer = four_letter_words.send_mntr([endpoint], timeout)[endpoint] if mode in SERVING_MODES else None
+    return {"zk_server_state": mode, **four_letter_words.parse_mntr(answer or "")}
 
 
 def _lag(settings: Settings, address: str) -> float | None:
@@ -189,13 +191,13 @@ def _lag(settings: Settings, address: str) -> float | None:
     Returns None if no leader answers, or if the leader is in another epoch.
     """
     try:
-        members = configuration.committed(settings.node.conf_dir)
+        members = dynamic_config.read_committed(settings.node.conf_dir)
     except (UnknownFact, OSError):
         return None
     own = (address, settings.zookeeper.client_port)
     voters = {(server.address, server.client_port) for server in members.voters} if members else set()
-    answers = fourletter.send_word(b"srvr", voters | {own}, settings.timing.ask_timeout)
-    peers = {endpoint: fourletter.parse_srvr(answer or "") for endpoint, answer in answers.items()}
+    answers = four_letter_words.send_word(b"srvr", voters | {own}, settings.timing.ask_timeout)
+    peers = {endpoint: four_letter_words.parse_srvr(answer or "") for endpoint, answer in answers.items()}
     leader = next((peer for peer in peers.values() if peer.mode is Mode.LEADER), None)
     return peers[own].behind(leader) if leader else None
 
@@ -206,9 +208,13 @@ def _since_before(settings: Settings, server: Mapping[str, str]) -> Iterator[tup
     The server's previous totals are in a file that lasts until the next boot.
     """
     sum_names, count_names = SUMS
-    time = sum(number(server, name.format(kind)) or 0 for name in sum_names for kind in LATENCIES)
-    requests = sum(number(server, name.format(kind)) or 0 for name in count_names for kind in LATENCIES)
-    now = {"milliseconds": time, "requests": requests, "refused": number(server, fourletter.REJECTED) or 0}
+    time = sum(metric_value(server, name.format(kind)) or 0 for name in sum_names for kind in LATENCIES)
+    requests = sum(metric_value(server, name.format(kind)) or 0 for name in count_names for kind in LATENCIES)
+    now = {
+        "milliseconds": time,
+        "requests": requests,
+        "refused": metric_value(server, four_letter_words.REJECTED_CONNECTIONS_METRIC) or 0,
+    }
     path = f"{settings.node.run_dir}/counted.json"
     try:
         before = json.loads(files.read_text(path) or "{}")
@@ -265,7 +271,7 @@ def _stream(settings: Settings, server: Mapping[str, str]) -> Iterator[tuple[str
     silent = clock.NodeClock().monotonic() if age is None else age
     yield "StreamAge", round(silent)
     if server["zk_server_state"] != Mode.OBSERVER:
-        serving = number(server, "zk_uptime")
+        serving = metric_value(server, "zk_uptime")
         if serving is not None:
             yield "StreamStalled", int(min(silent, serving / 1000) > STALLED)
     yield "StreamGap", None if known is None or known.gap is None else int(bool(known.gap))
@@ -273,6 +279,6 @@ def _stream(settings: Settings, server: Mapping[str, str]) -> Iterator[tuple[str
 
 def _certificate_days(settings: Settings) -> float | None:
     try:
-        return certificates.days(settings.node.conf_dir, clock.NodeClock().now())
+        return certificates.days_until_expiry(settings.node.conf_dir, clock.NodeClock().now())
     except (OSError, ValueError):
         return None

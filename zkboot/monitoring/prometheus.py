@@ -21,7 +21,7 @@ from zkboot.monitoring.metrics import METRICS
 from zkboot.settings import metrics_properties
 from zkboot.settings.keys import Settings
 from zkboot.settings.loading import load
-from zkboot.zookeeper.fourletter import Lines
+from zkboot.zookeeper.protocol.four_letter_words import ResponseBuffer
 
 UNITS = {"Seconds": "_seconds", "Milliseconds": "_milliseconds", "Percent": "_percent"}
 WRITTEN = "zkboot_figures_timestamp_seconds"
@@ -69,10 +69,10 @@ def _of_server(port: int) -> str:
     try:
         connection.request("GET", "/metrics")
         response = connection.getresponse()
-        lines = Lines()
+        lines = ResponseBuffer()
         while piece := response.read(1 << 16):
-            lines.add(piece)
-        return lines.text() if response.status == http.client.OK and not response.length else ""
+            lines.add_chunk(piece)
+        return lines.to_text() if response.status == http.client.OK and not response.length else ""
     except (OSError, http.client.HTTPException):
         return ""
     finally:

@@ -34,7 +34,7 @@ from zkboot.model import (
     TlsStage,
 )
 from zkboot.record.fields import HIGHEST_COUNT, Field, T, Wrong
-from zkboot.zookeeper.configuration import parse, server_line
+from zkboot.zookeeper.config.dynamic_config import format_server_line, parse_configuration
 
 SCHEMA = 1
 WITH_TLS = 2  # an older zkboot would drop the members' TLS stages, and could not join them anyway
@@ -131,7 +131,10 @@ def _data_to_json(data: DiskData) -> Json:
 def _configuration_to_json(configuration: Configuration | None) -> Json | None:
     if configuration is None:
         return None
-    return {"version": hex(configuration.version), "servers": [server_line(server) for server in sorted(configuration.servers)]}
+    return {
+        "version": hex(configuration.version),
+        "servers": [format_server_line(server) for server in sorted(configuration.servers)],
+    }
 
 
 def _ranges(ids: tuple[int, ...]) -> str:
@@ -311,10 +314,10 @@ def _configuration(configuration: Field) -> Configuration:
     version = f["version"].zxid()
     lines = [line.text() for line in f["servers"].items()]
     try:
-        read = parse("\n".join(lines), version)
+        read = parse_configuration("\n".join(lines), version)
     except (ValueError, Unsupported) as error:
         raise f["servers"].wrong(f"must be lines of servers ({error})") from error
     # Accept only what zkboot itself writes: one complete line per server, each id once.
-    if [server_line(server) for server in read.servers] != lines:
-        raise f["servers"].wrong(f"must be lines such as {server_line(read.servers[0])}, by id, each id once")
+    if [format_server_line(server) for server in read.servers] != lines:
+        raise f["servers"].wrong(f"must be lines such as {format_server_line(read.servers[0])}, by id, each id once")
     return read

@@ -9,9 +9,9 @@ from zkboot.backup.repository import Repository
 from zkboot.restore import moment
 from zkboot.settings.keys import Settings
 from zkboot.stream.point_in_time import Moment
-from zkboot.zookeeper.blocks import Block
-from zkboot.zookeeper.transactions import SET_ACL, Acl, effect_of
-from zkboot.zookeeper.znodes import in_snapshot
+from zkboot.zookeeper.file_formats.log_blocks import LogBlock
+from zkboot.zookeeper.file_formats.transactions import SET_ACL, Acl, decode_effect
+from zkboot.zookeeper.file_formats.znode_tree import read_snapshot_znodes
 
 USE = 15  # in the permissions of an ACL: read, write, create and delete
 
@@ -27,7 +27,7 @@ def warning(repository: Repository, settings: Settings, state: Moment) -> str:
     return text
 
 
-def closed_znodes(repository: Repository, cluster: str, manifest: Manifest, stream: Iterable[Block]) -> set[str]:
+def closed_znodes(repository: Repository, cluster: str, manifest: Manifest, stream: Iterable[LogBlock]) -> set[str]:
     """Return the znodes on which some permission belongs only to certificates that `cluster` has not issued.
 
     The ACLs are those after the backup and `stream_blocks`.
@@ -48,13 +48,13 @@ def closed_znodes(repository: Repository, cluster: str, manifest: Manifest, stre
             closed.discard(path)
 
     def load(file: BinaryIO, name: str) -> None:
-        for path, znode in in_snapshot(file, name, lambda path: True):
+        for path, znode in read_snapshot_znodes(file, name, lambda path: True):
             note(path, znode.acl)
 
     for block in chain(moment.of_backup(repository, manifest, load), stream):
         if closed or b"x509" in block.data:
-            writes = (record for record in block.records() if record.changes)
-            for change in chain.from_iterable(effect_of(record, "a log").changes for record in writes):
-                if change.creates or change.deletes or change.kind == SET_ACL:
+            writes = (record for record in block.iter_records() if record.changes_tree)
+            for change in chain.from_iterable(decode_effect(record, "a log").changes for record in writes):
+                if change.is_create or change.is_delete or change.kind == SET_ACL:
                     note(change.path or "/", change.acls)
     return closed

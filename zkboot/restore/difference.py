@@ -10,14 +10,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import repeat
 from typing import NamedTuple
 
-from zkboot.zookeeper.rewind import SKIPPED
-from zkboot.zookeeper.transactions import Acl
-from zkboot.zookeeper.znodes import ANYBODY, Stat, Znode, parent_of
+from zkboot.zookeeper.data.session_reset import SEQUENCE_SKIP_PER_GENERATION
+from zkboot.zookeeper.file_formats.transactions import Acl
+from zkboot.zookeeper.file_formats.znode_tree import OPEN_ACL, Stat, Znode, parent_path
 
 Tree = Mapping[str, Znode]
 SEQUENTIAL = re.compile("[0-9]{10}$")  # the end of the name that a server gives to a sequential znode
 MAY_CREATE = 4  # the bit in an ACL that allows the creation of children
-COUNTING = Znode(b"", ANYBODY, Stat(0, 0, 0, 0, 0, 0, 0, 0, 0))  # created and deleted to raise its parent's counter
+COUNTING = Znode(b"", OPEN_ACL, Stat(0, 0, 0, 0, 0, 0, 0, 0, 0))  # created and deleted to raise its parent's counter
 AROUND = 64  # at least what ZooKeeper adds to the path, the data and the ACLs of a change in a transaction
 AROUND_ACL = 12  # at least what ZooKeeper adds to the scheme and the id of each ACL
 
@@ -106,7 +106,7 @@ def plan(then: Tree, now: Tree, delete_newer: bool) -> Plan:
     in_use = set(above(now.keys() - lasting.keys())) if delete_newer else set(newer)
     return Plan(
         create=tuple(Change(path, past[path], None) for path in sorted(past.keys() - now.keys())),
-        change=tuple(Change(path, old, new) for path, old, new in both if old.value != new.value),
+        change=tuple(Change(path, old, new) for path, old, new in both if old.data_or_none != new.data_or_none),
         acls=tuple(Acls(path, old.acl, new.acl, new.stat.aversion) for path, old, new in both if set(old.acl) != set(new.acl)),
         delete=tuple(Change(path, None, now[path]) for path in reversed(newer) if path not in in_use),
         counters=tuple(counters(past, now)),
@@ -122,14 +122,18 @@ def counters(past: Tree, now: Tree) -> Iterator[Counter]:
     with its counter. And a plain folder's children have names of their own, while all its other numbers are those that new
     generations skipped.
     """
-    children = collections.Counter(parent_of(path) for path in past if path != "/")
-    missing = collections.Counter(parent_of(path) for path in past if path not in now)
-    numbered = {parent_of(path) for path in past if SEQUENTIAL.search(path)}
+    children = collections.Counter(parent_path(path) for path in past if path != "/")
+    missing = collections.Counter(parent_path(path) for path in past if path not in now)
+    numbered = {parent_path(path) for path in past if SEQUENTIAL.search(path)}
     for path, znode in sorted(past.items()):
-        reached = missing[path] + (now[path].stat.created if path in now else 0)
-        plain = children[path] and path not in numbered and (znode.stat.created - children[path]) % SKIPPED == 0
-        if reached < znode.stat.created and not plain and (children[path] or znode.kind != "container"):
-            yield Counter(path, znode.stat.created, reached)
+        reached = missing[path] + (now[path].stat.children_ever_created if path in now else 0)
+        plain = (
+            children[path]
+            and path not in numbered
+            and (znode.stat.children_ever_created - children[path]) % SEQUENCE_SKIP_PER_GENERATION == 0
+        )
+        if reached < znode.stat.children_ever_created and not plain and (children[path] or znode.kind != "container"):
+            yield Counter(path, znode.stat.children_ever_created, reached)
 
 
 def counting(counters: Iterable[Counter], name: str) -> Iterator[Change]:

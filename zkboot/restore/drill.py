@@ -27,9 +27,10 @@ from zkboot.steps import step
 from zkboot.stream import search
 from zkboot.stream.point_in_time import END, Moment
 from zkboot.text import readable, span
-from zkboot.zookeeper import acls, formats, own_load, tree, txnlog
-from zkboot.zookeeper.rewind import EPOCH_MARGIN
-from zkboot.zookeeper.transactions import effect_of
+from zkboot.zookeeper.data import acl_repair, startup_digest_check
+from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
+from zkboot.zookeeper.file_formats import data_files, tree_summary, txnlog
+from zkboot.zookeeper.file_formats.transactions import decode_effect
 
 FAILED = "drill-failed"  # in node.state_dir; a failure that may not be the backup's fault leaves no marker
 SHOWN = 10  # in an error message; the drill's log has all paths
@@ -159,7 +160,11 @@ def _drill(
             f" user can use them: {_some_of(lost)}",
             "set their ACLs again, as docs/damaged-acls.md describes",
         )
-    facts = {"nodes": found.nodes, "digest": found.digest.value if found.digest and wanted.digest else None, "age": round(age)}
+    facts = {
+        "nodes": found.znode_count,
+        "digest": found.digest.value if found.digest and wanted.digest else None,
+        "age": round(age),
+    }
     seconds = {"unpacking": round(took.unpacking, 3), "start": round(took.start, 3), "seconds": round(took.restore, 3)}
     with step("mark drilled"):
         repository.mark(manifest.name, DRILLED, by=by, **facts, **seconds)
@@ -175,8 +180,8 @@ def _drill(
 class Restored(NamedTuple):
     """The result of a restore to a scratch server. `loaded_tree` has the ensemble's digest if the server's tree matched it."""
 
-    wanted: tree.Tree
-    found: tree.Tree
+    wanted: tree_summary.TreeSummary
+    found: tree_summary.TreeSummary
     took: Took
     lost_acls: list[str]
     mismatch: int | None  # the first transaction whose digest did not match
@@ -187,11 +192,11 @@ def _restore(server: Scratch, manifest: Manifest, last: int, unpacking: float) -
     folder = f"{server.data}/version-2"
     wanted = expected(server.data)
     began = time.monotonic()
-    server.disk.rewind(max(manifest.epoch, last >> 32) + EPOCH_MARGIN)
+    server.disk.rewind(max(manifest.epoch, last >> 32) + EPOCHS_PER_GENERATION)
     unpacking += time.monotonic() - began
     with files.unknown_on_error():
         wanted, rewound = _after_rewind(wanted, folder, last)
-        (snapshot,) = formats.named(folder, formats.SNAPSHOT)
+        (snapshot,) = data_files.list_data_files(folder, data_files.SNAPSHOT_PREFIX)
     with step("start scratch server"):
         took = Took(unpacking, server.start())
     server.stop()  # the check of the ACLs may need the server's memory
@@ -199,29 +204,33 @@ def _restore(server: Scratch, manifest: Manifest, last: int, unpacking: float) -
     found = loaded(manifest, server.data, rewound)._replace(digest=None)
     compare(manifest, wanted, found, last)
     with files.unknown_on_error():
-        wanted_acls = acls.expected_acls(snapshot, folder, rewound)
-        findings = acls.check_loaded(formats.named(folder, formats.SNAPSHOT)[-1].path, wanted_acls)
-        if findings.wrong:
+        wanted_acls = acl_repair.compute_expected_acls(snapshot, folder, rewound)
+        findings = acl_repair.verify_loaded_acls(
+            data_files.list_data_files(folder, data_files.SNAPSHOT_PREFIX)[-1].path, wanted_acls
+        )
+        if findings.mismatched_paths:
             raise Damaged(
-                f"{manifest.name}: a server that starts from it has other ACLs than its files, for {len(findings.wrong)} znodes:"
-                f" {_some_of(findings.wrong)}"
+                f"{manifest.name}: a server that starts from it has other ACLs than its files, for {len(findings.mismatched_paths)} znodes:"
+                f" {_some_of(findings.mismatched_paths)}"
             )
-        mismatch = own_load.mismatch(server.data, server.data)
-        last_digest_matched = (files.read_text(f"{server.data}/{own_load.TRAIL}") or "").endswith(f"m{own_load.LOADED}")
+        mismatch = startup_digest_check.find_mismatch_zxid(server.data, server.data)
+        last_digest_matched = (files.read_text(f"{server.data}/{startup_digest_check.TRACE_FILE}") or "").endswith(
+            f"m{startup_digest_check.LOADED_TOKEN}"
+        )
         if not mismatch and last_digest_matched:
             found = found._replace(digest=wanted.digest)
-    return Restored(wanted, found, took, findings.lost, mismatch)
+    return Restored(wanted, found, took, findings.lost_paths, mismatch)
 
 
-def _after_rewind(wanted: tree.Tree, folder: str, last: int) -> tuple[tree.Tree, int]:
+def _after_rewind(wanted: tree_summary.TreeSummary, folder: str, last: int) -> tuple[tree_summary.TreeSummary, int]:
     """Return the expected tree without the ephemeral znodes that the rewind's log deletes, and the last zxid in that log."""
     growth = 0
-    for log in [log for log in formats.named(folder, formats.LOG) if log.zxid > last]:
-        for record in txnlog.read_log(log.path, formats.LONGEST):
-            growth += sum(1 if created else -1 for _, created in effect_of(record, log.path).paths)
+    for log in [log for log in data_files.list_data_files(folder, data_files.LOG_PREFIX) if log.zxid > last]:
+        for record in txnlog.read_log(log.path, data_files.MAX_LENGTH_BYTES):
+            growth += sum(1 if created else -1 for _, created in decode_effect(record, log.path).created_and_deleted_paths)
             last = record.zxid
-    if wanted.nodes is not None:
-        wanted = wanted._replace(nodes=wanted.nodes + growth)
+    if wanted.znode_count is not None:
+        wanted = wanted._replace(znode_count=wanted.znode_count + growth)
     return wanted, last
 
 
@@ -245,36 +254,40 @@ def add(stream: Moment, data_dir: str) -> float:
     return time.monotonic() - began
 
 
-def expected(data_dir: str) -> tree.Tree:
+def expected(data_dir: str) -> tree_summary.TreeSummary:
     """Return the tree that a server should have, computed from the files that it starts from."""
     folder = f"{data_dir}/version-2"
     with files.unknown_on_error():
-        (snapshot,) = formats.named(folder, formats.SNAPSHOT)
-        return tree.of_files(snapshot.path, [log.path for log in formats.named(folder, formats.LOG)], formats.LONGEST)
+        (snapshot,) = data_files.list_data_files(folder, data_files.SNAPSHOT_PREFIX)
+        return tree_summary.summarize_snapshot_and_logs(
+            snapshot.path,
+            [log.path for log in data_files.list_data_files(folder, data_files.LOG_PREFIX)],
+            data_files.MAX_LENGTH_BYTES,
+        )
 
 
-def loaded(manifest: Manifest, data_dir: str, last: int) -> tree.Tree:
+def loaded(manifest: Manifest, data_dir: str, last: int) -> tree_summary.TreeSummary:
     """Return the tree that the server has loaded, from the snapshot that it wrote before it served.
 
     Raises Damaged if this snapshot does not end with `last_zxid`.
     """
     with files.unknown_on_error():
-        newest = formats.named(f"{data_dir}/version-2", formats.SNAPSHOT)[-1]
+        newest = data_files.list_data_files(f"{data_dir}/version-2", data_files.SNAPSHOT_PREFIX)[-1]
         if newest.zxid != last:
             raise Damaged(f"{manifest.name}: a server that starts from it reaches 0x{newest.zxid:x}, not 0x{last:x}")
-        return tree.of_snapshot(newest.path)
+        return tree_summary.summarize_snapshot(newest.path)
 
 
-def compare(manifest: Manifest, wanted: tree.Tree, found: tree.Tree, last: int) -> None:
+def compare(manifest: Manifest, wanted: tree_summary.TreeSummary, found: tree_summary.TreeSummary, last: int) -> None:
     """Raise Damaged if the two trees differ. A value that is missing on one side is not a difference."""
     if differ := difference(wanted, found):
         raise Damaged(f"{manifest.name}: {differ} (at 0x{last:x})")
 
 
-def difference(wanted: tree.Tree, found: tree.Tree) -> str:
+def difference(wanted: tree_summary.TreeSummary, found: tree_summary.TreeSummary) -> str:
     """Return how the tree that a server loaded differs from the tree in its files; "" if the two do not differ."""
-    if wanted.nodes is not None and wanted.nodes != found.nodes:
-        return f"a server that starts from it has {found.nodes} znodes, its files have {wanted.nodes}"
+    if wanted.znode_count is not None and wanted.znode_count != found.znode_count:
+        return f"a server that starts from it has {found.znode_count} znodes, its files have {wanted.znode_count}"
     if wanted.digest is None or found.digest is None or wanted.digest.version != found.digest.version:
         return ""
     if wanted.digest == found.digest:
@@ -283,10 +296,17 @@ def difference(wanted: tree.Tree, found: tree.Tree) -> str:
     return f"the tree of a server that starts from it {digests}"
 
 
-def sentence(manifest: Manifest, stream: Moment | None, wanted: tree.Tree, found: tree.Tree, took: Took, age: float) -> str:
+def sentence(
+    manifest: Manifest,
+    stream: Moment | None,
+    wanted: tree_summary.TreeSummary,
+    found: tree_summary.TreeSummary,
+    took: Took,
+    age: float,
+) -> str:
     more = f" and from {stream.transactions} transactions of the stream" if stream else ""
     digest = f"digest {found.digest.value:x} as the ensemble's was" if found.digest and wanted.digest else "no digest confirmed"
     return (
-        f"drilled {manifest.name}: a server started from it{more} holds {found.nodes} znodes, {digest}; restoring took"
+        f"drilled {manifest.name}: a server started from it{more} holds {found.znode_count} znodes, {digest}; restoring took"
         f" {span(took.restore)} ({span(took.start)} to start; {figures(manifest, took.unpacking)}), the data is {span(age)} old"
     )

@@ -16,8 +16,9 @@ from zkboot.restore.unpacked import Files, Folders
 from zkboot.settings.sizing import MIB
 from zkboot.stream import search
 from zkboot.stream.point_in_time import END, Point
-from zkboot.zookeeper import acls, formats
-from zkboot.zookeeper.blocks import Block
+from zkboot.zookeeper.data import acl_repair
+from zkboot.zookeeper.file_formats import data_files
+from zkboot.zookeeper.file_formats.log_blocks import LogBlock
 
 EXPORTED = "zkboot-export"  # lists the other files with their sizes, so that `zkboot import` notices a missing file
 BUFFER = 0xFFFFF  # ZooKeeper's own default
@@ -31,10 +32,10 @@ def write(repository: Repository, cluster_id: str, name: str | None, point: Poin
     new = f"{folder}/unfinished"  # a server must not start from half of the files
     largest = manifest.largest
 
-    def measured(blocks: Iterable[Block]) -> Iterator[Block]:
+    def measured(blocks: Iterable[LogBlock]) -> Iterator[LogBlock]:
         nonlocal largest
         for block in blocks:
-            largest = max(largest, max(map(operator.sub, block.edges[1:], block.edges), default=0))
+            largest = max(largest, max(map(operator.sub, block.record_offsets[1:], block.record_offsets), default=0))
             yield block
 
     try:
@@ -45,7 +46,7 @@ def write(repository: Repository, cluster_id: str, name: str | None, point: Poin
                 snapshot = written.unpack(manifest, repository.archive(manifest.name), "unpacking")
                 written.add(measured(state.stream.blocks(state.parts, "adding") if state else ()))
             if snapshot:
-                acls.complete_snapshot(snapshot, f"{new}/version-2", f"{new}/version-2", largest)
+                acl_repair.add_missing_acl_lists(snapshot, f"{new}/version-2", f"{new}/version-2", largest)
             files.write(f"{new}/version-2/{EXPORTED}", _inventory(f"{new}/version-2"))
             files.rename(f"{new}/version-2", f"{folder}/version-2")
         finally:
@@ -70,5 +71,9 @@ def is_untouched(folder: str) -> bool:
 
 
 def _inventory(folder: str) -> str:
-    paths = (file.path for kind in (formats.SNAPSHOT, formats.LOG) for file in formats.named(folder, kind))
+    paths = (
+        file.path
+        for kind in (data_files.SNAPSHOT_PREFIX, data_files.LOG_PREFIX)
+        for file in data_files.list_data_files(folder, kind)
+    )
     return "".join(f"{os.path.basename(path)} {os.path.getsize(path)}\n" for path in paths)

@@ -8,8 +8,8 @@ from zkboot.backup.repository import Repository
 from zkboot.restore import coverage, moment
 from zkboot.restore.coverage import Gap
 from zkboot.stream.point_in_time import END, Moment, Point
-from zkboot.zookeeper.transactions import SETS, Change, effect_of, header_of
-from zkboot.zookeeper.znodes import Depth, Znode
+from zkboot.zookeeper.file_formats.transactions import SET_DATA_TYPES, ZnodeChange, decode_effect, decode_header
+from zkboot.zookeeper.file_formats.znode_tree import SubtreeDepth, Znode
 
 LONGEST_PAUSE = 30.0  # between two steps of a recursive delete
 LONGEST_DELETE = 3600.0  # for all steps together
@@ -52,16 +52,22 @@ class History(NamedTuple):
 def read(repository: Repository, cluster_id: str, path: str, below: bool, since: Point = END) -> History:
     """Return the history of the znode `path`, and optionally of its descendants. Raises ZkbootError, Damaged, UnknownFact."""
     covered = coverage.find(repository, cluster_id, since)
-    depth = Depth.ALL if below else Depth.ALONE
+    depth = SubtreeDepth.ALL if below else SubtreeDepth.ZNODE_ONLY
     whole = covered.end
     tree = moment.subtree_of(repository, whole.manifest, path, depth)
     events = sorted(event for name, znode in tree.znodes.items() for event in _of_znode(name, znode))
-    for record in (record for block in whole.stream.blocks(whole.parts) for record in block.having(tree.signs)):
-        header = header_of(record)
-        for change in tree.follow(record, "the stream"):
-            size = len(change.data) if change.creates or change.kind in SETS else None
-            if covered.gaps or since.has_come(header.zxid, header.time / 1000):  # earlier events tell what existed before a gap
-                events.append(Event(header.zxid, header.time / 1000, _what(change), change.path, header.session, size))
+    for record in (
+        record
+        for block in whole.stream.blocks(whole.parts)
+        for record in block.find_records_containing(tree.relevant_byte_patterns)
+    ):
+        header = decode_header(record)
+        for change in tree.apply_transaction(record, "the stream"):
+            size = len(change.data) if change.is_create or change.kind in SET_DATA_TYPES else None
+            if covered.gaps or since.has_come(
+                header.zxid, header.time_ms / 1000
+            ):  # earlier events tell what existed before a gap
+                events.append(Event(header.zxid, header.time_ms / 1000, _what(change), change.path, header.session, size))
     deleted: set[str] = set()
     for backup in covered.backups_after_gaps:
         znodes = moment.subtree_of(repository, backup, path, depth).znodes
@@ -87,12 +93,12 @@ def _existing(events: Iterable[Event], backup: Manifest) -> set[str]:
 def _before(whole: Moment, last: Event) -> Iterator[Event]:
     """Yield the changes in the transactions that lead up to a deletion, and that name a descendant of the deleted znode."""
     for block in whole.stream.blocks(whole.parts):
-        if block.transactions and block.instant(block.transactions - 1) >= last.instant - LONGEST_DELETE:
-            for record in block.between(0, last.zxid).having([f"{last.path}/".encode()]):
-                header = header_of(record)
-                for change in effect_of(record, "the stream").changes:
-                    yield Event(header.zxid, header.time / 1000, _what(change), change.path, header.session, None)
-        if block.last >= last.zxid:
+        if block.transaction_count and block.timestamp_at(block.transaction_count - 1) >= last.instant - LONGEST_DELETE:
+            for record in block.slice_by_zxid(0, last.zxid).find_records_containing([f"{last.path}/".encode()]):
+                header = decode_header(record)
+                for change in decode_effect(record, "the stream").changes:
+                    yield Event(header.zxid, header.time_ms / 1000, _what(change), change.path, header.session, None)
+        if block.last_zxid >= last.zxid:
             return
 
 
@@ -126,9 +132,9 @@ def _of_znode(path: str, znode: Znode) -> list[Event]:
     return [created, Event(stat.mzxid, stat.mtime / 1000, "changed", path, None, size)]
 
 
-def _what(change: Change) -> str:
-    if change.creates:
+def _what(change: ZnodeChange) -> str:
+    if change.is_create:
         return "created"
-    if change.deletes:
+    if change.is_delete:
         return "deleted"
-    return "changed" if change.kind in SETS else "ACLs changed"
+    return "changed" if change.kind in SET_DATA_TYPES else "ACLs changed"

@@ -11,17 +11,19 @@ from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import Repository
 from zkboot.errors import Damaged
 from zkboot.stream import point_in_time
-from zkboot.zookeeper import blocks, formats
-from zkboot.zookeeper.transactions import effect_of
-from zkboot.zookeeper.znodes import Depth, Subtree, Znode, parent_of
+from zkboot.zookeeper.file_formats import data_files, log_blocks
+from zkboot.zookeeper.file_formats.transactions import decode_effect
+from zkboot.zookeeper.file_formats.znode_tree import Subtree, SubtreeDepth, Znode, parent_path
 
 
-def znodes_at(repository: Repository, found: point_in_time.Moment, path: str, depth: Depth = Depth.ALL) -> dict[str, Znode]:
+def znodes_at(
+    repository: Repository, found: point_in_time.Moment, path: str, depth: SubtreeDepth = SubtreeDepth.ALL
+) -> dict[str, Znode]:
     """Return the subtree at `path` as it was at the chain's end; {} if it did not exist. Raises Damaged, UnknownFact."""
     tree = subtree_of(repository, found.manifest, path, depth)
     for block in found.stream.blocks(found.parts):
-        for record in block.having(tree.signs):
-            tree.follow(record, "the stream")
+        for record in block.find_records_containing(tree.relevant_byte_patterns):
+            tree.apply_transaction(record, "the stream")
     return tree.znodes
 
 
@@ -36,34 +38,39 @@ def counted_on(state: point_in_time.Moment, tree: dict[str, Znode], path: str) -
     with suppress(Damaged):
         later_spans = next(filter(None, continuations), ())
         for block in state.stream.blocks(later_spans):
-            for record in block.having([path.encode()]):
-                for change in effect_of(record, "the stream").changes:
-                    parent = parent_of(change.path)
-                    if change.creates and parent in tree and change.version > tree[parent].stat.created:
-                        tree[parent] = tree[parent]._replace(stat=tree[parent].stat._replace(created=change.version))
+            for record in block.find_records_containing([path.encode()]):
+                for change in decode_effect(record, "the stream").changes:
+                    parent = parent_path(change.path)
+                    if change.is_create and parent in tree and change.version > tree[parent].stat.children_ever_created:
+                        tree[parent] = tree[parent]._replace(
+                            stat=tree[parent].stat._replace(children_ever_created=change.version)
+                        )
     return tree
 
 
-def subtree_of(repository: Repository, manifest: Manifest, path: str, depth: Depth = Depth.ALL) -> Subtree:
+def subtree_of(repository: Repository, manifest: Manifest, path: str, depth: SubtreeDepth = SubtreeDepth.ALL) -> Subtree:
     """Return the subtree at `path` as it was at the end of a backup. The stream is not read."""
     tree = Subtree(path, depth)
-    for block in of_backup(repository, manifest, tree.load):
-        for record in block.having(tree.signs):
-            tree.follow(record, manifest.name)
+    for block in of_backup(repository, manifest, tree.load_snapshot):
+        for record in block.find_records_containing(tree.relevant_byte_patterns):
+            tree.apply_transaction(record, manifest.name)
     return tree
 
 
-def of_backup(repository: Repository, manifest: Manifest, load: Callable[[BinaryIO, str], None]) -> Iterator[blocks.Block]:
+def of_backup(repository: Repository, manifest: Manifest, load: Callable[[BinaryIO, str], None]) -> Iterator[log_blocks.LogBlock]:
     """Pass a backup's snapshot and its name to `load_snapshot`, then yield the transactions after it. Raises Damaged."""
     archived = repository.archive(manifest.name)
     with progress.shown(f"reading backup {manifest.name}", manifest.bytes) as moved:
         for file, stream in archive.opened(manifest, archived, lambda path, piece: moved(len(piece)), FAST):
-            with io.BufferedReader(stream, formats.PIECE) as buffered:
+            with io.BufferedReader(stream, data_files.CHUNK_BYTES) as buffered:
                 content = cast(BinaryIO, buffered)
                 if file.path.startswith("version-2/snapshot."):
-                    with formats.unpacked(content, file.path) as snapshot:
+                    with data_files.open_decompressed(content, file.path) as snapshot:
                         load(snapshot, file.path)
                 else:
-                    yield from (block.between(manifest.first) for block in blocks.of_log(content, file.path, manifest.largest))
-                while buffered.read(formats.PIECE):
+                    yield from (
+                        block.slice_by_zxid(manifest.first)
+                        for block in log_blocks.read_blocks(content, file.path, manifest.largest)
+                    )
+                while buffered.read(data_files.CHUNK_BYTES):
                     pass

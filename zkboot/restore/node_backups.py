@@ -25,7 +25,7 @@ from zkboot.stream.replay import DamagedStream
 from zkboot.stream.search import TooEarly
 from zkboot.stream.tail import Tail
 from zkboot.text import span
-from zkboot.zookeeper.rewind import EPOCH_MARGIN
+from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
 
 # The margin of generations for a bucket that cannot be read. An earlier restore may have skipped generations there, and its
 # cluster may have begun more since.
@@ -101,7 +101,7 @@ class NodeBackups:
             used += [(segment.generation, segment.last >> 32) for segment in stream.segments]
             used += [(generation, 0) for generation in stream.whose.began]
         generations, epochs = zip(*used, strict=True)
-        return max(generations) + leap, max(epochs) + leap * EPOCH_MARGIN
+        return max(generations) + leap, max(epochs) + leap * EPOCHS_PER_GENERATION
 
     def moved(self, cluster_id: str) -> str:
         state_dir = self._settings.node.state_dir
@@ -192,7 +192,7 @@ def newest_with_writes_after(repository: Repository, cluster_id: str, zxid: int)
     with suppress(Damaged, TooEarly):  # transactions that cannot be examined count as writes
         end = search.find(repository, END, cluster_id)
         parts = end.stream.whole_way(zxid, newest.zxid)
-        if parts is not None and not any(record.changes for record in end.stream.records(parts)):
+        if parts is not None and not any(record.changes_tree for record in end.stream.records(parts)):
             return None
     return newest
 

@@ -21,11 +21,11 @@ from zkboot.settings.loading import Settings
 from zkboot.stream import search
 from zkboot.text import for_shell, instant, mib, readable
 from zkboot.world import World
-from zkboot.zookeeper import client_session
-from zkboot.zookeeper.client_session import IDENTITY_NODE, Session
-from zkboot.zookeeper.znodes import Znode, path_of
+from zkboot.zookeeper.file_formats.znode_tree import Znode, parse_znode_path
+from zkboot.zookeeper.protocol import client_session
+from zkboot.zookeeper.protocol.client_session import IDENTITY_ZNODE, Session
 
-PROTECTED = ("/zookeeper", IDENTITY_NODE)  # ZooKeeper's own znodes, and zkboot's
+PROTECTED = ("/zookeeper", IDENTITY_ZNODE)  # ZooKeeper's own znodes, and zkboot's
 SHOWN = 20  # --json prints all lines
 LARGEST = (1 << 20) - 1  # a longer transaction would make the clients wait, even if the servers accept it
 AGAIN = "run the command again: it writes what is still missing"
@@ -35,10 +35,10 @@ SPARE = 1024  # the room in a request for everything except its operations
 
 def checked(path: str) -> str:
     """Return the path in ZooKeeper's spelling. Raises UsageError, also for a protected path."""
-    whole = path_of(path)
+    whole = parse_znode_path(path)
     top = "/".join(whole.split("/")[:2])
     if top in PROTECTED:
-        whose = "zkboot's" if top == IDENTITY_NODE else "ZooKeeper's"
+        whose = "zkboot's" if top == IDENTITY_ZNODE else "ZooKeeper's"
         raise UsageError(f"--path {path}: {top} holds {whose} own data, which only a restore of the whole cluster brings back")
     return whole
 
@@ -60,7 +60,7 @@ class Living(NamedTuple):
         address = world.metadata.me().address
         zookeeper = settings.zookeeper
         return cls(
-            lambda: client_session.session(
+            lambda: client_session.open_session(
                 address, zookeeper.client_port, settings.timing.client_timeout, password, world.tls.to_connect()
             ),
             min(zookeeper.jute_maxbuffer, LARGEST) - SPARE,
@@ -109,7 +109,7 @@ def compare(living: Living, past: Callable[[str], Past], path: str, delete_newer
     Raises Refused if the znode did not exist at the restore point, or cannot be restored.
     """
     with living.open() as session:
-        session.wait(session.client.sync_async("/"))  # this node's server may be behind
+        session.await_result(session.client.sync_async("/"))  # this node's server may be behind
         top = next((above for above in sorted(difference.above([path])) if not exists(session, above)), path)
     then = past(top)
     former = {name: znode for name, znode in then.tree.items() if is_part(name, path) and not is_below(name, PROTECTED)}
@@ -118,7 +118,7 @@ def compare(living: Living, past: Callable[[str], Past], path: str, delete_newer
         when = moment_of(then._replace(gap=""))
         raise Refused(f"{path} did not exist {when}: nothing was done. {later}{history_of(path)} tells when it did")
     with living.open() as session:  # only now: reading the past can take minutes
-        session.wait(session.client.sync_async("/"))
+        session.await_result(session.client.sync_async("/"))
         now = subtree.read(session, path, PROTECTED)
     plan = difference.plan(former, now, delete_newer)
     expect_possible(former, now, plan, living.longest)
@@ -129,7 +129,7 @@ def expect_possible(former: Tree, now: Tree, plan: Plan, longest: int) -> None:
     """Raise Refused if it is certain that a znode cannot be restored."""
     for path, znode in now.items():
         if znode.kind == "ephemeral" and path in former and former[path].kind != "ephemeral":
-            stop = f"stop the client with session 0x{znode.stat.owner % (1 << 64):x} first"
+            stop = f"stop the client with session 0x{znode.stat.ephemeral_owner % (1 << 64):x} first"
             raise Refused(f"{readable(path)} is an ephemeral znode now: nothing was done", stop)
     for change in plan.changes:
         if change.size <= longest:  # this upper bound is cheaper than the exact length
@@ -146,7 +146,7 @@ def history_of(path: str) -> str:
 
 
 def exists(session: Session, path: str) -> bool:
-    return session.wait(session.client.exists_async(path)) is not None
+    return session.await_result(session.client.exists_async(path)) is not None
 
 
 def is_part(name: str, path: str) -> bool:
@@ -285,4 +285,4 @@ def moment_of(past: Past) -> str:
 
 
 def size(znode: Znode | None) -> str:
-    return "null" if znode is None or znode.null else f"{len(znode.data)} bytes"
+    return "null" if znode is None or znode.data_is_null else f"{len(znode.data)} bytes"

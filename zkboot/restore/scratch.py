@@ -20,8 +20,10 @@ from zkboot.restore.verify import NO_STREAM, Verified
 from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
 from zkboot.text import mib
-from zkboot.zookeeper import configuration, fourletter, service, zoo_cfg
+from zkboot.zookeeper.config import dynamic_config, zoo_cfg
 from zkboot.zookeeper.disk import NodeDisk
+from zkboot.zookeeper.process import server_service
+from zkboot.zookeeper.protocol import four_letter_words
 
 LOOPBACK = "127.0.0.1"
 OF_A_TREE = 8  # a snapshot or a log of small znodes needs that much
@@ -32,7 +34,7 @@ PAUSE = 0.1
 # The input of this shell ends when zkboot ends. After an orderly end there is no pid file, because the server was stopped.
 KILL_WITH_ZKBOOT = 'read -r _; read -r pid _ <"$0" && kill -KILL "$pid"'
 # The settings that a server may need to read a data folder. None of them opens a port or connects to other machines.
-PASSED = ("extendedTypesEnabled", "snapshot.compression.method", zoo_cfg.TREE_DIGESTS, zoo_cfg.LAST_ZXID)
+PASSED = ("extendedTypesEnabled", "snapshot.compression.method", zoo_cfg.DIGEST_ENABLED_KEY, zoo_cfg.SERIALIZE_LAST_ZXID_KEY)
 ZOO_CFG = """\
 dataDir={data}
 clientPort={port}
@@ -67,7 +69,7 @@ class Scratch:
         zookeeper = settings.zookeeper._replace(heap=f"{heap // sizing.MIB}m", jvm_flags=flags)
         self.port = 0  # on the loopback address; `start` chooses it
         self._settings = settings._replace(node=node, zookeeper=zookeeper)
-        self._service = service.Supervised(self._settings)
+        self._service = server_service.PidFileService(self._settings)
         self.disk = NodeDisk(self._settings)  # the code that prepares a member's data also prepares this server's
 
     def start(self) -> float:
@@ -76,23 +78,23 @@ class Scratch:
         Raises ZkbootError with the last lines of the server's log if the server ends, or if the start takes too long.
         """
         began = time.monotonic()
-        self.disk.prepare_load()
+        self.disk.prepare_snapshots_for_start()
         self.port = _free_port()
         with files.unknown_on_error():
             files.make_folder(self._settings.node.conf_dir)
-            passed = zoo_cfg.passed_on(self._settings.zookeeper)
+            passed = zoo_cfg.extra_properties_with_defaults(self._settings.zookeeper)
             lines = (f"{key}={value}\n" for key, value in passed.items() if key in PASSED)
             cfg = ZOO_CFG.format(data=self.data, port=self.port, address=LOOPBACK) + "".join(lines)
-            files.write(configuration.zoo_cfg(self._settings.node.conf_dir), cfg)
+            files.write(dynamic_config.zoo_cfg_path(self._settings.node.conf_dir), cfg)
             size = sum(entry.stat().st_size for entry in os.scandir(f"{self.data}/version-2"))
         self._service.start()
         deadline = began + self._settings.timing.start_limit + size / sizing.SLOWEST_TRANSFER
         endpoint = LOOPBACK, self.port
         while time.monotonic() < deadline:
-            peer = fourletter.ask([endpoint], self._settings.timing.ask_timeout)[endpoint]
+            peer = four_letter_words.query_server_stats([endpoint], self._settings.timing.ask_timeout)[endpoint]
             if peer is not None and peer.mode is Mode.STANDALONE:
                 return time.monotonic() - began
-            if self._service.age() is None:
+            if self._service.uptime_seconds() is None:
                 raise ZkbootError(f"the scratch server ended while it started from the backup: {self._last_words()}")
             time.sleep(PAUSE)
         raise ZkbootError(f"the scratch server does not serve {deadline - began:.0f} s after its start: {self._last_words()}")

@@ -17,10 +17,10 @@ from kazoo.security import ACL, Id
 from zkboot.errors import Stale, ZkbootError
 from zkboot.restore.difference import Change, Count
 from zkboot.text import readable
-from zkboot.zookeeper import transactions
-from zkboot.zookeeper.client_session import Session
-from zkboot.zookeeper.transactions import Acl
-from zkboot.zookeeper.znodes import Stat, Znode
+from zkboot.zookeeper.file_formats import transactions
+from zkboot.zookeeper.file_formats.transactions import Acl
+from zkboot.zookeeper.file_formats.znode_tree import Stat, Znode
+from zkboot.zookeeper.protocol.client_session import Session
 
 AT_ONCE = 200  # a server throttles its clients when it has 1,000 outstanding requests
 HEADER = struct.Struct(">i?i")  # before each operation of a transaction, and before each result: its type, the end, an error
@@ -59,12 +59,12 @@ def read(session: Session, top: str, without: Sequence[str] = ()) -> dict[str, Z
     level = deque([top])
     while level:
         some = [level.popleft() for _ in range(min(AT_ONCE, len(level)))]
-        session.renew()
+        session.reset_deadline()
         client = session.client
         asked = [(path, client.get_async(path), client.get_acls_async(path), client.get_children_async(path)) for path in some]
         for path, *answers in asked:
             try:
-                (data, stat), (acls, acl_stat), children = map(session.wait, answers)
+                (data, stat), (acls, acl_stat), children = map(session.await_result, answers)
             except exceptions.NoNodeError:  # a client has just deleted the znode
                 continue
             own = tuple(Acl(acl.perms, acl.id.scheme, acl.id.id) for acl in acls)
@@ -92,30 +92,30 @@ def expect_same(session: Session, changes: Sequence[Change]) -> None:
     """
     present = [change for change in changes if change.now is not None]
     for at in range(0, len(present), AT_ONCE):
-        session.renew()
+        session.reset_deadline()
         some = present[at : at + AT_ONCE]
         for change, asked in [(change, session.client.exists_async(change.path)) for change in some]:
-            stat = session.wait(asked)
+            stat = session.await_result(asked)
             if stat is None or change.now is None or (stat.czxid, stat.mzxid) != (change.now.stat.czxid, change.now.stat.mzxid):
                 raise Stale(f"{change.path} was changed by a client meanwhile")
 
 
 def set_acls(session: Session, path: str, acls: Sequence[Acl], version: int) -> None:
     """Give a live znode these ACLs. Raises Stale if its present ACLs do not have this version."""
-    session.renew()
+    session.reset_deadline()
     try:
-        session.wait(session.client.set_acls_async(path, _acls(acls), version))
+        session.await_result(session.client.set_acls_async(path, _acls(acls), version))
     except (exceptions.BadVersionError, exceptions.NoNodeError) as error:
         raise Stale(f"the ACLs of {path} were changed by a client meanwhile") from error
 
 
 def commit(session: Session, changes: Sequence[Change]) -> None:
     """Carry out all changes in one transaction, or none. Raises Stale if a client has changed one of the znodes meanwhile."""
-    session.renew()
+    session.reset_deadline()
     answer = session.client.handler.async_result()
     operations = (_operation(change) * len(list(same)) for change, same in groupby(changes))
     session.client._call(Multi(b"".join(operations)), answer)
-    errors = session.wait(answer)
+    errors = session.await_result(answer)
     paths = (change.path for change in changes for _ in range(2 if isinstance(change, Count) else 1))
     for path, code in zip(paths, errors, strict=False):
         if code != exceptions.RolledBackError.code:
@@ -163,11 +163,11 @@ def _operation(change: Change) -> bytes:
         assert now is not None
         return _headed(transactions.DELETE, Delete(change.path, now.stat.version).serialize())
     if now is not None:
-        return _headed(transactions.SET_DATA, SetData(change.path, then.value, now.stat.version).serialize())
+        return _headed(transactions.SET_DATA, SetData(change.path, then.data_or_none, now.stat.version).serialize())
     kind, flags = CREATE[then.kind]
-    created = Create(change.path, then.value, _acls(then.acl), flags).serialize()
+    created = Create(change.path, then.data_or_none, _acls(then.acl), flags).serialize()
     if then.kind == "ttl":
-        created += transactions.LONG.pack(then.stat.owner - transactions.TTL)
+        created += transactions.LONG.pack(then.stat.ephemeral_owner - transactions.TTL_OWNER_FLAG)
     deleted = _operation(Change(change.path, None, then)) if isinstance(change, Count) else b""
     return _headed(kind, created) + deleted
 

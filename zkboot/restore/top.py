@@ -25,10 +25,11 @@ from zkboot.restore import coverage, moment
 from zkboot.settings.keys import Settings
 from zkboot.stream import search
 from zkboot.stream.point_in_time import END, Moment, Point
-from zkboot.zookeeper import configuration, fourletter
-from zkboot.zookeeper.blocks import Block
-from zkboot.zookeeper.transactions import CREATE, DELETE, SET_DATA
-from zkboot.zookeeper.znodes import Walk
+from zkboot.zookeeper.config import dynamic_config
+from zkboot.zookeeper.file_formats.log_blocks import LogBlock
+from zkboot.zookeeper.file_formats.transactions import CREATE, DELETE, SET_DATA
+from zkboot.zookeeper.file_formats.znode_tree import SnapshotScanner
+from zkboot.zookeeper.protocol import four_letter_words
 
 MOST = 50_000  # for paths, and again for sessions
 KEPT = 100_000
@@ -93,7 +94,7 @@ class Counts:
 
     def load(self, file: BinaryIO, name: str) -> None:
         paths = self.paths
-        for path, size, _, _ in Walk(file, name):
+        for path, size, _, _ in SnapshotScanner(file, name):
             tally = paths[path.rpartition(b"/")[0]]
             tally.seen += 1
             tally.size += len(path)
@@ -102,10 +103,10 @@ class Counts:
             if len(paths) > MOST:
                 self._fold()
 
-    def follow(self, block: Block) -> None:
+    def follow(self, block: LogBlock) -> None:
         paths = self.paths
         sessions = self.sessions
-        for session, kind, path, size, _, _ in block.steps():
+        for session, kind, path, size, _, _ in block.iter_operations():
             length = len(path) + size if size > 0 else len(path)
             if kind == CREATE:
                 tally = paths[path.rpartition(b"/")[0]]
@@ -225,12 +226,12 @@ def read(repository: Repository, settings: Settings, cluster_id: str, since: Poi
     period = None
     for block in chain(moment.of_backup(repository, end.manifest, counts.load), end.stream.blocks(end.parts)):
         recent = block if period else _from(block, since)
-        counts.follow(block.between(0, recent.after))
-        if recent.transactions:
+        counts.follow(block.slice_by_zxid(0, recent.after_zxid))
+        if recent.transaction_count:
             if period is None:
                 counts.begin()
-            window_start = period[0] if period else recent.instant(0)
-            period = window_start, recent.instant(recent.transactions - 1)
+            window_start = period[0] if period else recent.timestamp_at(0)
+            period = window_start, recent.timestamp_at(recent.transaction_count - 1)
             counts.follow(recent)
     if period is None:
         counts.begin()
@@ -247,16 +248,18 @@ def read(repository: Repository, settings: Settings, cluster_id: str, since: Poi
     )
 
 
-def _from(block: Block, since: Point) -> Block:
-    earlier = bisect_left(range(block.transactions), True, key=lambda at: since.has_come(block.after + at + 1, block.instant(at)))
-    return block.between(block.after + earlier)
+def _from(block: LogBlock, since: Point) -> LogBlock:
+    earlier = bisect_left(
+        range(block.transaction_count), True, key=lambda at: since.has_come(block.after_zxid + at + 1, block.timestamp_at(at))
+    )
+    return block.slice_by_zxid(block.after_zxid + earlier)
 
 
 def addresses(settings: Settings) -> dict[str, str]:
     """Return the client address of each connected session; {} unless this machine is a member, which can reach the servers."""
     with suppress(OSError, UnknownFact):
-        members = configuration.committed(settings.node.conf_dir)
+        members = dynamic_config.read_committed(settings.node.conf_dir)
         servers = [(server.address, server.client_port) for server in members.servers] if members else []
-        answers = fourletter.send_word(b"cons", servers, settings.timing.ask_timeout).values() if servers else ()
+        answers = four_letter_words.send_word(b"cons", servers, settings.timing.ask_timeout).values() if servers else ()
         return {session: address for answer in answers for address, session in CONNECTION.findall(answer or "")}
     return {}

@@ -21,10 +21,10 @@ from zkboot.settings.loading import Settings
 from zkboot.stream import replay
 from zkboot.stream.replay import Stream
 from zkboot.text import mib, span
-from zkboot.zookeeper.archives import Archives
-from zkboot.zookeeper.formats import Snapshot
-from zkboot.zookeeper.generation import Generation
-from zkboot.zookeeper.walks import Walks
+from zkboot.zookeeper.data.generation_file import GenerationFile
+from zkboot.zookeeper.data.quarantine import Quarantine
+from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
+from zkboot.zookeeper.file_formats.data_files import SnapshotInfo
 
 TOO_LARGE = "too-large"  # in node.run_dir: the size of a stream that did not fit, and its source
 SPARE = 128 << 20  # a server preallocates its logs in steps of 64 MiB
@@ -65,12 +65,12 @@ def to_archive(download: Download, settings: Settings, name: str, identity: Clus
 
     Raises Damaged, Unfit, SeedDiskTooSmall, UnknownFact.
     """
-    archives = Archives(settings.node.data_dir, settings.node.data_log_dir, settings.node.conf_dir)
+    archives = Quarantine(settings.node.data_dir, settings.node.data_log_dir, settings.node.conf_dir)
     manifest = download.manifest
     backup = download.backup
     try:
         with files.unknown_on_error():
-            data, log = archives.clear(name)
+            data, log = archives.create_empty_entry_folders(name)
             expect_fit(manifest, settings)
             expect_room(manifest, settings, _known_size(download, settings))
             room = room_for_stream(manifest, settings)
@@ -79,14 +79,16 @@ def to_archive(download: Download, settings: Settings, name: str, identity: Clus
                     snapshot = _write_backup(download, unpacked, tell)
                     _write_stream(download, settings, unpacked, room, tell)
             except BaseException as error:
-                archives.clear(name)
+                archives.create_empty_entry_folders(name)
                 if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
                     raise NoRoom(full(manifest, settings, _known_size(download, settings))) from error
                 raise
             if snapshot:
-                Walks(manifest.largest, settings.node.run_dir).note(f"{data}/{manifest.files[0].path}", snapshot)
-            Generation(identity, server_id, seeded=True).write(data)
-            archives.enter(QuarantineEntry(name, backup.identity, backup.epoch, backup.zxid))
+                SnapshotVerifier(manifest.largest, settings.node.run_dir).cache_result(
+                    f"{data}/{manifest.files[0].path}", snapshot
+                )
+            GenerationFile(identity, server_id, seeded=True).write(data)
+            archives.mark_entry_complete(QuarantineEntry(name, backup.identity, backup.epoch, backup.zxid))
     except NoRoom as short:
         next_step = (
             "the restore then continues, unless it has been given up: if the members still have their former data, that may"
@@ -95,7 +97,7 @@ def to_archive(download: Download, settings: Settings, name: str, identity: Clus
         raise DoesNotFit(f"halted: {short}", next_step) from short
 
 
-def _write_backup(download: Download, unpacked: Files, tell: Tell) -> Snapshot | None:
+def _write_backup(download: Download, unpacked: Files, tell: Tell) -> SnapshotInfo | None:
     manifest = download.manifest
     name = manifest.name
     began = time.monotonic()

@@ -15,9 +15,9 @@ from zkboot import files
 from zkboot.backup import archive, progress
 from zkboot.backup.compressed import FAST, Inflater
 from zkboot.backup.manifest import Manifest
-from zkboot.zookeeper import formats
-from zkboot.zookeeper.blocks import Block
-from zkboot.zookeeper.formats import Snapshot
+from zkboot.zookeeper.file_formats import data_files
+from zkboot.zookeeper.file_formats.data_files import SnapshotInfo
+from zkboot.zookeeper.file_formats.log_blocks import LogBlock
 
 AHEAD = 8  # how many chunks of about 1 MiB one thread may be ahead of the next
 LOG = 64 << 20  # limited, because the next backup and the log shipper read the last log from its beginning
@@ -73,7 +73,7 @@ class Files:
             if self._descriptor >= 0:
                 os.close(self._descriptor)
 
-    def unpack(self, manifest: Manifest, archived: Iterator[bytes], doing: str, library: Inflater = FAST) -> Snapshot | None:
+    def unpack(self, manifest: Manifest, archived: Iterator[bytes], doing: str, library: Inflater = FAST) -> SnapshotInfo | None:
         """Write the files of a backup, and verify every byte. Return the snapshot's facts. Raises Damaged."""
         with progress.shown(f"{doing} {manifest.name}", manifest.bytes) as moved, ahead(archived) as pieces:
 
@@ -83,19 +83,19 @@ class Files:
 
             return archive.check(manifest, pieces, store, library=library)
 
-    def add(self, blocks: Iterable[Block], room: float = math.inf) -> int:
+    def add(self, blocks: Iterable[LogBlock], room: float = math.inf) -> int:
         """Write transactions as further logs, and return their size in bytes. Blocks beyond `max_bytes` are only counted."""
         size = 0
         path = ""
         full = 0
         for block in blocks:
-            if size + block.size <= room:
+            if size + block.size_bytes <= room:
                 if size >= full:
-                    path = f"version-2/log.{block.after + 1:x}"
+                    path = f"version-2/log.{block.after_zxid + 1:x}"
                     full = size + LOG
-                    self.write(path, formats.LOG_BEGIN + bytes(8))
-                self.write(path, block.logged)
-            size += block.size
+                    self.write(path, data_files.LOG_MAGIC_AND_VERSION + bytes(8))
+                self.write(path, block.raw_records)
+            size += block.size_bytes
         return size
 
     def write(self, path: str, piece: bytes) -> None:

@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 from zkboot.stream.point_in_time import Moment
 from zkboot.stream.replay import DamagedStream
-from zkboot.zookeeper.blocks import PAYLOAD, WHOSE
-from zkboot.zookeeper.transactions import CREATES, MULTI
+from zkboot.zookeeper.file_formats.log_blocks import PAYLOAD_OFFSET, SESSION_AND_TYPE_STRUCT
+from zkboot.zookeeper.file_formats.transactions import CREATE_TYPES, MULTI
 
 
 class Verified(NamedTuple):
@@ -18,7 +18,7 @@ class Verified(NamedTuple):
     created: int  # size of the transactions that add znodes
 
 
-ADDING = (*CREATES, MULTI)
+ADDING = (*CREATE_TYPES, MULTI)
 NO_STREAM = Verified(0, 0, 0)
 
 
@@ -29,12 +29,14 @@ def verify_stream(found: Moment) -> tuple[Moment, Verified]:
     timestamp = None
     try:
         for block in found.stream.blocks(found.parts, "verifying"):
-            total_bytes += block.size
-            reached_zxid = block.last
-            timestamp = block.instant(block.transactions - 1)
-            largest_bytes = max(largest_bytes, max(map(sub, block.edges[1:], block.edges)) - PAYLOAD - 1)
+            total_bytes += block.size_bytes
+            reached_zxid = block.last_zxid
+            timestamp = block.timestamp_at(block.transaction_count - 1)
+            largest_bytes = max(largest_bytes, max(map(sub, block.record_offsets[1:], block.record_offsets)) - PAYLOAD_OFFSET - 1)
             created_bytes += sum(
-                end - start for start, end in pairwise(block.edges) if WHOSE.unpack_from(block.data, start)[1] in ADDING
+                end - start
+                for start, end in pairwise(block.record_offsets)
+                if SESSION_AND_TYPE_STRUCT.unpack_from(block.data, start)[1] in ADDING
             )
     except DamagedStream as damage:
         spans = tuple(span._replace(last=min(span.last, reached_zxid)) for span in found.parts if span.after < reached_zxid)

@@ -18,7 +18,7 @@ from zkboot.steps import step
 from zkboot.stream import replay, segments
 from zkboot.stream.replay import Span
 from zkboot.stream.segments import MERGED, Segment
-from zkboot.zookeeper import formats
+from zkboot.zookeeper.file_formats import data_files
 
 SETTLED = 3600.0  # by then, every server that has the segment's transactions has uploaded them
 LONG = 8 << 20  # before compression
@@ -72,7 +72,7 @@ def merge_small(repository: Repository, cluster_id: str, confirm: Callable[[], N
                 confirm()
                 key = segments.key_of(prefix, ClusterIdentity(cluster_id, generation), after, last, MERGED)
                 with step("write merged segment"):
-                    store.put(key, segments.pack(map(formats.pack_record, payloads)))
+                    store.put(key, segments.pack(map(data_files.encode_record, payloads)))
                 parts = list(_taken(of_run, last))
                 with step("delete merged parts"):
                     store.delete_all([name for part in parts for name in _objects(part, listing)])

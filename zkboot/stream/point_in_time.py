@@ -11,8 +11,8 @@ from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import Repository, Usable
 from zkboot.backup.source import Source
 from zkboot.stream.replay import Span, Stream
-from zkboot.zookeeper import formats
-from zkboot.zookeeper.transactions import header_of
+from zkboot.zookeeper.file_formats import data_files
+from zkboot.zookeeper.file_formats.transactions import decode_header
 
 
 class Point(NamedTuple):
@@ -22,11 +22,11 @@ class Point(NamedTuple):
     zxid: int | None = None
     instant: float | None = None  # seconds since 1970
 
-    def is_past(self, record: formats.Record) -> bool:
+    def is_past(self, record: data_files.LogEntry) -> bool:
         """Whether a restore to this point leaves the transaction out."""
         if self.zxid is not None:
             return record.zxid >= self.zxid
-        return self.instant is not None and header_of(record).time / 1000 >= self.instant
+        return self.instant is not None and decode_header(record).time_ms / 1000 >= self.instant
 
     def has_come(self, zxid: int, instant: float) -> bool:
         """Whether a transaction with this zxid and time is at or after the point. For `LATEST`, every transaction counts."""
@@ -82,7 +82,7 @@ def of_backup_alone(repository: Repository, backup: Usable, now: float) -> Momen
     return Moment(entry, manifest, manifest.generation, manifest.last, None, now - entry.as_of, "", no_stream, ())
 
 
-def records(found: Moment) -> Iterator[formats.Record]:
+def records(found: Moment) -> Iterator[data_files.LogEntry]:
     """Yield the transactions after the backup, in order. Raises Damaged where some are missing or damaged, UnknownFact."""
     return found.stream.records(found.parts)
 

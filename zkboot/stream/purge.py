@@ -9,7 +9,7 @@ from contextlib import suppress
 from zkboot import files
 from zkboot.settings.keys import Settings
 from zkboot.stream import sent
-from zkboot.zookeeper import configuration
+from zkboot.zookeeper.config import dynamic_config
 
 FILLING = 0.60  # from this usage on, files that neither the server nor the stream needs are deleted
 # From this usage on, logs that were not uploaded are deleted too. A minute at 5,000 transactions a second adds 5 % to the
@@ -29,11 +29,11 @@ def purge(settings: Settings) -> str:
     if level < FILLING:
         return ""
     from zkboot.policy.purge import find_purgeable_files, snapshots_to_delete_before_logs
-    from zkboot.zookeeper import formats
+    from zkboot.zookeeper.file_formats import data_files
 
-    snapshots = dict(formats.named(f"{node.data_dir}/version-2", formats.SNAPSHOT))
-    logs = dict(formats.named(f"{node.log_dir}/version-2", formats.LOG))
-    sealed = [zxid for zxid, path in snapshots.items() if formats.is_sealed(path)]
+    snapshots = dict(data_files.list_data_files(f"{node.data_dir}/version-2", data_files.SNAPSHOT_PREFIX))
+    logs = dict(data_files.list_data_files(f"{node.log_dir}/version-2", data_files.LOG_PREFIX))
+    sealed = [zxid for zxid, path in snapshots.items() if data_files.is_snapshot_finished(path)]
     old = find_purgeable_files(
         list(snapshots),
         list(logs),
@@ -62,8 +62,8 @@ def purge(settings: Settings) -> str:
 
 def _sends(settings: Settings) -> bool:
     """Whether the stream may need this server's logs. An observer uploads no segments. Raises OSError."""
-    members = configuration.committed(settings.node.conf_dir)
-    own = configuration.own_id(settings.node.data_dir)
+    members = dynamic_config.read_committed(settings.node.conf_dir)
+    own = dynamic_config.read_myid(settings.node.data_dir)
     observes = members is not None and any(server.id == own for server in members.observers)
     return settings.backup.stream != "off" and not observes
 

@@ -22,9 +22,9 @@ from zkboot.model import ClusterIdentity
 from zkboot.stream import beginnings, segments
 from zkboot.stream.beginnings import Beginning
 from zkboot.stream.segments import Segment
-from zkboot.zookeeper import formats
-from zkboot.zookeeper.blocks import Block
-from zkboot.zookeeper.transactions import header_of
+from zkboot.zookeeper.file_formats import data_files
+from zkboot.zookeeper.file_formats.log_blocks import LogBlock
+from zkboot.zookeeper.file_formats.transactions import decode_header
 
 AT_ONCE = 8
 DAMAGED = ".damaged"  # appended to a damaged segment's key, it gives the key of the marker
@@ -196,7 +196,7 @@ class Stream:
             try:
                 for record in self.read(segment):
                     if record.zxid == zxid:
-                        return header_of(record).time / 1000
+                        return decode_header(record).time_ms / 1000
             except Damaged:
                 continue
         return None
@@ -244,18 +244,18 @@ class Stream:
         """Return the generation that made a transaction; 0 if the stream ends before it."""
         return next((segment.generation for segment in self.segments if segment.last >= zxid), 0)
 
-    def records(self, parts: Iterable[Span]) -> Iterator[formats.Record]:
+    def records(self, parts: Iterable[Span]) -> Iterator[data_files.LogEntry]:
         """Yield all transactions of the spans. Raises DamagedStream, UnknownFact."""
-        return (record for part in parts for block in self._part(part) for record in block.records())
+        return (record for part in parts for block in self._part(part) for record in block.iter_records())
 
-    def blocks(self, parts: Sequence[Span], doing: str = "reading") -> Iterator[Block]:
+    def blocks(self, parts: Sequence[Span], doing: str = "reading") -> Iterator[LogBlock]:
         """Yield the transactions of the spans in blocks, which is much faster than `read_records`. A terminal shows progress."""
         with progress.shown(f"{doing} the stream", sum(part.last - part.after for part in parts), "transactions") as moved:
             for block in (block for part in parts for block in self._part(part)):
                 yield block
-                moved(block.transactions)
+                moved(block.transaction_count)
 
-    def _part(self, part: Span) -> Iterator[Block]:
+    def _part(self, part: Span) -> Iterator[LogBlock]:
         """Yield the blocks of one span. A damaged segment is replaced by other segments with the same transactions."""
         reached = part.after
         damaged: list[str] = []
@@ -268,9 +268,9 @@ class Stream:
                     break
                 try:
                     for whole in segments.blocks_of(content or b"", segment.key):
-                        block = whole.between(reached, part.last)
-                        if block.transactions and block.after == reached:
-                            reached = block.last
+                        block = whole.slice_by_zxid(reached, part.last)
+                        if block.transaction_count and block.after_zxid == reached:
+                            reached = block.last_zxid
                             yield block
                     if reached < min(segment.last, part.last):
                         raise Damaged(f"{segment.key}: it ends with 0x{reached:x}")
@@ -278,7 +278,7 @@ class Stream:
                     damaged.append(segment.key)
                     break
 
-    def read(self, segment: Segment) -> Iterator[formats.Record]:
+    def read(self, segment: Segment) -> Iterator[data_files.LogEntry]:
         """Yield the records of one segment, also if it was merged since the listing. Raises Damaged, UnknownFact."""
         content = self._content(segment)
         if content is None and self._is_merged(segment):
@@ -296,10 +296,10 @@ def _in_order(listed: Iterable[Segment]) -> list[Segment]:
     return sorted(listed, key=lambda segment: (segment.generation, segment.last, segment.after))
 
 
-def records_of(segment: Segment, content: bytes | None) -> Iterator[formats.Record]:
+def records_of(segment: Segment, content: bytes | None) -> Iterator[data_files.LogEntry]:
     if content is None:
         raise Damaged(f"{segment.key} was listed but no longer exists")
-    return segments.unpack(content, segment.key, formats.LONGEST)
+    return segments.unpack(content, segment.key, data_files.MAX_LENGTH_BYTES)
 
 
 def stream_of(repository: Repository, cluster_id: str, since: Manifest | None = None, rests: bool = False) -> Stream:

@@ -23,8 +23,8 @@ from isal import igzip, isal_zlib
 
 from zkboot.errors import Damaged
 from zkboot.model import ClusterIdentity
-from zkboot.zookeeper import blocks, formats
-from zkboot.zookeeper.formats import Record
+from zkboot.zookeeper.file_formats import data_files, log_blocks
+from zkboot.zookeeper.file_formats.data_files import LogEntry
 
 NAME = re.compile(r"(?P<generation>[0-9]{8})/(?P<after>[0-9a-f]{16})-(?P<last>[0-9a-f]{16})-(?P<server>[0-9]+)\.gz")
 REST = ".rest"
@@ -34,7 +34,7 @@ FAST = 1  # higher levels of zlib cost the server's CPU, and save little
 NOT_GZIP: tuple[Any, ...] = (EOFError, gzip.BadGzipFile, isal_zlib.error)
 PIECE = 1 << 20
 MTIME = slice(4, 8)  # in the header of gzip (RFC 1952)
-LARGEST = formats.LONGEST + (16 << 20)  # room for the longest record, and for other records before it
+LARGEST = data_files.MAX_LENGTH_BYTES + (16 << 20)  # room for the longest record, and for other records before it
 GZIP = 31  # zlib's `wbits` for the format of gzip
 
 
@@ -101,7 +101,7 @@ def pack(records: Iterable[bytes], sent: float = 0.0) -> bytes:
     The upload time goes into the gzip header, so that it survives a copy of the bucket.
     """
     packer = zlib.compressobj(FAST, zlib.DEFLATED, GZIP)
-    pieces = [packer.compress(formats.LOG_BEGIN + bytes(8)), *map(packer.compress, records)]
+    pieces = [packer.compress(data_files.LOG_MAGIC_AND_VERSION + bytes(8)), *map(packer.compress, records)]
     content = b"".join([*pieces, packer.flush()])
     return content[: MTIME.start] + int(sent).to_bytes(4, "little") + content[MTIME.stop :]
 
@@ -111,24 +111,24 @@ def sent_at(content: bytes) -> float:
     return int.from_bytes(content[MTIME], "little")
 
 
-def unpack(content: bytes, key: str, largest: int = formats.LONGEST) -> Iterator[Record]:
+def unpack(content: bytes, key: str, largest: int = data_files.MAX_LENGTH_BYTES) -> Iterator[LogEntry]:
     """Yield a segment's records, each verified. Raises Damaged with the key, also if the last record is incomplete."""
     plain = inflated(content, key)
-    end = formats.LOG_HEADER.size
+    end = data_files.LOG_HEADER_STRUCT.size
     with io.BytesIO(plain) as file:
-        formats.expect_header(file, key)
-        for record in formats.read_records(file, key, end, largest):
+        data_files.read_and_check_log_header(file, key)
+        for record in data_files.read_records(file, key, end, largest):
             yield record
-            end = record.end
+            end = record.end_offset
     if end != len(plain):
         raise Damaged(f"{key}, offset {end}: a record is incomplete")
 
 
-def blocks_of(content: bytes, key: str) -> list[blocks.Block]:
+def blocks_of(content: bytes, key: str) -> list[log_blocks.LogBlock]:
     """Return a segment's records in verified blocks. Raises Damaged with the key."""
     plain = inflated(content, key)
-    split, end = blocks.split(plain, formats.LOG_HEADER.size)
-    if end != len(plain) or not plain.startswith(formats.LOG_BEGIN):
+    split, end = log_blocks.parse_blocks(plain, data_files.LOG_HEADER_STRUCT.size)
+    if end != len(plain) or not plain.startswith(data_files.LOG_MAGIC_AND_VERSION):
         raise Damaged(f"{key}, offset {end}: a record is incomplete or damaged")
     return split
 

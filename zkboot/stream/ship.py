@@ -23,8 +23,10 @@ from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
 from zkboot.stream import beginnings, segments, sent
 from zkboot.stream.tail import Batch, Tail
-from zkboot.zookeeper import configuration, formats, fourletter
-from zkboot.zookeeper.generation import Generation
+from zkboot.zookeeper.config import dynamic_config
+from zkboot.zookeeper.data.generation_file import GenerationFile
+from zkboot.zookeeper.file_formats import data_files
+from zkboot.zookeeper.protocol import four_letter_words
 
 STEP = 3.0  # with the time for the upload, the bucket lacks less than 4 s of writes
 INTERVAL = 3 * STEP
@@ -61,8 +63,8 @@ def look(settings: Settings) -> Served | None:
     """Ask this node's server for its status; None if it does not serve, or is no voter. Raises UnknownFact."""
     node = settings.node
     with files.unknown_on_error():
-        generation = Generation.read(node.data_dir)
-        members = configuration.committed(node.conf_dir)
+        generation = GenerationFile.read(node.data_dir)
+        members = dynamic_config.read_committed(node.conf_dir)
         if generation is None or members is None:
             return None
         ids = [voter.id for voter in members.voters]
@@ -70,10 +72,10 @@ def look(settings: Settings) -> Served | None:
         if own is None or own.id not in ids:
             return None
         endpoint = own.address, own.client_port
-        answer = fourletter.send_word(b"srvr", [endpoint], settings.timing.ask_timeout)[endpoint]
-        peer = fourletter.parse_srvr(answer or "")
+        answer = four_letter_words.send_word(b"srvr", [endpoint], settings.timing.ask_timeout)[endpoint]
+        peer = four_letter_words.parse_srvr(answer or "")
         # If the data was replaced meanwhile, the server's answer may be about the old data or the new data.
-        if peer.mode not in SERVING_MODES or Generation.read(node.data_dir) != generation:
+        if peer.mode not in SERVING_MODES or GenerationFile.read(node.data_dir) != generation:
             return None
     return Served(generation.identity, own.id, peer.zxid, ids.index(own.id), len(ids), peer.mode is not Mode.FOLLOWER)
 
@@ -189,7 +191,7 @@ class Shipper:
             self._flush(served, batch)
 
     def _flush(self, served: Served, batch: Batch) -> None:
-        self._put(served, batch.after, batch.last, map(formats.pack_record, batch.payloads))
+        self._put(served, batch.after, batch.last, map(data_files.encode_record, batch.payloads))
         self._idle = None
 
     def _put(self, served: Served, after: int, last: int, records: Iterable[bytes]) -> None:
@@ -257,7 +259,7 @@ def send_rest(repository: Repository, tail: Tail, identity: ClusterIdentity, ser
         unsent(tail, lambda folder, after: sorted(store.list(folder, after).objects.items()), prefix, identity)
         while batch := tail.read(last):
             key = segments.key_of(prefix, identity, batch.after, batch.last, server_id) + segments.REST
-            store.put(key, segments.pack(map(formats.pack_record, batch.payloads), time.time()))
+            store.put(key, segments.pack(map(data_files.encode_record, batch.payloads), time.time()))
     if tail.damage and tail.reached < last:
         raise UnknownFact(tail.damage)
 

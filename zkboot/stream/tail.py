@@ -14,8 +14,8 @@ from typing import NamedTuple
 
 from zkboot.errors import Damaged
 from zkboot.stream.segments import MOST
-from zkboot.zookeeper import formats, txnlog
-from zkboot.zookeeper.formats import Record
+from zkboot.zookeeper.file_formats import data_files, txnlog
+from zkboot.zookeeper.file_formats.data_files import LogEntry
 
 NEVER = 1 << 63
 BATCH = 2 << 20
@@ -31,7 +31,7 @@ class Batch(NamedTuple):
     @property
     def changes(self) -> bool:
         """Whether any of the records may change a znode."""
-        return any(map(formats._changes, self.payloads))
+        return any(map(data_files._payload_changes_tree, self.payloads))
 
 
 class Tail:
@@ -48,18 +48,18 @@ class Tail:
         self._largest = largest
         self._served: dict[int, int] = {}  # the last zxid that the server reported while it served
         self._sure = 0  # records of earlier epochs are committed up to here
-        self._last: tuple[str, Record] | None = None  # the last record that was read, and its log
+        self._last: tuple[str, LogEntry] | None = None  # the last record that was read, and its log
 
     def beginning(self) -> int:
         """Return the zxid before the oldest log; without logs, the zxid of the newest snapshot."""
-        logs = formats.named(self._folder, formats.LOG)
+        logs = data_files.list_data_files(self._folder, data_files.LOG_PREFIX)
         return self._before(logs[0].zxid) if logs else self._newest_snapshot(NEVER)
 
     def last_of(self, zxids: Collection[int]) -> int | None:
         """Return the latest of these zxids that the logs have; None if they have none of them. Raises OSError."""
         wanted = set(zxids)
         highest = max(zxids, default=-1)
-        for log in reversed(formats.named(self._folder, formats.LOG)):
+        for log in reversed(data_files.list_data_files(self._folder, data_files.LOG_PREFIX)):
             if log.zxid <= highest:
                 found = wanted.intersection(record.zxid for record in self._of_log(log.path))
                 if found:
@@ -109,12 +109,12 @@ class Tail:
                 self.reached = self._before(record.zxid)
         return self._sure
 
-    def _records(self, upto: int) -> Iterator[tuple[str, Record]]:
+    def _records(self, upto: int) -> Iterator[tuple[str, LogEntry]]:
         """Yield the records after `reached_zxid`, up to `last_zxid`, each with the path of its log.
 
         After a malformed request, a leader logs an error under the zxid of the write before it. Only the first record counts.
         """
-        logs = formats.named(self._folder, formats.LOG)
+        logs = data_files.list_data_files(self._folder, data_files.LOG_PREFIX)
         begin = max((log.zxid for log in logs if log.zxid <= self.reached + 1), default=0)
         last = self.reached
         for zxid, path in logs:
@@ -126,7 +126,7 @@ class Tail:
                         last = record.zxid
                         yield path, record
 
-    def _of_log(self, path: str) -> Iterator[Record]:
+    def _of_log(self, path: str) -> Iterator[LogEntry]:
         """Yield a log's records after the last record that was read. After an error the log is read anew: it may be repaired."""
         known = self._last[1] if self._last is not None and self._last[0] == path else None
         try:
@@ -142,7 +142,9 @@ class Tail:
         if not _is_first(zxid) or self._newest_snapshot(zxid - 1) > before:
             return False
         # A purge deletes the oldest logs first. If the log with `previous_zxid` is gone, its epoch's end may be gone too.
-        return before == self._before(zxid) or any(log.zxid <= before for log in formats.named(self._folder, formats.LOG))
+        return before == self._before(zxid) or any(
+            log.zxid <= before for log in data_files.list_data_files(self._folder, data_files.LOG_PREFIX)
+        )
 
     def _before(self, zxid: int) -> int:
         """Return the zxid that precedes a record after a break in the log."""
@@ -151,7 +153,14 @@ class Tail:
 
     def _newest_snapshot(self, upto: int) -> int:
         """Return the zxid of the newest snapshot up to `last_zxid`; 0 if there is no such snapshot."""
-        return max((found.zxid for found in formats.named(self._snapshots, formats.SNAPSHOT) if found.zxid <= upto), default=0)
+        return max(
+            (
+                found.zxid
+                for found in data_files.list_data_files(self._snapshots, data_files.SNAPSHOT_PREFIX)
+                if found.zxid <= upto
+            ),
+            default=0,
+        )
 
 
 def _is_first(zxid: int) -> bool:

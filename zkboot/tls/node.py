@@ -25,8 +25,8 @@ from zkboot.tls.levels import for_new_member, speaks
 from zkboot.tls.problems import remember_secret_failure
 from zkboot.tls.wish import of_newcomer
 from zkboot.world import Metadata, Store
-from zkboot.zookeeper import configuration, tls_folder, zoo_cfg
-from zkboot.zookeeper.tls_folder import Contents, Held
+from zkboot.zookeeper.config import dynamic_config, tls_files, zoo_cfg
+from zkboot.zookeeper.config.tls_files import PemFiles, TlsState
 
 if TYPE_CHECKING:
     from zkboot.tls.authority import Authority
@@ -56,7 +56,7 @@ class NodeTls(Tls):
 
     def level(self) -> TlsStage:
         with files.unknown_on_error():
-            held = tls_folder.read(self._conf_dir)
+            held = tls_files.read_state(self._conf_dir)
         return held.level if held and held.level else TlsStage.PLAIN
 
     def prepare(self, level: TlsStage | None) -> str:
@@ -96,7 +96,7 @@ class NodeTls(Tls):
 
         now = self._clock.now()
         with files.unknown_on_error():
-            _signing_authority(self._authorities(tls_folder.read(self._conf_dir), now, in_use=True), now)
+            _signing_authority(self._authorities(tls_files.read_state(self._conf_dir), now, in_use=True), now)
         clients.read(self._store, self._settings.cluster)
 
     def _check_super_password(self) -> None:
@@ -141,12 +141,12 @@ class NodeTls(Tls):
         the node then has no valid certificate.
         """
         with files.unknown_on_error():
-            held = tls_folder.read(self._conf_dir)
+            held = tls_files.read_state(self._conf_dir)
             if level is None:
                 level = self.level()
             if level is TlsStage.PLAIN:
                 if held is not None and held.level is not TlsStage.PLAIN:
-                    tls_folder.write(self._conf_dir, held._replace(level=level))
+                    tls_files.write_files(self._conf_dir, held._replace(level=level))
                 return ""
             try:
                 return self._certify(level, held)
@@ -155,7 +155,7 @@ class NodeTls(Tls):
                     raise
                 if held.ends <= self._clock.now():
                     raise UnknownFact(f"this node's certificate has expired, and there is no new one: {error}") from error
-                tls_folder.write(self._conf_dir, held._replace(level=level))
+                tls_files.write_files(self._conf_dir, held._replace(level=level))
                 failures.append(
                     f"no revocation takes effect, and the present certificate stays in use, because of this error: {error}"
                 )
@@ -163,15 +163,15 @@ class NodeTls(Tls):
 
     def to_connect(self) -> Mapping[str, Any]:
         with files.unknown_on_error():
-            held = tls_folder.read(self._conf_dir)
+            held = tls_files.read_state(self._conf_dir)
             level = held.level if held is not None else None
             if level is None:
-                level = TlsStage.PLAIN if zoo_cfg.is_written(self._conf_dir) else self._of_newcomer()
+                level = TlsStage.PLAIN if zoo_cfg.has_static_settings(self._conf_dir) else self._of_newcomer()
                 if speaks(level):
                     self._certify(None, held)
         if not speaks(level):
             return {}
-        place = tls_folder.place(self._conf_dir)
+        place = tls_files.folder_path(self._conf_dir)
         own = f"{place}/node.pem"
         return {"use_ssl": True, "check_hostname": True, "ca": f"{place}/members.pem", "certfile": own, "keyfile": own}
 
@@ -185,7 +185,7 @@ class NodeTls(Tls):
         wish = of_newcomer(self._settings.zookeeper, others, found[0].restart.current)
         return for_new_member(wish, [TlsStage(claim.tls) for claim in others]) if others else TlsStage.PLAIN
 
-    def _certify(self, level: TlsStage | None, held: Held | None) -> str:
+    def _certify(self, level: TlsStage | None, held: TlsState | None) -> str:
         """Update the files on the disk: renew the certificate if necessary, and write the CAs that are trusted now.
 
         `stage` is None if this node only needs to connect to members that use TLS already. Returns a suffix for the cycle's log
@@ -199,28 +199,30 @@ class NodeTls(Tls):
         me = self._metadata.me()
         names = (me.address, *LOCAL, load_balancer(me.scope.region), *self._names(), *self._settings.zookeeper.tls_names)
         made_for = hashlib.sha256("\n".join((signing.pem, *names)).encode()).hexdigest()
-        present = files.read_text(f"{tls_folder.place(self._conf_dir)}/node.pem")
+        present = files.read_text(f"{tls_files.folder_path(self._conf_dir)}/node.pem")
         if held is None or present is None or held.made_for != made_for or held.ends - now < parameters.LIFE / 2:
             signed = authority.sign(signing, "member", names, now, parameters.LIFE / 86_400)
             present = signed.pem
-            held = Held(level, signed.ends, made_for)
+            held = TlsState(level, signed.ends, made_for)
         held = held._replace(level=level, renew_by=authorities.renew_by)
         members = parameters.bundle(authorities.trusted(parameters.MEMBERS, now))
-        accepted, said = clients.follow(self._store, self._settings.cluster, f"{tls_folder.place(self._conf_dir)}/clients.json")
+        accepted, said = clients.follow(
+            self._store, self._settings.cluster, f"{tls_files.folder_path(self._conf_dir)}/clients.json"
+        )
         shared = parameters.bundle(authorities.trusted(parameters.CLIENTS, now)) if accepted.shared else ""
-        contents = Contents(present, members, members + shared + "".join(map(authority.pem_of, accepted.cas.values())))
+        contents = PemFiles(present, members, members + shared + "".join(map(authority.pem_of, accepted.cas.values())))
         with step("write certificate"):
-            tls_folder.write(self._conf_dir, held, contents)
+            tls_files.write_files(self._conf_dir, held, contents)
         due = authorities.renew_by - now < parameters.LIFE / 2
         return said + (f"; WARNING: the CAs expire on {_date(signing.ends)}: run `zkboot authority renew`" if due else "")
 
     def _names(self) -> tuple[str, ...]:
         """Return the DNS names of this server."""
         name = self._settings.dns.name
-        server_id = configuration.own_id(self._settings.node.data_dir)
+        server_id = dynamic_config.read_myid(self._settings.node.data_dir)
         return all_dns_names_of_server(name, server_id) if name else ()
 
-    def _authorities(self, held: Held | None, now: float, in_use: bool) -> "Authorities":
+    def _authorities(self, held: TlsState | None, now: float, in_use: bool) -> "Authorities":
         """Return the cluster's CAs from SSM, and create them if there are none.
 
         If this cluster already uses certificates, missing CAs were lost. Then `UnknownFact` is raised, because an operator must

@@ -10,7 +10,7 @@ from contextlib import suppress
 from zkboot import files
 from zkboot.settings import sasl_properties
 from zkboot.settings.keys import Settings
-from zkboot.zookeeper import tls_folder
+from zkboot.zookeeper.config import tls_files
 
 FAILURE_FILE = "secret-failure"  # in node.run_dir
 
@@ -68,7 +68,7 @@ def _find_unusable_jaas_file(settings: Settings) -> str:
     section = sasl_properties.given_value(zookeeper, "sasl.serverconfig") or sasl_properties.SECTION
     if not re.search(rf"(?<![\w.-]){re.escape(section)}[\s\"]*\{{", text):
         return f"no SASL login can work, because {path} has no section {section}; add that section to the file"
-    held = tls_folder.read(settings.node.conf_dir)
+    held = tls_files.read_state(settings.node.conf_dir)
     fips_is_off = (held and held.level) or sasl_properties.given_value(zookeeper, "fips-mode").lower() == "false"
     if "DigestLoginModule" in text and "Krb5" not in text and not fips_is_off:
         return (

@@ -13,7 +13,7 @@ from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.upkeep.node import Node
 from zkboot.world import World
-from zkboot.zookeeper.pending import next_file
+from zkboot.zookeeper.config.pending_config import next_file_path
 
 
 def refusal(quorum: Quorum | None, server_id: int | None) -> str:
@@ -70,4 +70,4 @@ def start_again(world: World, settings: Settings, tell: Tell) -> None:
 
 def pending(settings: Settings) -> bool:
     with files.unknown_on_error():
-        return files.exists(next_file(settings.node.conf_dir))
+        return files.exists(next_file_path(settings.node.conf_dir))

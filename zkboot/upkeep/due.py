@@ -13,7 +13,7 @@ from zkboot.settings.loading import Settings
 from zkboot.upkeep import schedule
 from zkboot.upkeep.node import Node, identity_on_disk, read_node
 from zkboot.world import World
-from zkboot.zookeeper import formats
+from zkboot.zookeeper.file_formats import data_files
 
 
 def by_time(repository: Repository, settings: Settings, listed: Catalogue, interval: float) -> float:
@@ -52,7 +52,7 @@ def by_volume(repository: Repository, settings: Settings, listed: Catalogue) -> 
     log_bytes = sum(file.size for file in manifest.files[1:])
     longest = schedule.longest_stream(snapshot_bytes, log_bytes)
     with files.unknown_on_error():
-        logs = following(manifest.last, formats.named(f"{settings.node.log_dir}/version-2", formats.LOG))
+        logs = following(manifest.last, data_files.list_data_files(f"{settings.node.log_dir}/version-2", data_files.LOG_PREFIX))
         if logs and logs[0].zxid <= manifest.last + 1 and sum(os.stat(log.path).st_size for log in logs) < longest:
             return None  # the local logs prove that little was written since the backup, so the stream need not be listed
     late = schedule.due_by_volume(listed.date - newest.as_of, reach.volume(repository, manifest), snapshot_bytes, log_bytes)

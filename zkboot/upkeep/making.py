@@ -26,7 +26,8 @@ from zkboot.text import mib
 from zkboot.upkeep import cold, lease, schedule
 from zkboot.upkeep.node import Node, expect_same_tree, identity_on_disk, read_node
 from zkboot.world import World
-from zkboot.zookeeper import contents, zoo_cfg
+from zkboot.zookeeper.config import zoo_cfg
+from zkboot.zookeeper.data import folder_contents
 
 ATTEMPTS = 3  # an attempt fails if the server changes a file during the copy
 COLD = "cold"  # a value of the setting backup.mode
@@ -101,7 +102,7 @@ def begin(repository: Repository, settings: Settings) -> Begun:
 
 def source(settings: Settings) -> DataFolders:
     with files.unknown_on_error():
-        zoo_cfg.expect_in_place(settings.node)
+        zoo_cfg.check_data_dirs_match_settings(settings.node)
     return DataFolders(f"{settings.node.data_dir}/version-2", f"{settings.node.log_dir}/version-2", largest(settings))
 
 
@@ -234,7 +235,7 @@ def expect_same(settings: Settings, node: Node) -> None:
 def current_epoch(settings: Settings) -> int:
     """Return the server's current epoch, or 0 if its file is missing: then the epoch of the last transaction counts."""
     with files.unknown_on_error():
-        text = files.read_text(f"{settings.node.data_dir}/version-2/{contents.CURRENT_EPOCH}") or ""
+        text = files.read_text(f"{settings.node.data_dir}/version-2/{folder_contents.CURRENT_EPOCH_FILE}") or ""
     return int(text) if text.strip().isdecimal() else 0
 
 

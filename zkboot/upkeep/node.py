@@ -10,8 +10,9 @@ from zkboot.model import ClusterIdentity, ClusterRecord, Configuration, Disk, Di
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.world import World
-from zkboot.zookeeper import configuration, contents
-from zkboot.zookeeper.generation import Generation
+from zkboot.zookeeper.config import dynamic_config
+from zkboot.zookeeper.data import folder_contents
+from zkboot.zookeeper.data.generation_file import GenerationFile
 
 
 class Node(NamedTuple):
@@ -39,8 +40,8 @@ def read_node(world: World, settings: Settings) -> Node:
     """Collect the facts about this node. Raises UnknownFact if the node has no data of the cluster in the cluster record."""
     me = world.metadata.me()
     with files.unknown_on_error():
-        generation = Generation.read(settings.node.data_dir)
-        committed = configuration.committed(settings.node.conf_dir)
+        generation = GenerationFile.read(settings.node.data_dir)
+        committed = dynamic_config.read_committed(settings.node.conf_dir)
     if generation is None:
         raise UnknownFact(f"{settings.node.data_dir} holds no data of a cluster: there is nothing to back up")
     recorded = records.read(world.store, settings.cluster)
@@ -49,7 +50,7 @@ def read_node(world: World, settings: Settings) -> Node:
         DiskState.DATA,
         identity=generation.identity,
         server_id=generation.server_id,
-        data=DiskData(0, 0, contents.NOTHING, committed),
+        data=DiskData(0, 0, folder_contents.EMPTY_DATABASE_ZXID, committed),
     )
     peers = world.server.ask(quorum_discovery.candidates(me, disk, record, Unknown("not asked")))
     seen, _ = quorum_discovery.find_quorum(world, me, disk, record, peers)
@@ -58,7 +59,7 @@ def read_node(world: World, settings: Settings) -> Node:
             f"this node's data is of {generation.identity}, the cluster is in generation {record.generation}: no backup is made"
         )
     quorum = seen if isinstance(seen, Quorum) else None
-    wanted = reached(world, quorum) if quorum is not None else contents.NOTHING
+    wanted = reached(world, quorum) if quorum is not None else folder_contents.EMPTY_DATABASE_ZXID
     alone = is_alone(generation.identity, generation.server_id, record, committed)
     return Node(me, generation.identity, generation.server_id, quorum, wanted, alone)
 
@@ -109,12 +110,12 @@ def reached(world: World, quorum: Quorum) -> int:
     because the members that serve with this leader have all earlier writes.
     """
     peers = world.server.ask(frozenset(server.address for server in quorum.configuration.servers))
-    highest = max((peer.zxid for peer in peers.values() if peer is not None), default=contents.NOTHING)
-    return highest if highest & 0xFFFFFFFF else contents.NOTHING
+    highest = max((peer.zxid for peer in peers.values() if peer is not None), default=folder_contents.EMPTY_DATABASE_ZXID)
+    return highest if highest & 0xFFFFFFFF else folder_contents.EMPTY_DATABASE_ZXID
 
 
 def identity_on_disk(settings: Settings) -> ClusterIdentity | None:
     """Return the cluster id and generation of this node's data, or None if the node has no data. Raises UnknownFact."""
     with files.unknown_on_error():
-        generation = Generation.read(settings.node.data_dir)
+        generation = GenerationFile.read(settings.node.data_dir)
     return generation.identity if generation else None

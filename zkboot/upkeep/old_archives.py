@@ -19,7 +19,7 @@ from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.upkeep.node import read_node
 from zkboot.world import World
-from zkboot.zookeeper.archives import Archives
+from zkboot.zookeeper.data.quarantine import Quarantine
 
 KEPT_FOR = 7 * 86_400.0
 
@@ -30,15 +30,19 @@ def delete_outdated(world: World, repository: Repository, settings: Settings, li
     The deletion needs a quorum and the node's lock, so that recovery does not use an entry meanwhile. Raises Busy, UnknownFact.
     """
     newest = listed.newest_verified
-    archives = Archives(settings.node.data_dir, settings.node.data_log_dir, settings.node.conf_dir)
+    archives = Quarantine(settings.node.data_dir, settings.node.data_log_dir, settings.node.conf_dir)
     with files.unknown_on_error():
-        archives.remove_given_up()  # finish a deletion that was interrupted
-        if newest is None or not archives.whole():
+        archives.delete_marked_entries()  # finish a deletion that was interrupted
+        if newest is None or not archives.list_complete_entries():
             return
         backup = of_manifest(repository.manifest_or_mark(newest.name, os.uname().nodename), listed.date - newest.as_of)
 
         def old() -> list[QuarantineEntry]:
-            return [archive for archive in archives.whole() if outdated(archive, listed.date - archives.made(archive), backup)]
+            return [
+                archive
+                for archive in archives.list_complete_entries()
+                if outdated(archive, listed.date - archives.creation_time(archive), backup)
+            ]
 
         if not old():
             return
@@ -48,8 +52,8 @@ def delete_outdated(world: World, repository: Repository, settings: Settings, li
                 raise UnknownFact("no quorum was found")
             for archive in old():
                 with step("give up archive"):
-                    archives.give_up(archive)
-                archives.remove_given_up()
+                    archives.mark_for_deletion(archive)
+                archives.delete_marked_entries()
                 tell(f"deleted the archive {archive.name}, up to 0x{archive.zxid:x}: backup {backup.name} is newer, and verified")
 
 

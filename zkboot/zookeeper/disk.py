@@ -18,11 +18,14 @@ from zkboot import files
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import ClusterIdentity, Configuration, Disk, DiskData, DiskState, QuarantineEntry
 from zkboot.settings import sizing
-from zkboot.zookeeper import configuration, contents, formats, own_load, pending, rewind, service, state_file, txnlog, zoo_cfg
-from zkboot.zookeeper.archives import Archives
-from zkboot.zookeeper.contents import ACCEPTED_EPOCH, CURRENT_EPOCH
-from zkboot.zookeeper.generation import Build, Generation
-from zkboot.zookeeper.walks import Walks
+from zkboot.zookeeper.config import dynamic_config, pending_config, zoo_cfg
+from zkboot.zookeeper.data import folder_contents, node_state_file, session_reset, startup_digest_check
+from zkboot.zookeeper.data.folder_contents import ACCEPTED_EPOCH_FILE, CURRENT_EPOCH_FILE
+from zkboot.zookeeper.data.generation_file import GenerationFile, SeedBuildJournal
+from zkboot.zookeeper.data.quarantine import Quarantine
+from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
+from zkboot.zookeeper.file_formats import data_files, txnlog
+from zkboot.zookeeper.process import server_service
 
 if TYPE_CHECKING:
     from zkboot.settings.loading import Settings
@@ -33,18 +36,20 @@ VOLUME_MARKER = ".zkboot-volume"
 class NodeDisk:
     """The implementation of `DiskApi` on real folders. `verifier_class` decides how a large snapshot is verified."""
 
-    def __init__(self, settings: "Settings", walking: type[Walks] = Walks) -> None:
+    def __init__(self, settings: "Settings", verifier_class: type[SnapshotVerifier] = SnapshotVerifier) -> None:
         self._settings = settings
         node = settings.node
         self._data_dir = node.data_dir
         self._log_dir = node.log_dir
         self._conf_dir = node.conf_dir
         self._state_dir = node.state_dir
-        self._marker = f"{self._log_dir}/initialize"  # ZooKeeper looks in dataLogDir, contrary to its documentation
-        largest = sizing.longest_record(settings.zookeeper.jute_maxbuffer)
-        walks = walking(largest, node.run_dir, lambda: service.of(settings).age() is not None)
-        self._contents = contents.Reader(self._data_dir, self._log_dir, largest, walks)
-        self._archives = Archives(self._data_dir, self._log_dir, self._conf_dir)
+        self._initialize_file = f"{self._log_dir}/initialize"  # ZooKeeper looks in dataLogDir, contrary to its documentation
+        max_record_bytes = sizing.longest_record(settings.zookeeper.jute_maxbuffer)
+        verifier = verifier_class(
+            max_record_bytes, node.run_dir, lambda: server_service.from_settings(settings).uptime_seconds() is not None
+        )
+        self._contents_reader = folder_contents.DataFolderReader(self._data_dir, self._log_dir, max_record_bytes, verifier)
+        self._quarantine = Quarantine(self._data_dir, self._log_dir, self._conf_dir)
 
     # --- reading
 
@@ -52,274 +57,303 @@ class NodeDisk:
         promised = True  # as long as this is unknown, the server stays stopped
         try:
             with files.unknown_on_error():
-                promised = files.exists(self._promise)
-                self._expect_folders()
-                archives = self._archives.read()
-                if self._archives.unfinished() is not None:
-                    return Disk(DiskState.EMPTY, promised=promised, archives=archives)
-                return self._read()._replace(promised=promised, archives=archives)
+                promised = files.exists(self._promise_file)
+                self._require_data_folders()
+                quarantine_entries = self._quarantine.list_entries()
+                if self._quarantine.find_unfinished_entry() is not None:
+                    return Disk(DiskState.EMPTY, promised=promised, archives=quarantine_entries)
+                return self._read_data_folder()._replace(promised=promised, archives=quarantine_entries)
         except UnknownFact as error:
             return Disk(DiskState.UNKNOWN, str(error), promised=promised)
 
-    def _read(self) -> Disk:
-        generation = Generation.read(self._data_dir)
-        build = Build.read(self._data_dir)
-        held = self._contents.read()
-        mismatch = 0 if held.empty else own_load.mismatch(self._data_dir, self._log_dir)
-        if build is not None and not build.finished(generation):
-            over = generation is not None and generation.over
-            return build.as_it_was(held)._replace(over=over, has_torn_log=held.torn, mismatch=mismatch)
-        if held.empty:
+    def _read_data_folder(self) -> Disk:
+        generation = GenerationFile.read(self._data_dir)
+        build = SeedBuildJournal.read(self._data_dir)
+        disk_contents = self._contents_reader.read_contents()
+        mismatch_zxid = 0 if disk_contents.is_empty else startup_digest_check.find_mismatch_zxid(self._data_dir, self._log_dir)
+        if build is not None and not build.is_build_finished(generation):
+            is_superseded = generation is not None and generation.over
+            return build.disk_state_before_build(disk_contents)._replace(
+                over=is_superseded, has_torn_log=disk_contents.has_repairable_torn_log, mismatch=mismatch_zxid
+            )
+        if disk_contents.is_empty:
             state = DiskState.EMPTY
-        elif held.damage:
+        elif disk_contents.damage:
             state = DiskState.DAMAGED
         else:
             state = DiskState.DATA
         disk = Disk(
             state=state,
-            why=self._archives.lack_of_room() if held.empty else held.damage,
-            marked=files.exists(self._marker),
-            data=None if held.empty else self._data(held),
-            logged=held.logged,
-            has_torn_log=held.torn,
-            mismatch=mismatch,
+            why=self._quarantine.diagnose_disk_full_during_sync() if disk_contents.is_empty else disk_contents.damage,
+            marked=files.exists(self._initialize_file),
+            data=None if disk_contents.is_empty else self._read_data_state(disk_contents),
+            logged=disk_contents.has_log,
+            has_torn_log=disk_contents.has_repairable_torn_log,
+            mismatch=mismatch_zxid,
         )
         if generation is None:
-            return disk._replace(myid=configuration.own_id(self._data_dir))
+            return disk._replace(myid=dynamic_config.read_myid(self._data_dir))
         return disk._replace(**generation._asdict())
 
-    def _data(self, held: contents.Contents) -> DiskData:
-        committed = configuration.committed(self._conf_dir)
-        return DiskData(held.current_epoch, held.accepted_epoch, held.zxid, committed, pending.read(self._conf_dir, committed))
+    def _read_data_state(self, disk_contents: folder_contents.FolderContents) -> DiskData:
+        committed = dynamic_config.read_committed(self._conf_dir)
+        return DiskData(
+            disk_contents.current_epoch,
+            disk_contents.accepted_epoch,
+            disk_contents.zxid,
+            committed,
+            pending_config.read_pending(self._conf_dir, committed),
+        )
 
-    def _expect_folders(self) -> None:
+    def _require_data_folders(self) -> None:
         node = self._settings.node
-        for volume, which in ((node.volume, "data"), (node.log_volume, "log")):
+        for volume, volume_kind in ((node.volume, "data"), (node.log_volume, "log")):
             if volume and not files.exists(f"{volume}/{VOLUME_MARKER}"):
-                why = "; journalctl -u zkboot-volume tells why" if node.service == "systemd" else ""
-                raise UnknownFact(f"{volume} is not mounted: {VOLUME_MARKER} is missing there", f"mount the {which} volume{why}")
-        zoo_cfg.expect_in_place(node)
+                hint = "; journalctl -u zkboot-volume tells why" if node.service == "systemd" else ""
+                raise UnknownFact(
+                    f"{volume} is not mounted: {VOLUME_MARKER} is missing there", f"mount the {volume_kind} volume{hint}"
+                )
+        zoo_cfg.check_data_dirs_match_settings(node)
 
     # --- repairing, quarantining and building
 
     def mend(self) -> bool:
         with files.unknown_on_error():
-            if not self._contents.read().torn:
+            if not self._contents_reader.read_contents().has_repairable_torn_log:
                 return False
-            logs = formats.named(f"{self._log_dir}/version-2", formats.LOG)
+            logs = data_files.list_data_files(f"{self._log_dir}/version-2", data_files.LOG_PREFIX)
             # The new log is written outside version-2, so no server reads an unfinished log.
-            return sum(txnlog.mend(log.path, f"{self._log_dir}/mended", self._contents.largest) for log in logs) > 0
+            return (
+                sum(
+                    txnlog.repair_torn_log(log.path, f"{self._log_dir}/mended", self._contents_reader.max_record_bytes)
+                    for log in logs
+                )
+                > 0
+            )
 
     def archive(self) -> QuarantineEntry | None:
         with files.unknown_on_error():
-            self._expect_folders()
-            unfinished = self._archives.unfinished()
-            self._archives.finish()
-            disk = self._known()
+            self._require_data_folders()
+            unfinished = self._quarantine.find_unfinished_entry()
+            self._quarantine.finish_pending_moves()
+            disk = self._read_or_raise_unknown()
             if disk.state is DiskState.EMPTY:
-                self._clear()
+                self._reset_to_empty()
                 return unfinished
-            data = disk.data or DiskData(0, 0, contents.NOTHING, None)
+            data = disk.data or DiskData(0, 0, folder_contents.EMPTY_DATABASE_ZXID, None)
             # A damaged disk may hold no intact transaction at all.
             epoch = max(data.current_epoch, 0)
             zxid = max(data.zxid, 0)
-            made = self._archives.begin(disk.identity, epoch, zxid, time.time(), disk.state is DiskState.DAMAGED)
-            self._archives.finish()
-            return made
+            entry = self._quarantine.begin_quarantining_data(
+                disk.identity, epoch, zxid, time.time(), disk.state is DiskState.DAMAGED
+            )
+            self._quarantine.finish_pending_moves()
+            return entry
 
     def bring_back(self, name: str) -> None:
         with files.unknown_on_error():
-            self._expect_folders()
-            self._archives.finish()
-            disk = self._known()
-            if disk.state is DiskState.EMPTY and any(a.name == name for a in disk.archives):
-                self._clear()
-                self._archives.begin_return(name)
-                self._archives.finish()
+            self._require_data_folders()
+            self._quarantine.finish_pending_moves()
+            disk = self._read_or_raise_unknown()
+            if disk.state is DiskState.EMPTY and any(entry.name == name for entry in disk.archives):
+                self._reset_to_empty()
+                self._quarantine.begin_moving_entry_back(name)
+                self._quarantine.finish_pending_moves()
 
     def adopt(self, identity: ClusterIdentity, server_id: int, configuration: Configuration) -> None:
         with files.unknown_on_error():
-            disk = self._known()
+            disk = self._read_or_raise_unknown()
             if disk.state is not DiskState.DATA or disk.identity not in (None, identity):
                 raise ZkbootError(f"{self._data_dir} cannot be adopted: {disk.why or disk.identity or disk.state.value}")
-            zoo_cfg.keep(self._conf_dir)
-            self._put(server_id, configuration)
-            Generation(identity, server_id, seeded=False).write(self._data_dir)
+            zoo_cfg.save_copy_of_original(self._conf_dir)
+            self._write_myid_and_config(server_id, configuration)
+            GenerationFile(identity, server_id, seeded=False).write(self._data_dir)
 
     def build_empty(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
         with files.unknown_on_error():
-            self._expect_room_for(identity, keeping_data=False)
-            self._clear()
+            self._require_no_conflicting_data(identity, allow_same_generation=False)
+            self._reset_to_empty()
             if epoch:
-                self._set_epochs(accepted=epoch, current=epoch)
-            self._put(server_id, configuration)
-            files.write(self._marker, "")
-            Generation(identity, server_id, seeded=True).write(self._data_dir)
+                self._write_epoch_files(accepted=epoch, current=epoch)
+            self._write_myid_and_config(server_id, configuration)
+            files.write(self._initialize_file, "")
+            GenerationFile(identity, server_id, seeded=True).write(self._data_dir)
 
     def build_joiner(self, identity: ClusterIdentity, server_id: int, configuration: Configuration) -> None:
         if configuration.find_server(server_id) is None:
             raise ZkbootError(f"server {server_id} cannot join: the configuration for it does not name it")
         with files.unknown_on_error():
-            disk = self._expect_room_for(identity, keeping_data=True)
+            disk = self._require_no_conflicting_data(identity, allow_same_generation=True)
             if disk.state is DiskState.EMPTY:
-                self._clear()
-            files.remove(self._marker)
-            self._put(server_id, configuration)
+                self._reset_to_empty()
+            files.remove(self._initialize_file)
+            self._write_myid_and_config(server_id, configuration)
             seeded = disk.state is DiskState.DATA and disk.seeded
-            Generation(identity, server_id, seeded, fenced=seeded and disk.fenced).write(self._data_dir)
+            GenerationFile(identity, server_id, seeded, fenced=seeded and disk.fenced).write(self._data_dir)
 
     def build_from_own(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
         with files.unknown_on_error():
-            self._archives.finish()
-            disk = self._known()
+            self._quarantine.finish_pending_moves()
+            disk = self._read_or_raise_unknown()
             if disk.state is not DiskState.DATA or disk.data is None:
                 raise ZkbootError(f"{self._data_dir} holds no data to seed from: {disk.why or disk.state.value}")
-            highest = max(disk.data.accepted_epoch, disk.data.zxid >> 32)
-            if epoch < highest:
+            highest_epoch = max(disk.data.accepted_epoch, disk.data.zxid >> 32)
+            if epoch < highest_epoch:
                 raise ZkbootError(
-                    f"epoch {epoch} is below {highest}, which this node has already seen: it could not become leader"
+                    f"epoch {epoch} is below {highest_epoch}, which this node has already seen: it could not become leader"
                 )
             if disk.identity != identity:
-                Build.begin(self._data_dir, identity, disk)
-            self._set_epochs(accepted=epoch, current=epoch)
-            pending.set_aside(self._conf_dir)
-            self._put(server_id, configuration)
-            files.remove(self._marker)
-            Generation(identity, server_id, seeded=True).write(self._data_dir)
-            Build.end(self._data_dir)
+                SeedBuildJournal.save_state_before_build(self._data_dir, identity, disk)
+            self._write_epoch_files(accepted=epoch, current=epoch)
+            pending_config.set_files_aside(self._conf_dir)
+            self._write_myid_and_config(server_id, configuration)
+            files.remove(self._initialize_file)
+            GenerationFile(identity, server_id, seeded=True).write(self._data_dir)
+            SeedBuildJournal.remove(self._data_dir)
 
     def rewind(self, epoch: int) -> str:
-        skip = self._settings.ensemble.skip_sequence_numbers
+        skip_sequence_numbers = self._settings.ensemble.skip_sequence_numbers
         with files.unknown_on_error():
-            return rewind.write(self._settings.node, self._contents.largest, epoch, time.time(), skip, self._contents.to_load())
+            return session_reset.write_reset_log(
+                self._settings.node,
+                self._contents_reader.max_record_bytes,
+                epoch,
+                time.time(),
+                skip_sequence_numbers,
+                self._contents_reader.choose_contents_for_start(),
+            )
 
     def fence(self) -> None:
         with files.unknown_on_error():
-            generation = Generation.read(self._data_dir)
+            generation = GenerationFile.read(self._data_dir)
             if generation is None or not generation.seeded:
                 raise ZkbootError(f"{self._data_dir} was not built by this node as a seed: nothing to fence")
             generation._replace(fenced=True).write(self._data_dir)
 
     def mark_over(self) -> None:
         with files.unknown_on_error():
-            generation = Generation.read(self._data_dir)
+            generation = GenerationFile.read(self._data_dir)
             if generation is None:
                 raise ZkbootError(f"{self._data_dir} belongs to no generation: nothing to mark")
             generation._replace(over=True).write(self._data_dir)
 
-    def _expect_room_for(self, identity: ClusterIdentity, *, keeping_data: bool) -> Disk:
+    def _require_no_conflicting_data(self, identity: ClusterIdentity, *, allow_same_generation: bool) -> Disk:
         """Finish an interrupted quarantine, and return the disk. Raises ZkbootError if the disk holds data that is in the way.
 
         The disk must be empty. With `allow_same_generation`, it may also hold data of exactly this generation.
         """
-        self._archives.finish()
-        disk = self._known()
-        fits = disk.state is DiskState.EMPTY or (keeping_data and disk.state is DiskState.DATA and disk.identity == identity)
-        if not fits:
+        self._quarantine.finish_pending_moves()
+        disk = self._read_or_raise_unknown()
+        is_usable = disk.state is DiskState.EMPTY or (
+            allow_same_generation and disk.state is DiskState.DATA and disk.identity == identity
+        )
+        if not is_usable:
             raise ZkbootError(f"{self._data_dir} already holds data of {disk.identity or 'no generation'}: archive it first")
         return disk
 
-    def _known(self) -> Disk:
+    def _read_or_raise_unknown(self) -> Disk:
         disk = self.read()
         if disk.state is DiskState.UNKNOWN:
             raise UnknownFact(disk.why)
         return disk
 
-    def _put(self, server_id: int, members: Configuration) -> None:
+    def _write_myid_and_config(self, server_id: int, members: Configuration) -> None:
         """Write myid, then the committed configuration. The caller writes the generation file after them."""
         for folder in (self._data_dir, self._log_dir, self._conf_dir):
             files.make_folder(folder)
         files.write(f"{self._data_dir}/myid", f"{server_id}\n")
-        configuration.write(self._conf_dir, members)
+        dynamic_config.write_committed(self._conf_dir, members)
 
-    def _clear(self) -> None:
+    def _reset_to_empty(self) -> None:
         """Make the disk empty and of no generation. Removes files that are not data, the generation file first."""
-        Generation.remove(self._data_dir)
-        Build.end(self._data_dir)
-        own_load.forget(self._data_dir)
-        files.remove(self._marker)
-        self._archives.set_aside_leftovers(time.time())
-        if configuration.pointer(self._conf_dir) is not None:
-            configuration.point_to(self._conf_dir, None)
-        for name in configuration.dynamic_names(self._conf_dir):
+        GenerationFile.remove(self._data_dir)
+        SeedBuildJournal.remove(self._data_dir)
+        startup_digest_check.remove_trace_and_verdict(self._data_dir)
+        files.remove(self._initialize_file)
+        self._quarantine.clear_leftover_files(time.time())
+        if dynamic_config.read_committed_config_path(self._conf_dir) is not None:
+            dynamic_config.set_committed_config_path(self._conf_dir, None)
+        for name in dynamic_config.list_dynamic_file_names(self._conf_dir):
             files.remove(f"{self._conf_dir}/{name}")
 
-    def _set_epochs(self, accepted: int, current: int) -> None:
+    def _write_epoch_files(self, accepted: int, current: int) -> None:
         """Write both epoch files, in the order that never leaves the accepted epoch below the current epoch.
 
         No server starts with an accepted epoch below the current epoch.
         """
         folder = f"{self._data_dir}/version-2"
         files.make_folder(folder)
-        now = self._contents.read().current_epoch
-        order = [(ACCEPTED_EPOCH, accepted), (CURRENT_EPOCH, current)]
-        for name, epoch in order if current >= now else reversed(order):
+        epoch_on_disk = self._contents_reader.read_contents().current_epoch
+        epoch_files = [(ACCEPTED_EPOCH_FILE, accepted), (CURRENT_EPOCH_FILE, current)]
+        for name, epoch in epoch_files if current >= epoch_on_disk else reversed(epoch_files):
             files.write(f"{folder}/{name}", f"{epoch}\n")
 
     # --- the start
 
     def prepare_start(self, digest: str | None, aside: bool, znodes: int = 0) -> None:
         with files.unknown_on_error():
-            self._expect_folders()
-            self._archives.finish()
-            self._undo_build()
-            own_load.forget(self._data_dir)
+            self._require_data_folders()
+            self._quarantine.finish_pending_moves()
+            self._roll_back_unfinished_build()
+            startup_digest_check.remove_trace_and_verdict(self._data_dir)
             if aside:
-                pending.set_aside(self._conf_dir)
+                pending_config.set_files_aside(self._conf_dir)
             else:
-                pending.prepare_start(self._conf_dir)
-            digest = digest or zoo_cfg.digest_in_place(self._conf_dir)
+                pending_config.sync_files_before_start(self._conf_dir)
+            digest = digest or zoo_cfg.read_super_digest(self._conf_dir)
             if digest is None:
                 raise UnknownFact(f"{self._conf_dir}/zoo.cfg has no super digest yet, and zkboot did not get the super password")
-            held = self.prepare_load()
+            disk_contents = self.prepare_snapshots_for_start()
             zookeeper = self._settings.zookeeper
-            tree = held.snapshot.size if held.snapshot else sizing.largest_tree(zookeeper.heap)
-            init_limit = sizing.init_limit(tree, zookeeper.tick_time)
-            znodes = znodes or (held.snapshot.nodes if held.snapshot else 0)
-            text = zoo_cfg.render(self._settings, init_limit, digest, configuration.pointer(self._conf_dir), znodes)
+            tree_bytes = disk_contents.snapshot.size if disk_contents.snapshot else sizing.largest_tree(zookeeper.heap)
+            init_limit = sizing.init_limit(tree_bytes, zookeeper.tick_time)
+            znodes = znodes or (disk_contents.snapshot.znode_count if disk_contents.snapshot else 0)
+            text = zoo_cfg.render_zoo_cfg(
+                self._settings, init_limit, digest, dynamic_config.read_committed_config_path(self._conf_dir), znodes
+            )
             files.make_folder(self._conf_dir)
-            zoo_cfg.put(self._conf_dir, text)
+            zoo_cfg.write_zoo_cfg(self._conf_dir, text)
 
-    def prepare_load(self) -> contents.Contents:
+    def prepare_snapshots_for_start(self) -> folder_contents.FolderContents:
         """Prepare the snapshots for a start, as `DataFolderReader.prepare_snapshots_for_start` describes."""
         with files.unknown_on_error():
-            return self._contents.prepare_load()
+            return self._contents_reader.prepare_snapshots_for_start()
 
-    def _undo_build(self) -> None:
+    def _roll_back_unfinished_build(self) -> None:
         """Undo the changes of an unfinished build of a seed from the node's own data."""
-        build = Build.read(self._data_dir)
+        build = SeedBuildJournal.read(self._data_dir)
         if build is None:
             return
-        if not build.finished(Generation.read(self._data_dir)):
-            self._set_epochs(accepted=build.accepted_epoch, current=build.current_epoch)
+        if not build.is_build_finished(GenerationFile.read(self._data_dir)):
+            self._write_epoch_files(accepted=build.accepted_epoch, current=build.current_epoch)
             if build.server_id is not None:
                 files.write(f"{self._data_dir}/myid", f"{build.server_id}\n")
             if build.committed is not None:
-                configuration.write(self._conf_dir, build.committed)
+                dynamic_config.write_committed(self._conf_dir, build.committed)
             if build.pending is not None:
-                pending.keep(self._conf_dir, build.pending)
-        Build.end(self._data_dir)
+                pending_config.write_saved_copy(self._conf_dir, build.pending)
+        SeedBuildJournal.remove(self._data_dir)
 
     # --- zkboot's own files on the root disk
 
     @property
-    def _promise(self) -> str:
+    def _promise_file(self) -> str:
         return f"{self._state_dir}/promise"
 
     def promise(self) -> None:
         with files.unknown_on_error():
             files.make_folder(self._state_dir)
-            files.write(self._promise, "")
+            files.write(self._promise_file, "")
 
     def release(self) -> None:
         with files.unknown_on_error():
-            files.remove(self._promise)
+            files.remove(self._promise_file)
             if os.path.isdir(self._state_dir):
                 files.sync_folder(self._state_dir)
 
     def load(self) -> dict[str, object]:
-        return state_file.read(self._settings.node)
+        return node_state_file.read_node_state(self._settings.node)
 
     def save(self, state: dict[str, object]) -> None:
         with files.unknown_on_error():
-            state_file.write(self._settings.node, state)
+            node_state_file.write_node_state(self._settings.node, state)

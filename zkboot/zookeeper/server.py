@@ -9,7 +9,9 @@ from zkboot.errors import SettingsError, UnknownFact
 from zkboot.model import CanaryComparison, ClusterIdentity, Configuration, Mode, ProbeResult, Reconfiguration, ServerProcess
 from zkboot.node_protocols import PLAIN, Peer, Tls, View
 from zkboot.settings.keys import Settings
-from zkboot.zookeeper import client_session, configuration, fourletter, membership, pulse, service, silence
+from zkboot.zookeeper.config import dynamic_config
+from zkboot.zookeeper.process import server_service
+from zkboot.zookeeper.protocol import client_session, ensemble_requests, four_letter_words, health_probe, tcp_timeouts
 
 T = TypeVar("T")
 
@@ -21,34 +23,36 @@ class NodeServer:
         self,
         settings: Settings,
         tls: Tls = PLAIN,
-        password: membership.Password = lambda: None,
-        former_password: membership.Password = lambda: None,
+        password: ensemble_requests.PasswordFetcher = lambda: None,
+        former_password: ensemble_requests.PasswordFetcher = lambda: None,
     ) -> None:
         self._settings = settings
         self._tls = tls
-        self._password = password
-        self._former_password = former_password
-        self._service = service.of(settings)
-        self._port = settings.zookeeper.client_port
-        self._timeout = settings.timing.client_timeout
+        self._fetch_password = password
+        self._fetch_former_password = former_password
+        self._service = server_service.from_settings(settings)
+        self._client_port = settings.zookeeper.client_port
+        self._client_timeout = settings.timing.client_timeout
 
     def process(self, patient: bool = False) -> ServerProcess:
         with files.unknown_on_error():
-            age = self._service.age()
+            age = self._service.uptime_seconds()
             if age is None:
-                self._service.check()  # a node that can never serve must not report or claim anything
-                return ServerProcess(running=False, out_of_memory=self._service.out_of_memory())
-            mode = self._own_mode(self._settings.timing.ask_timeout + (fourletter.PATIENCE if patient else 0))
+                self._service.check_can_start()  # a node that can never serve must not report or claim anything
+                return ServerProcess(running=False, out_of_memory=self._service.ran_out_of_memory())
+            mode = self._query_local_server_mode(
+                self._settings.timing.ask_timeout + (four_letter_words.EXTRA_WAIT_SECONDS if patient else 0)
+            )
             return ServerProcess(
-                running=True, age=age, mode=mode or Mode.NONE, io_bytes=self._service.moved(), unresponsive=mode is None
+                running=True, age=age, mode=mode or Mode.NONE, io_bytes=self._service.total_io_bytes(), unresponsive=mode is None
             )
 
     def pulse(self, address: str) -> ProbeResult | None:
         with files.unknown_on_error():
-            return pulse.take(self._settings, address)
+            return health_probe.probe_member(self._settings, address)
 
     def watch_connections(self) -> None:
-        silence.watch(self._settings)
+        tcp_timeouts.apply_to_quorum_connections(self._settings)
 
     def start(self) -> None:
         self._service.start()
@@ -57,22 +61,30 @@ class NodeServer:
         self._service.stop()
 
     def ask(self, addresses: frozenset[str]) -> dict[str, Peer | None]:
-        answers = fourletter.ask([(address, self._port) for address in addresses], self._settings.timing.ask_timeout)
+        answers = four_letter_words.query_server_stats(
+            [(address, self._client_port) for address in addresses], self._settings.timing.ask_timeout
+        )
         return {address: peer for (address, _), peer in answers.items()}
 
     def view(self, address: str) -> View:
-        ask = partial(membership.view, address, self._port, self._timeout, self._tls.to_connect())
-        return self._or_former(lambda: ask(self._password), lambda former: ask(lambda: former))
+        request = partial(
+            ensemble_requests.read_configuration_and_identity,
+            address,
+            self._client_port,
+            self._client_timeout,
+            self._tls.to_connect(),
+        )
+        return self._with_former_password_fallback(lambda: request(self._fetch_password), lambda former: request(lambda: former))
 
     def compare(self, address: str, leader: str) -> CanaryComparison:
         # A server that syncs with the leader during writes counts digest mismatches until it has these writes too. So only new
         # mismatches count here.
         leader_stats = self.ask(frozenset({leader}))[leader]
-        mntr_before = self._monitored(address)
+        mntr_before = self._fetch_mntr(address)
         self.view(address)
         member_stats = self.ask(frozenset({address}))[address]
-        leader_mntr = self._monitored(leader)
-        mntr_after = self._monitored(address)
+        leader_mntr = self._fetch_mntr(leader)
+        mntr_after = self._fetch_mntr(address)
         if leader_stats is None or member_stats is None or not mntr_before or not mntr_after or not leader_mntr:
             unresponsive = leader if leader_stats is None or not leader_mntr else address
             raise UnknownFact(f"{unresponsive} does not answer `srvr` and `mntr`")
@@ -81,61 +93,80 @@ class NodeServer:
             version=mntr_after["zk_version"].partition("-")[0],
             leaders_version=leader_mntr["zk_version"].partition("-")[0],
             behind=member_stats.behind(leader_stats),
-            mismatches=mismatches(mntr_after) - mismatches(mntr_before) if probe and probe.differs else 0,
+            mismatches=digest_mismatch_count(mntr_after) - digest_mismatch_count(mntr_before) if probe and probe.differs else 0,
         )
 
     def reconfigure(
         self, address: str, password: str, change: Reconfiguration, done: Callable[[], None] = lambda: None
     ) -> Configuration:
         tls = self._tls.to_connect()
-        ask = partial(membership.reconfigure, address, self._port, self._timeout, change=change, tls=tls, done=done)
-        return self._or_former(lambda: ask(password), ask)
+        request = partial(
+            ensemble_requests.reconfigure_ensemble,
+            address,
+            self._client_port,
+            self._client_timeout,
+            change=change,
+            tls=tls,
+            on_committed=done,
+        )
+        return self._with_former_password_fallback(lambda: request(password), request)
 
     def prove(self, address: str, password: str, identity: ClusterIdentity, former: ClusterIdentity | None = None) -> None:
         tls = self._tls.to_connect()
         # The configuration is hidden only with both a DNS name and TLS. Without a DNS name, clients need the members' addresses.
         # Without a certificate, an older zkboot could not read the hidden configuration.
-        member = f"CN=member,O={self._settings.cluster}" if tls and self._settings.dns.name else ""
-        membership.prove(address, self._port, self._timeout, password, identity, former, tls, member)
+        member_subject = f"CN=member,O={self._settings.cluster}" if tls and self._settings.dns.name else ""
+        ensemble_requests.write_identity_znode(
+            address, self._client_port, self._client_timeout, password, identity, former, tls, member_subject
+        )
 
     def confirm(self, address: str, identity: ClusterIdentity) -> None:
-        ask = partial(membership.confirm, address, self._port, self._timeout, identity, self._tls.to_connect())
-        self._or_former(lambda: ask(self._password), lambda former: ask(lambda: former))
+        request = partial(
+            ensemble_requests.confirm_quorum_and_identity,
+            address,
+            self._client_port,
+            self._client_timeout,
+            identity,
+            self._tls.to_connect(),
+        )
+        self._with_former_password_fallback(lambda: request(self._fetch_password), lambda former: request(lambda: former))
 
-    def _or_former(self, ask: Callable[[], T], again: Callable[[str], T]) -> T:
+    def _with_former_password_fallback(self, request: Callable[[], T], retry_with_password: Callable[[str], T]) -> T:
         """Make the request, and repeat it with the former super password if the present password is refused.
 
         After a change of the password, a server knows only the former password until it restarts.
         """
         try:
-            return ask()
-        except client_session.Forbidden:
-            if (former := self._former_password()) is None:
+            return request()
+        except client_session.AclDenied:
+            if (former_password := self._fetch_former_password()) is None:
                 raise
-        return again(former)
+        return retry_with_password(former_password)
 
-    def _monitored(self, address: str) -> Mapping[str, str]:
+    def _fetch_mntr(self, address: str) -> Mapping[str, str]:
         """Return the server's parsed answer to `mntr`; {} if the server does not answer."""
-        endpoint = (address, self._port)
-        return fourletter.parse_mntr(fourletter.monitor([endpoint], self._settings.timing.ask_timeout)[endpoint] or "")
+        endpoint = (address, self._client_port)
+        return four_letter_words.parse_mntr(
+            four_letter_words.send_mntr([endpoint], self._settings.timing.ask_timeout)[endpoint] or ""
+        )
 
-    def _own_mode(self, timeout: float) -> Mode | None:
+    def _query_local_server_mode(self, timeout: float) -> Mode | None:
         """Return the mode of this node's server; None if the server does not answer within `timeout` seconds."""
         node = self._settings.node
-        server_id = configuration.own_id(node.data_dir)
-        own = configuration.own_server(node.conf_dir, server_id) if server_id is not None else None
-        if own is None:
+        server_id = dynamic_config.read_myid(node.data_dir)
+        local_server = dynamic_config.find_local_server_entry(node.conf_dir, server_id) if server_id is not None else None
+        if local_server is None:
             return Mode.NONE
-        endpoint = own.address, own.client_port
-        if own.client_port != self._port:
+        endpoint = local_server.address, local_server.client_port
+        if local_server.client_port != self._client_port:
             raise SettingsError(
-                f"zookeeper.client_port: the ensemble's configuration has port {own.client_port} for this node's server,"
-                f" but the setting is {self._port}:",
-                f"set it to {own.client_port}",
+                f"zookeeper.client_port: the ensemble's configuration has port {local_server.client_port} for this node's server,"
+                f" but the setting is {self._client_port}:",
+                f"set it to {local_server.client_port}",
             )
-        answer = fourletter.send_word(b"srvr", [endpoint], timeout)[endpoint]
-        return None if answer is None else fourletter.parse_srvr(answer).mode
+        answer = four_letter_words.send_word(b"srvr", [endpoint], timeout)[endpoint]
+        return None if answer is None else four_letter_words.parse_srvr(answer).mode
 
 
-def mismatches(monitored: Mapping[str, str]) -> int:
-    return int(fourletter.number(monitored, fourletter.MISMATCHES) or 0)
+def digest_mismatch_count(mntr_values: Mapping[str, str]) -> int:
+    return int(four_letter_words.metric_value(mntr_values, four_letter_words.DIGEST_MISMATCHES_METRIC) or 0)

@@ -20,7 +20,8 @@ from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
 from zkboot.errors import Stale, UnknownFact
 from zkboot.model import Configuration, Reconfiguration
-from zkboot.zookeeper import configuration, pending, txnlog
+from zkboot.zookeeper.config import dynamic_config, pending_config
+from zkboot.zookeeper.file_formats import txnlog
 
 T = TypeVar("T")
 PATIENCE = 60.0  # simulated seconds that a condition may take to become true
@@ -101,9 +102,9 @@ class Real(Player, servers.Machine):
         file.write_text(str(int(file.read_text()) + later))
 
     def forget(self, committed: Configuration, proposed: Configuration) -> None:
-        configuration.write(str(self.conf), committed)
-        text = configuration.text_with_version(proposed)
-        Path(pending.next_file(str(self.conf))).write_text(text)
+        dynamic_config.write_committed(str(self.conf), committed)
+        text = dynamic_config.format_with_version(proposed)
+        Path(pending_config.next_file_path(str(self.conf))).write_text(text)
 
     def looks_in_vain(self) -> None:
         before = self._rounds()

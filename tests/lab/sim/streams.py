@@ -23,7 +23,7 @@ from zkboot.model import SERVING_MODES, ClusterIdentity
 from zkboot.stream import point_in_time, search, segments, ship, tail
 from zkboot.stream.ship import Served
 from zkboot.stream.tail import Batch
-from zkboot.zookeeper import formats, transactions
+from zkboot.zookeeper.file_formats import data_files, transactions
 
 if TYPE_CHECKING:
     from tests.lab.sim.node import Node
@@ -40,14 +40,14 @@ WRITE = struct.Struct(">q")
 
 def payload(zxid: int, what: int | ClusterIdentity | None, now: float) -> bytes:
     """Return a transaction as a server logs it. None stands for a reconfiguration, which a simulated log leaves out."""
-    head = transactions.HEAD.pack(0, 0, zxid, int(now * 1000), transactions.SET_DATA)
+    head = transactions.TXN_HEADER_STRUCT.pack(0, 0, zxid, int(now * 1000), transactions.SET_DATA)
     if isinstance(what, int):
         return head + WRITE.pack(what)
     return head + (f"{what.cluster_id} {what.generation}".encode() if what else b"")
 
 
-def transaction_of(record: formats.Record) -> Transaction | None:
-    body = record.payload[transactions.HEADER :]
+def transaction_of(record: data_files.LogEntry) -> Transaction | None:
+    body = record.payload[transactions.TXN_HEADER_BYTES :]
     if not body:
         return None
     if len(body) == WRITE.size:

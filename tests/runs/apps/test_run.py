@@ -15,7 +15,7 @@ from tests.tools.apps.faults import FAULTS, three
 from tests.tools.apps.libraries import CuratorDefaults, Kazoo
 from tests.tools.apps.program import built
 from tests.tools.apps.run import experienced, play
-from zkboot.zookeeper import membership
+from zkboot.zookeeper.protocol import ensemble_requests
 
 RELEASE = "8c7f8a9"  # 0.7.0
 
@@ -44,7 +44,7 @@ def test_kazoo_and_curator_stay_correct_when_a_majority_is_lost_with_writes(tmp_
         for machine in zk.living:
             with ensemble.client(machine.address) as client, pytest.raises(NoAuthError):
                 client.get("/zookeeper/config")  # so Curator keeps the names
-        without_secrets = membership.view(zk.leader().address, ensemble.CLIENT_PORT, 30.0)
+        without_secrets = ensemble_requests.read_configuration_and_identity(zk.leader().address, ensemble.CLIENT_PORT, 30.0)
         assert len(without_secrets.configuration.voters) == 3
     assert all(cell.well and "new session" in cell.text for cell in cells), cells
 

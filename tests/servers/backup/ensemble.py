@@ -22,7 +22,7 @@ from zkboot.settings.keys import Backup, Settings
 from zkboot.stream.buckets import Buckets
 from zkboot.upkeep import tasks
 from zkboot.world import World
-from zkboot.zookeeper import contents
+from zkboot.zookeeper.data import folder_contents
 
 PREFIX = f"backups/{CLUSTER}/"
 
@@ -111,9 +111,9 @@ def client(machine: Machine, session: float = 10) -> Iterator[KazooClient]:
         zk.close()
 
 
-def held(data_dir: Path, log_dir: Path | None = None) -> contents.Contents:
+def held(data_dir: Path, log_dir: Path | None = None) -> folder_contents.FolderContents:
     """Return the data that a server would load from these folders."""
-    return contents.Reader(str(data_dir), str(log_dir or data_dir), 2 << 20).read()
+    return folder_contents.DataFolderReader(str(data_dir), str(log_dir or data_dir), 2 << 20).read_contents()
 
 
 class Writer:

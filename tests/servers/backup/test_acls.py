@@ -21,7 +21,8 @@ from zkboot.migrate.importing import bring
 from zkboot.migrate.loading import Asked
 from zkboot.model import Configuration, Mode
 from zkboot.restore import drill, export
-from zkboot.zookeeper import acls, formats, snapshot
+from zkboot.zookeeper.data import acl_repair
+from zkboot.zookeeper.file_formats import data_files, snapshot_parser
 
 pytestmark = pytest.mark.slow
 
@@ -60,39 +61,44 @@ def files(tmp_path_factory: pytest.TempPathFactory) -> Files:
             older.unlink()
         fuzzy = write_snapshot(folder, began, version="3.4", content=content)
         shutil.copytree(folder, root / "fuzzy")
-        ruined_paths = formats.read_snapshot(start_unprepared(machine).path).without_acls
+        ruined_paths = data_files.verify_snapshot_file(start_unprepared(machine).path).paths_missing_acls
         assert ruined_paths, "ZooKeeper still has the fault"
         fuzzy.unlink()
         shutil.copytree(folder, root / "ruined")
     return Files(root / "fuzzy", root / "ruined", ruined_paths)
 
 
-def start_unprepared(machine: Machine) -> formats.Named:
+def start_unprepared(machine: Machine) -> data_files.DataFile:
     """Let the server load its files as they are, and return the snapshot that it then writes."""
     machine.server.start()
     machine.wait_for(Mode.LEADER)
     machine.kill()
-    return formats.named(f"{machine.data}/version-2", formats.SNAPSHOT)[-1]
+    return data_files.list_data_files(f"{machine.data}/version-2", data_files.SNAPSHOT_PREFIX)[-1]
 
 
 def without_newest_lists(path: Path, count: int) -> bytes:
     """Return a snapshot's sessions, ACL table and znodes, without the last `count` lists of the table."""
     whole = path.read_bytes()
     with path.open("rb") as file:
-        pieces = snapshot.Pieces(file, path.name)
-        pieces.skip(snapshot.HEADER.size)
-        pieces.skip(pieces.number() * snapshot.SESSION)
-        table, lists = pieces.at, []
-        for _ in range(pieces.number()):
-            begin = pieces.at
-            pieces.skip(snapshot.LONG.size)
-            for _ in range(pieces.number()):
-                pieces.number()
-                pieces.skip(pieces.number())
-                pieces.skip(pieces.number())
-            lists.append(whole[begin : pieces.at])
+        pieces = snapshot_parser.ChunkedReader(file, path.name)
+        pieces.skip_bytes(snapshot_parser.HEADER_STRUCT.size)
+        pieces.skip_bytes(pieces.read_int() * snapshot_parser.SESSION_BYTES)
+        table, lists = pieces.position, []
+        for _ in range(pieces.read_int()):
+            begin = pieces.position
+            pieces.skip_bytes(snapshot_parser.LONG.size)
+            for _ in range(pieces.read_int()):
+                pieces.read_int()
+                pieces.skip_bytes(pieces.read_int())
+                pieces.skip_bytes(pieces.read_int())
+            lists.append(whole[begin : pieces.position])
     kept = sorted(lists)[:-count]
-    return whole[snapshot.HEADER.size : table] + snapshot.INT.pack(len(kept)) + b"".join(kept) + whole[pieces.at : -acls.TRAILER]
+    return (
+        whole[snapshot_parser.HEADER_STRUCT.size : table]
+        + snapshot_parser.INT.pack(len(kept))
+        + b"".join(kept)
+        + whole[pieces.position : -acl_repair.MAX_TRAILER_BYTES]
+    )
 
 
 @pytest.fixture
@@ -152,8 +158,10 @@ def test_a_backup_of_an_only_snapshot_is_drilled_exported_and_restored(place: Pl
     assert f"holds {len(ACLS) + 5} znodes" in place.said[-1], "the ephemeral znode has gone with its session"
 
     export.write(place.buckets.first, manifest.cluster_id, manifest.name, None, f"{tmp_path}/export", place.said.append)
-    (exported,) = formats.named(f"{tmp_path}/export/version-2", formats.SNAPSHOT)
-    assert not formats.read_snapshot(exported.path).without_acls and export.is_untouched(f"{tmp_path}/export/version-2")
+    (exported,) = data_files.list_data_files(f"{tmp_path}/export/version-2", data_files.SNAPSHOT_PREFIX)
+    assert not data_files.verify_snapshot_file(exported.path).paths_missing_acls and export.is_untouched(
+        f"{tmp_path}/export/version-2"
+    )
 
     seed = Other(place, tmp_path / "seed")
     seed.unpack(manifest)
@@ -172,7 +180,7 @@ def test_a_drill_fails_if_a_restore_would(place: Place, files: Files, monkeypatc
     """Without the added lists, the server exits at the log that skips sequence numbers. Without that log, it has wrong ACLs."""
     copy_to(place.machine, files.fuzzy)
     place.typed()
-    monkeypatch.setattr(acls, "complete_snapshot", lambda *_: None)
+    monkeypatch.setattr(acl_repair, "add_missing_acl_lists", lambda *_: None)
     with pytest.raises(ZkbootError, match=r"the scratch server ended .* Failed to fetch acls"):
         run_drill(place, place.newest())
     place.settings = place.settings._replace(ensemble=place.settings.ensemble._replace(skip_sequence_numbers=False))

@@ -11,7 +11,7 @@ from tests.lab.stream import records
 from tests.servers.backup.ensemble import Place, client, prove
 from zkboot.errors import UnknownFact
 from zkboot.model import Mode, Role
-from zkboot.zookeeper import formats
+from zkboot.zookeeper.file_formats import data_files
 
 
 @pytest.mark.slow
@@ -30,9 +30,9 @@ def test_it_refuses_and_another_member_makes_the_backup(tmp_path: Path) -> None:
             zk.create("/precious", b"the truth")
         told = wrong.wait("its log", lambda: next((one for one in records(wrong.data) if b"the truth" in one.payload), None))
         wrong.kill()
-        forged = formats.pack_record(told.payload.replace(b"the truth", b"a falsity"))
+        forged = data_files.encode_record(told.payload.replace(b"the truth", b"a falsity"))
         for log in wrong.data.glob("version-2/log.*"):
-            log.write_bytes(log.read_bytes().replace(formats.pack_record(told.payload), forged))
+            log.write_bytes(log.read_bytes().replace(data_files.encode_record(told.payload), forged))
         wrong.start()
         wrong.wait_for(Mode.OBSERVER)
         with pytest.raises(UnknownFact, match="the tree of server 2 differs from that of the leader, server 1"):

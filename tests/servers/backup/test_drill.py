@@ -24,7 +24,7 @@ from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.restore import drill, scratch
 from zkboot.settings import sizing
 from zkboot.upkeep import schedule
-from zkboot.zookeeper import tree, txnlog
+from zkboot.zookeeper.file_formats import tree_summary, txnlog
 
 TTL = "-Dzookeeper.extendedTypesEnabled=true"
 
@@ -163,7 +163,7 @@ def change(log: Path, found: bytes, other: bytes) -> None:
     (record,) = [r for r in txnlog.read_log(str(log), 2 << 20) if found in r.payload]
     payload = record.payload.replace(found, other)
     body[record.offset : record.offset + 12] = struct.pack(">qi", zlib.adler32(payload), len(payload))
-    body[record.offset + 12 : record.end - 1] = payload
+    body[record.offset + 12 : record.end_offset - 1] = payload
     log.write_bytes(body)
 
 
@@ -189,8 +189,10 @@ def test_a_znode_fewer_is_found(place: Place, server: Machine, monkeypatch: pyte
     with client(server) as zk:
         zk.create("/one-more-")
     place.typed()
-    of_snapshot = tree.of_snapshot
-    monkeypatch.setattr(tree, "of_snapshot", lambda path: (t := of_snapshot(path))._replace(nodes=(t.nodes or 0) - 1))
+    of_snapshot = tree_summary.summarize_snapshot
+    monkeypatch.setattr(
+        tree_summary, "summarize_snapshot", lambda path: (t := of_snapshot(path))._replace(znode_count=(t.znode_count or 0) - 1)
+    )
     with pytest.raises(ZkbootError, match=r"has \d+ znodes, its files have \d+ \(at 0x\w+\)\. The backup's files are intact"):
         drilled(place)
     found = place.listed().latest

@@ -31,7 +31,7 @@ from zkboot.record import store as records
 from zkboot.restore import plans, whole
 from zkboot.upkeep import making, old_archives, schedule
 from zkboot.upkeep.lease import LeaseTaken
-from zkboot.zookeeper.archives import Archives
+from zkboot.zookeeper.data.quarantine import Quarantine
 from zkboot.zookeeper.disk import NodeDisk
 from zkboot.zookeeper.server import NodeServer
 
@@ -400,17 +400,17 @@ def test_what_was_set_aside_goes_once_a_newer_backup_is_verified(
     place: Place, ensemble: list[Machine], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     node, name = place.settings.node, "1-20261122T104700Z"
-    archives = Archives(node.data_dir, node.data_log_dir, node.conf_dir)
-    os.makedirs(archives.clear(name)[0])
-    archives.enter(QuarantineEntry(name, IDENTITY, 1, 0x100000001))
+    archives = Quarantine(node.data_dir, node.data_log_dir, node.conf_dir)
+    os.makedirs(archives.create_empty_entry_folders(name)[0])
+    archives.mark_entry_complete(QuarantineEntry(name, IDENTITY, 1, 0x100000001))
     os.utime(ensemble[1].data.parent / "archive" / name / "archive.json", (0, 0))
     write(ensemble[0])
     place.scheduled()
-    assert [archive.name for archive in archives.whole()] == [name], "there was none yet"
+    assert [archive.name for archive in archives.list_complete_entries()] == [name], "there was none yet"
     with monkeypatch.context() as cut_off:
         cut_off.setattr(old_archives, "read_node", lambda *_: SimpleNamespace(quorum=None))
         place.scheduled()
-    assert archives.whole() and "archives of earlier data are not deleted: no quorum was found" in place.said
+    assert archives.list_complete_entries() and "archives of earlier data are not deleted: no quorum was found" in place.said
     place.scheduled()
     told = f"deleted the archive {name}, up to 0x100000001: backup {place.newest().name} is newer, and verified"
     assert told in place.said and not [*(ensemble[1].data.parent / "archive").iterdir()]

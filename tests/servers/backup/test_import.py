@@ -29,9 +29,10 @@ from zkboot.migrate.importing import bring
 from zkboot.migrate.loading import Asked
 from zkboot.migrate.needs import JAAS, SASL
 from zkboot.model import Configuration, Mode
-from zkboot.zookeeper import own_load, txnlog
-from zkboot.zookeeper.jvm import MAIN
-from zkboot.zookeeper.transactions import TTL
+from zkboot.zookeeper.data import startup_digest_check
+from zkboot.zookeeper.file_formats import txnlog
+from zkboot.zookeeper.file_formats.transactions import TTL_OWNER_FLAG
+from zkboot.zookeeper.process.jvm import MAIN_CLASS
 
 ZNODES = 60
 
@@ -89,7 +90,7 @@ def expect_restored(place: Place, manifest: Manifest, folder: Path) -> None:
     other.machine.start()
     try:
         other.machine.wait_for(Mode.LEADER)
-        assert (other.machine.data / own_load.TRAIL).read_text().endswith(own_load.LOADED)
+        assert (other.machine.data / startup_digest_check.TRACE_FILE).read_text().endswith(startup_digest_check.LOADED_TOKEN)
         assert not other.disk.read().mismatch, "a right tree is not found wrong"
         with client(other.machine) as zk:
             assert zk.get("/last")[0] == b"the last write" and zk.get("/n2")[0] == b"new" and not zk.exists("/n1")
@@ -182,7 +183,9 @@ def test_the_log_of_a_whole_epoch_is_missed(place: Place, tmp_path: Path, versio
                 (data / "myid").write_text(str(number))
                 more = f"initLimit=50\nsyncLimit=50\npreAllocSize=64\n{members}"
                 (data / "zoo.cfg").write_text(older.ZOO_CFG.format(data=data, address=address) + more)
-                server = servers.enter_context(subprocess.Popen(["java", *SMALL_JVM, "-cp", f"{lib}/*", MAIN, data / "zoo.cfg"]))
+                server = servers.enter_context(
+                    subprocess.Popen(["java", *SMALL_JVM, "-cp", f"{lib}/*", MAIN_CLASS, data / "zoo.cfg"])
+                )
                 servers.callback(server.kill)
             wait_for("a quorum", lambda: ensemble.ask(addresses[1]))
             with ensemble.client(addresses[1], 60) as zk:
@@ -280,6 +283,6 @@ def test_an_owner_that_ends_a_server_with_extended_types_is_imported_only_withou
 
 @pytest.mark.slow
 def test_a_znode_with_a_time_to_live_is_not_lost_in_the_scratch_server(place: Place, tmp_path: Path) -> None:
-    snapshot = write_snapshot(tmp_path / "old", 9, content=tree(*own(b"x"), znode("/lease", owner=TTL + 10**12)))
+    snapshot = write_snapshot(tmp_path / "old", 9, content=tree(*own(b"x"), znode("/lease", owner=TTL_OWNER_FLAG + 10**12)))
     with pytest.raises(ZkbootError, match="would delete znodes with a time to live, such as '/lease'"):
         imported(place, snapshot)

@@ -22,7 +22,7 @@ from tests.lab.story import LONG, between_turns, holder, record, serves_again
 from tests.lab.stream import records
 from tests.lab.survivors import archived, ensemble_of
 from tests.lab.watched import Watched
-from zkboot.zookeeper.pulse import CONNECT
+from zkboot.zookeeper.protocol.health_probe import CONNECT_REQUEST
 
 CREATE = struct.pack(">ii", 1, Create.type) + Create("/precious", b"the truth", OPEN_ACL_UNSAFE, 0).serialize()
 SECOND_GREETING = struct.pack(">iqiqi16s?", 0, 1 << 32, 30_000, 1, 16, b"", False)  # the leader reads the epoch, 1, as `create`
@@ -59,7 +59,7 @@ def test_a_broken_request_costs_no_acknowledged_write(region: Region) -> None:
     (through, other), leader = zk.followers(), zk.leader()
     back_up(zk, through)
     with socket.create_connection((through.address, through.client_port), 20) as connection:
-        connection.sendall(framed(CONNECT))
+        connection.sendall(framed(CONNECT_REQUEST))
         connection.recv(1024)
         with stuck(through.server_pid, FSYNC), stuck(other.server_pid, FSYNC):
             connection.sendall(framed(CREATE, SECOND_GREETING))
@@ -135,7 +135,7 @@ def test_an_only_voter_that_answers_no_reads_is_restarted(region: Region) -> Non
     (voter,) = zk.living
     server, log = voter.server_pid, voter.root / "var/zkboot/zookeeper.log"
     with socket.create_connection((voter.address, voter.client_port), 20) as connection:
-        connection.sendall(framed(CONNECT))
+        connection.sendall(framed(CONNECT_REQUEST))
         connection.recv(1024)
         with stuck(server, FSYNC):
             connection.sendall(framed(CREATE, SECOND_GREETING))

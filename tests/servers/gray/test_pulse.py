@@ -14,14 +14,15 @@ from tests.lab.story import have_it_look, hear
 from zkboot.cli import status
 from zkboot.model import Configuration, Mode, ProbeResult, Role, TlsStage
 from zkboot.tls import authority
-from zkboot.zookeeper import pulse, tls_folder
+from zkboot.zookeeper.config import tls_files
+from zkboot.zookeeper.protocol import health_probe
 
 pytestmark = pytest.mark.slow
 
 
 def take(machine: Machine, timeout: float = 60) -> ProbeResult:
     settings = machine.settings._replace(timing=machine.settings.timing._replace(client_timeout=timeout))
-    return machine.wait("a pulse", lambda: pulse.take(settings, machine.address))
+    return machine.wait("a pulse", lambda: health_probe.probe_member(settings, machine.address))
 
 
 def expect_well(machine: Machine) -> None:
@@ -62,18 +63,18 @@ def test_with_required_tls_and_the_prometheus_provider(tmp_path: Path) -> None:
     with machines(tmp_path, 1, tls="required", metrics_port=20_000 + os.getpid() % 10_000) as (one,):
         ca = authority.make("members", "test", time.time())
         own = authority.sign(ca, "member", [one.address], time.time(), 1)
-        tls_folder.write(
-            str(one.conf), tls_folder.Held(TlsStage.TLS_ONLY, own.ends), tls_folder.Contents(own.pem, ca.pem, ca.pem)
+        tls_files.write_files(
+            str(one.conf), tls_files.TlsState(TlsStage.TLS_ONLY, own.ends), tls_files.PemFiles(own.pem, ca.pem, ca.pem)
         )
         one.create()
         expect_well(one)
         assert "ERROR" not in one.log()
-        tls_folder.write(str(one.conf), tls_folder.Held(TlsStage.TLS_ONLY, ends=1))
+        tls_files.write_files(str(one.conf), tls_files.TlsState(TlsStage.TLS_ONLY, ends=1))
         assert take(one).seconds is not None, "a server whose certificate has expired would not come back from a restart"
         stranger = authority.sign(authority.make("members", "other", time.time()), "member", [], time.time(), 1)
         (one.conf / "tls").rename(one.conf / "watched")
-        tls_folder.write(
-            str(one.conf), tls_folder.Held(TlsStage.TLS_ONLY, own.ends), tls_folder.Contents(stranger.pem, stranger.pem, "")
+        tls_files.write_files(
+            str(one.conf), tls_files.TlsState(TlsStage.TLS_ONLY, own.ends), tls_files.PemFiles(stranger.pem, stranger.pem, "")
         )
         assert one.server.pulse(one.address) is None, "a refusal is no sign of a stuck server"
 

@@ -11,8 +11,8 @@ from zkboot.errors import Damaged
 from zkboot.migrate import gaps, needs
 from zkboot.migrate.inputs import Given
 from zkboot.settings.keys import Aws, Settings
-from zkboot.zookeeper.transactions import CREATE, SET_DATA, TTL, Acl
-from zkboot.zookeeper.znodes import Stat, Znode
+from zkboot.zookeeper.file_formats.transactions import CREATE, SET_DATA, TTL_OWNER_FLAG, Acl
+from zkboot.zookeeper.file_formats.znode_tree import Stat, Znode
 
 E1, E2 = 1 << 32, 2 << 32
 
@@ -81,6 +81,8 @@ def test_signs_that_the_server_got_further(tmp_path: Path, name: str, change: st
 
 
 def test_a_time_to_live_and_acls_of_old_certificates_are_named() -> None:
-    znode = Znode(b"", (Acl(31, "x509", "CN=app"), Acl(1, "ip", "10.0.0.0/8")), Stat(1, 1, 0, 0, 0, 0, 0, TTL | 5000, 1))
+    znode = Znode(
+        b"", (Acl(31, "x509", "CN=app"), Acl(1, "ip", "10.0.0.0/8")), Stat(1, 1, 0, 0, 0, 0, 0, TTL_OWNER_FLAG | 5000, 1)
+    )
     (setting,), (warning,) = needs.of([("/lease", znode)], Settings("orders", Aws("bucket")))
     assert "'/lease'" in setting and "extendedTypesEnabled = true" in setting and "'x509'" in warning

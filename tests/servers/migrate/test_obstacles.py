@@ -13,7 +13,7 @@ from zkboot.migrate.former_server import Former
 from zkboot.migrate.needs import JAAS, SASL
 from zkboot.operator.preconditions import Refused
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
-from zkboot.zookeeper import configuration
+from zkboot.zookeeper.config import dynamic_config
 
 THREE = "".join(f"server.{n}=localhost\\:288{n}\\:388{n}\n" for n in (1, 2, 3))  # as Exhibitor writes them
 
@@ -30,7 +30,7 @@ def checked(settings: Settings, lines: str, *flags: str) -> former_settings.Comp
     """No server is asked, because the lines name no client port."""
     file = Path(settings.node.conf_dir, "zookeeper.properties")
     file.write_text(f"dataDir: {settings.node.data_dir}/\ntickTime 2000\n{lines}")
-    former = Former(1, os.geteuid(), flags, str(file), configuration.properties(file.read_text()), "", "")
+    former = Former(1, os.geteuid(), flags, str(file), dynamic_config.parse_java_properties(file.read_text()), "", "")
     return adoptable.while_it_runs(settings, former, "", lambda name: False)[0]
 
 

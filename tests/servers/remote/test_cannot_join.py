@@ -30,7 +30,7 @@ from tests.lab.settings import NO_STREAM, SMALL_JVM
 from tests.lab.story import newest
 from zkboot.remote import facts, holdups, verdict
 from zkboot.settings.keys import Aws, Node, Settings
-from zkboot.zookeeper.probes import NodeProbes
+from zkboot.zookeeper.process.join_diagnostics import NodeJoinDiagnostics
 
 pytestmark = pytest.mark.slow
 TIMING = {"recover_interval": 2, "start_limit": 16, "turn_pause": 1, "bootstrap_timeout": 1800}
@@ -174,7 +174,7 @@ def test_with_systemd_the_servers_last_messages_come_from_the_journal(tmp_path: 
         monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
         journal.say("zookeeper.service", "java.net.BindException: Address already in use", "\tat a.Frame(Frame.java:1)")
         journal.say("zkboot-recover.service", "another unit")
-        probes = NodeProbes(Settings(CLUSTER, Aws("bucket"), node=Node(service="systemd")))
+        probes = NodeJoinDiagnostics(Settings(CLUSTER, Aws("bucket"), node=Node(service="systemd")))
         assert probes.read_server_errors() == ["java.net.BindException: Address already in use"]
     finally:
         journal.close()

@@ -14,7 +14,7 @@ from zkboot.cli import past
 from zkboot.errors import DONE, FAILED, WAITING
 from zkboot.restore import history, restore_point_parser
 from zkboot.stream import point_in_time
-from zkboot.zookeeper import formats
+from zkboot.zookeeper.file_formats import data_files
 
 
 class Past(NamedTuple):
@@ -23,7 +23,7 @@ class Past(NamedTuple):
     bucket: Bucket
     first: Manifest
     second: Manifest
-    log: list[formats.Record]
+    log: list[data_files.LogEntry]
     zxids: dict[str, int]
 
     def read(

@@ -25,8 +25,8 @@ from zkboot.settings.keys import Backup
 from zkboot.settings.loading import Settings
 from zkboot.stream import point_in_time, search, segments
 from zkboot.stream.replay import DamagedStream
-from zkboot.zookeeper import contents
-from zkboot.zookeeper.znodes import Depth, Znode
+from zkboot.zookeeper.data import folder_contents
+from zkboot.zookeeper.file_formats.znode_tree import SubtreeDepth, Znode
 
 
 class Kept(NamedTuple):
@@ -76,7 +76,7 @@ def kept(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kept]:
 def seen(znode: Znode, below: int) -> tuple[bytes, ZnodeStat]:
     """What a client would be told."""
     stat = znode.stat
-    changes, owner = 2 * stat.created - below, stat.owner & (1 << 64) - 1
+    changes, owner = 2 * stat.children_ever_created - below, stat.ephemeral_owner & (1 << 64) - 1
     times = stat.czxid, stat.mzxid, stat.ctime, stat.mtime
     return znode.data, ZnodeStat(*times, stat.version, changes, stat.aversion, owner, len(znode.data), below, stat.pzxid)
 
@@ -94,14 +94,14 @@ def test_a_subtree_is_what_the_server_had(kept: Kept) -> None:
 
 
 def test_null_data_of_a_snapshot_stays_null(kept: Kept) -> None:
-    assert moment.subtree_of(repository(kept.bucket), kept.second, "/null").znodes["/null"].value is None
+    assert moment.subtree_of(repository(kept.bucket), kept.second, "/null").znodes["/null"].data_or_none is None
 
 
 def test_numbers_that_were_drawn_after_the_moment_count_too(kept: Kept) -> None:
     found = search.find(repository(kept.bucket), restore_point_parser.up_to(hex(kept.second.last)), IDENTITY.cluster_id)
     then, (_, end) = moment.znodes_at(repository(kept.bucket), found, ROOT), kept.end[ROOT]
     later = moment.counted_on(found, then, ROOT)
-    assert then[ROOT].stat.created < later[ROOT].stat.created == (end.cversion + end.numChildren) // 2
+    assert then[ROOT].stat.children_ever_created < later[ROOT].stat.children_ever_created == (end.cversion + end.numChildren) // 2
 
 
 def test_any_transaction(kept: Kept) -> None:
@@ -175,7 +175,9 @@ def test_a_damaged_stream_is_given_up_once_and_its_backup_stays_good(kept: Kept,
 def test_show_and_history_keep_only_their_answer(kept: Kept) -> None:
     end = search.find(repository(kept.bucket), point_in_time.END, IDENTITY.cluster_id)
     for path in ("/", ROOT):
-        whole, names = (moment.znodes_at(repository(kept.bucket), end, path, depth) for depth in (Depth.ALL, Depth.NAMES))
+        whole, names = (
+            moment.znodes_at(repository(kept.bucket), end, path, depth) for depth in (SubtreeDepth.ALL, SubtreeDepth.CHILD_NAMES)
+        )
         assert names.pop(path) == whole.pop(path) and not any(znode.data for znode in names.values())
         assert set(names) == {name for name in whole if name.rpartition("/")[0] == path.rstrip("/")}
     ever = history.read(repository(kept.bucket), IDENTITY.cluster_id, ROOT, True).events
@@ -209,7 +211,7 @@ def test_a_moment_is_written_into_a_folder(kept: Kept, tmp_path: Path, monkeypat
     export.write(*asked)
     with pytest.raises(UsageError, match="is not empty"):
         export.write(*asked)
-    found = contents.Reader(str(tmp_path), str(tmp_path), 1 << 20).read()
+    found = folder_contents.DataFolderReader(str(tmp_path), str(tmp_path), 1 << 20).read_contents()
     assert (found.zxid, found.damage) == (kept.last - 10, "") and len(list(tmp_path.glob("*/log.*"))) > 4
     given = inputs.find(str(tmp_path), None, str(tmp_path / "unused"))
     assert not list(gaps.at_the_end(given, found.zxid)), "`import` knows that nothing is missing"

@@ -14,7 +14,7 @@ from zkboot.aws.segments import Segments
 from zkboot.backup.place import stream_prefix
 from zkboot.stream import segments, ship
 from zkboot.upkeep import schedule
-from zkboot.zookeeper import formats, txnlog
+from zkboot.zookeeper.file_formats import data_files, txnlog
 
 PREFIX = stream_prefix(f"backups/{CLUSTER}/")
 
@@ -46,7 +46,7 @@ def turn(place: Place, shipper: ship.Shipper) -> None:
 
 
 def logged(place: Place) -> list[int]:
-    logs = formats.named(f"{place.settings.node.data_dir}/version-2", formats.LOG)
+    logs = data_files.list_data_files(f"{place.settings.node.data_dir}/version-2", data_files.LOG_PREFIX)
     return [record.zxid for log in logs for record in txnlog.read_log(log.path, 1 << 20)]
 
 

@@ -13,7 +13,7 @@ from zkboot.errors import UnknownFact
 from zkboot.loop.unknown_facts import learn
 from zkboot.model import Configuration, Server, TlsStage
 from zkboot.tls import authority, parameters
-from zkboot.zookeeper import configuration, tls_folder
+from zkboot.zookeeper.config import dynamic_config, tls_files
 
 
 @pytest.fixture
@@ -96,7 +96,7 @@ def test_a_new_node_that_stopped_before_its_first_start_connects_with_the_member
     node = Machine(tmp_path, ssm, "10.0.0.2")
     node.tls._of_newcomer = lambda: TlsStage.TLS_ONLY  # type: ignore[method-assign]
     node.conf.mkdir()
-    configuration.write(str(node.conf), Configuration(1, (Server(1, "10.0.0.1"),)))
+    dynamic_config.write_committed(str(node.conf), Configuration(1, (Server(1, "10.0.0.1"),)))
     assert node.tls.to_connect()["use_ssl"]
     (node.conf / "zoo.cfg").write_text("dataDir=/var/lib/zookeeper/data\n")
     assert node.tls.to_connect() == {}, "this server was started, and never with TLS"
@@ -116,7 +116,7 @@ def test_a_level_outlives_a_start_that_knows_no_record(node: Machine) -> None:
     node.tls.prepare(None)
     assert json.loads(node.file("held.json"))["level"] == TlsStage.TLS_ONLY
     node.tls.prepare(TlsStage.PLAIN)
-    held = tls_folder.read(str(node.conf))
+    held = tls_files.read_state(str(node.conf))
     assert held is not None and held.level is TlsStage.PLAIN and node.tls.to_connect() == {}
 
 
@@ -150,7 +150,7 @@ def test_an_operator_is_told_in_time_that_the_authorities_end(node: Machine, ssm
     seen = {}
     for left in (100, 70, 0):
         node.time = NOW + (authority.AUTHORITY_DAYS - left) * DAY
-        seen[left] = str(learn(lambda: node.tls.prepare(None))), tls_folder.days(str(node.conf), node.time)
+        seen[left] = str(learn(lambda: node.tls.prepare(None))), tls_files.days_until_expiry(str(node.conf), node.time)
     assert seen[100] == ("", 30.0)
     assert seen[70] == ("; WARNING: the CAs expire on 2037-01-12: run `zkboot authority renew`", 10.0)
     assert "if this node's clock is right (chronyc tracking), run `zkboot authority renew`" in seen[0][0]

@@ -17,7 +17,7 @@ from tests.lab.story import LONG
 from tests.lab.tls import done, password
 from tests.servers.tls.clients import fetched, gets_in, in_java, passage
 from zkboot.cli.log_search import ASIDE
-from zkboot.zookeeper.zoo_cfg import super_digest
+from zkboot.zookeeper.config.zoo_cfg import compute_super_digest
 
 SETTINGS = {"zookeeper": {"tls": "required", "extra": {"audit.enable": True, "enforceQuota": True}}}
 LIMITS = "/zookeeper/quota/billing/zookeeper_limits"
@@ -78,7 +78,13 @@ def test_an_application_keeps_to_its_root_and_history_leads_to_it(monkeypatch: p
         with ensemble.client(member.address, 30, **billing) as own:
             set_acls_with_secrets(own, paths[0])
         (log,) = (file.read_text() for file in member.root.rglob("zookeeper.log"))
-        secrets = HASHED.id.id.partition(":")[2], "tulips", "roses", super_digest(password(zk)).partition(":")[2], password(zk)
+        secrets = (
+            HASHED.id.id.partition(":")[2],
+            "tulips",
+            "roses",
+            compute_super_digest(password(zk)).partition(":")[2],
+            password(zk),
+        )
     assert not [secret for secret in secrets if secret in log or secret.encode().hex() in log]
     assert "\tacl=digest:ann:***:cdrwaworld:anyone:rdigest:bob:***:rauth:***:w\tresult=" in log
     assert "\tacl=auth::cdrwa\tresult=" in log and "Dumping request buffer for request type setACL: ***" in log

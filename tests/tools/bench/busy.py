@@ -29,12 +29,13 @@ from zkboot.restore import history, moment
 from zkboot.settings.keys import Backup
 from zkboot.stream import point_in_time, purge, search, segments, sent
 from zkboot.upkeep.schedule import TIMER_PERIOD
-from zkboot.zookeeper import formats, rewind
-from zkboot.zookeeper.znodes import Depth
+from zkboot.zookeeper.data import session_reset
+from zkboot.zookeeper.file_formats import data_files
+from zkboot.zookeeper.file_formats.znode_tree import SubtreeDepth
 
 ZNODES = 1_000_000
 FIRST = (1 << 32) + 1_000_000
-EPOCH = rewind.EPOCH_MARGIN + 1
+EPOCH = session_reset.EPOCHS_PER_GENERATION + 1
 LEAF = f"{tables.TABLES[7]}/pointer"
 JOBS = ("backup", "show", "history", "restore")
 DISK, SYSTEM = 20 << 30, 3 << 30  # bytes of the default volume, and of the system on it
@@ -67,7 +68,7 @@ class Folder(Bucket):
 
     def read(self, key: str) -> Iterator[bytes]:
         with (self.root / key).open("rb") as file:
-            yield from iter(lambda: file.read(formats.PIECE), b"")
+            yield from iter(lambda: file.read(data_files.CHUNK_BYTES), b"")
 
 
 def generate(root: Path, znodes: int, transactions: int) -> None:
@@ -97,7 +98,7 @@ def work(job: str, root: Path) -> None:
             archive.write(found, time.time(), LARGEST, lambda piece: None)
         verify.read_back(repository, repository.named_or_latest(None, ""), "", print, known=True)
     elif job == "show":
-        assert moment.znodes_at(repository, search.find(repository, point_in_time.END, cluster), LEAF, Depth.NAMES)
+        assert moment.znodes_at(repository, search.find(repository, point_in_time.END, cluster), LEAF, SubtreeDepth.CHILD_NAMES)
     elif job == "history":
         assert history.read(repository, cluster, LEAF, below=False).events
     else:
@@ -107,7 +108,7 @@ def work(job: str, root: Path) -> None:
         backups.unpack(BACKUPS + newest.source_name, "restore", identity, 1, print, lambda: None)
         disk.bring_back("restore")
         disk.build_from_own(identity, 1, Configuration(EPOCH << 32, (machine.line(),)), EPOCH)
-        rewind.write(settings.node, LARGEST, EPOCH, time.time(), True, disk._contents.read())
+        session_reset.write_reset_log(settings.node, LARGEST, EPOCH, time.time(), True, disk._contents.read())
         disk.fence()
         disk.prepare_start("super:none", False)
 

@@ -12,8 +12,8 @@ from itertools import count
 from pathlib import Path
 
 from tests.lab.zk_data import SEAL_END, text, znode
-from zkboot.zookeeper import formats
-from zkboot.zookeeper.transactions import CREATE, DELETE, HEAD, INT, MULTI, SET_DATA
+from zkboot.zookeeper.file_formats import data_files
+from zkboot.zookeeper.file_formats.transactions import CREATE, DELETE, INT, MULTI, SET_DATA, TXN_HEADER_STRUCT
 
 TABLES = [f"/clickhouse/tables/shard-01/table-{number:03}" for number in range(100)]
 FOLDERS = ("log", "blocks", "first-parts", "second-parts")
@@ -75,4 +75,6 @@ def records(znodes: int, after: int) -> Iterator[bytes]:
     multis = (multi for oldest in count() for table in TABLES for multi in insert(table, rows(znodes) + oldest, oldest))
     for number, multi in enumerate(multis, 1):
         body = INT.pack(len(multi)) + b"".join(struct.pack(">ii", kind, len(part)) + part for kind, part in multi)
-        yield formats.pack_record(HEAD.pack(SESSION, number, after + number, began + number * 1000 // RATE, MULTI) + body)
+        yield data_files.encode_record(
+            TXN_HEADER_STRUCT.pack(SESSION, number, after + number, began + number * 1000 // RATE, MULTI) + body
+        )

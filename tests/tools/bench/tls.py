@@ -12,8 +12,8 @@ from tests.tools.bench.figures import Figure, Figures, Step
 from zkboot.model import TlsStage
 from zkboot.settings import tls_properties
 from zkboot.tls import authority, parameters
-from zkboot.zookeeper import tls_folder
-from zkboot.zookeeper.jvm import TLS_FLAGS
+from zkboot.zookeeper.config import tls_files
+from zkboot.zookeeper.process.jvm import TLS_STARTUP_FLAGS
 
 WRITES = 500  # and as many reads
 SESSIONS = 20
@@ -87,11 +87,11 @@ def certify(servers: list[hand.Server]) -> Mapping[str, Any]:
     for server in servers:
         conf = conf_of(server)
         signed = authority.sign(signing, "member", (server.address, "127.0.0.1"), now, 30)
-        tls_folder.write(
-            str(conf), tls_folder.Held(TlsStage.TLS_ONLY, signed.ends), tls_folder.Contents(signed.pem, signing.pem, bundle)
+        tls_files.write_files(
+            str(conf), tls_files.TlsState(TlsStage.TLS_ONLY, signed.ends), tls_files.PemFiles(signed.pem, signing.pem, bundle)
         )
-        lines = tls_properties.lines(TlsStage.TLS_ONLY, tls_folder.place(str(conf)), required=False)
-        server.zookeeper["jvm_flags"] = (*TLS_FLAGS, *server.zookeeper["jvm_flags"])
+        lines = tls_properties.lines(TlsStage.TLS_ONLY, tls_files.folder_path(str(conf)), required=False)
+        server.zookeeper["jvm_flags"] = (*TLS_STARTUP_FLAGS, *server.zookeeper["jvm_flags"])
         server.more = "".join(f"{key}={value}\n" for key, value in lines.items())
     file = servers[0].folder.parent / "client.pem"
     file.write_text(parameters.client_file(authorities, now))

@@ -17,7 +17,8 @@ from tests.tools.bench.figures import Figure, Figures, Step
 from tests.tools.bench.load import load_on
 from zkboot.settings import sizing
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
-from zkboot.zookeeper import configuration, jvm, zoo_cfg
+from zkboot.zookeeper.config import dynamic_config, zoo_cfg
+from zkboot.zookeeper.process import jvm
 
 ZNODES, FEWEST = 3_000_000, len(tables.TABLES) * len(tables.FOLDERS)
 MEMORY = 7700 * sizing.MIB  # of an m7i.large
@@ -81,10 +82,10 @@ def configure(three: list[hand.Server], size: int, znodes: int) -> None:
         conf, data, home = tls.conf_of(server), server.folder / "data", zookeeper_home()
         node = Node(str(conf), str(data), service="process", zookeeper_home=str(home), run_dir=str(server.folder))
         settings = Settings("bench", Aws("bucket"), node, zookeeper=Zookeeper(shared_archive=server.archive))
-        init_limit, digest = sizing.init_limit(size, settings.zookeeper.tick_time), zoo_cfg.super_digest(hand.PASSWORD)
-        text = zoo_cfg.render(settings, init_limit, digest, f"{server.folder}/zoo.cfg.dynamic", znodes)
-        Path(configuration.zoo_cfg(str(server.folder))).write_text(text)
-        arguments = jvm.arguments(settings, MEMORY)
+        init_limit, digest = sizing.init_limit(size, settings.zookeeper.tick_time), zoo_cfg.compute_super_digest(hand.PASSWORD)
+        text = zoo_cfg.render_zoo_cfg(settings, init_limit, digest, f"{server.folder}/zoo.cfg.dynamic", znodes)
+        Path(dynamic_config.zoo_cfg_path(str(server.folder))).write_text(text)
+        arguments = jvm.build_arguments(settings, MEMORY)
         server.zookeeper["jvm_flags"] = arguments[: arguments.index("-cp")]
 
 

@@ -13,7 +13,7 @@ from tests.lab.story import delete_record, record
 from tests.tools.crash.scene import KILLED, Scene
 from zkboot.errors import FAILED
 from zkboot.model import ClusterIdentity, QuarantineEntry
-from zkboot.zookeeper.archives import Archives
+from zkboot.zookeeper.data.quarantine import Quarantine
 
 COPIES = "zkboot-lab-copies"
 COLD = ("--set", "backup.mode=cold")
@@ -138,9 +138,9 @@ def an_archive_is_deleted(scene: Scene) -> None:
     """
     machine, whose = scene.zk.followers()[0], record(scene.zk)
     folder = machine.root / "vol/archive"
-    archives = Archives(f"{machine.root}/vol/data", f"{machine.root}/vol/data", f"{machine.root}/etc/zookeeper")
-    os.makedirs(archives.clear("long-ago")[0])
-    archives.enter(QuarantineEntry("long-ago", ClusterIdentity(whose["cluster_id"], whose["generation"]), 0, 0))
+    archives = Quarantine(f"{machine.root}/vol/data", f"{machine.root}/vol/data", f"{machine.root}/etc/zookeeper")
+    os.makedirs(archives.create_empty_entry_folders("long-ago")[0])
+    archives.mark_entry_complete(QuarantineEntry("long-ago", ClusterIdentity(whose["cluster_id"], whose["generation"]), 0, 0))
     os.utime(folder / "long-ago/archive.json", (0, 0))
     backup(scene, machine)
     scene.arm(machine)

@@ -1,0 +1,1 @@
+"""The server's configuration files: `zoo.cfg`, the dynamic configuration, and the files for TLS."""

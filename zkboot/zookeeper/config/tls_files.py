@@ -1,0 +1,84 @@
+"""Reads and writes a node's TLS files, in the folder `tls/` beside zoo.cfg. The server reloads the files when they change.
+
+The quick check of each minute reads how long the certificates are valid, so this module imports nothing slow. Each function may
+raise OSError.
+"""
+
+import errno
+import json
+import math
+import os
+from typing import NamedTuple
+
+from zkboot import files
+from zkboot.model import TlsStage
+
+SCHEMA = 1
+
+
+class TlsState(NamedTuple):
+    """The facts about the TLS files that are known without reading a certificate. The field names are the keys of `held.json`."""
+
+    level: TlsStage | None  # the TLS stage for which the server was last prepared; None before the first time
+    ends: float = 0.0  # seconds since 1970: when the node's certificate expires; 0 without a certificate
+    made_for: str = ""  # a hash of the CA and the names in the certificate: if it changes, a new certificate is made
+    renew_by: float = math.inf  # seconds since 1970: when an operator must have renewed the CAs
+
+
+class PemFiles(NamedTuple):
+    """The PEM texts of the TLS files.
+
+    The server trusts `member_cas` for connections of members, and `all_cas` for all connections.
+    """
+
+    node_key_and_certificate: str
+    member_cas: str
+    all_cas: str
+
+
+def folder_path(conf_dir: str) -> str:
+    return f"{conf_dir}/tls"
+
+
+def read_state(conf_dir: str) -> TlsState | None:
+    """Return the facts about this node's TLS files; None if the node never had such files."""
+    path = f"{folder_path(conf_dir)}/held.json"
+    if (text := files.read_text(path)) is None:
+        return None
+    try:
+        fields = json.loads(text)
+        level = fields["level"]
+        return TlsState(
+            None if level is None else TlsStage(level), fields["ends"], fields["made_for"], fields.get("renew_by", math.inf)
+        )
+    except (ValueError, KeyError, TypeError) as error:
+        raise OSError(errno.EINVAL, "zkboot did not write this content: replace this instance", path) from error
+
+
+def days_until_expiry(conf_dir: str, now: float) -> float | None:
+    """Return the days until the certificate expires or the CAs must be renewed; None if the server does not use TLS."""
+    tls_state = read_state(conf_dir)
+    return round((min(tls_state.ends, tls_state.renew_by) - now) / 86_400, 1) if tls_state and tls_state.level else None
+
+
+def write_files(conf_dir: str, tls_state: TlsState, pem_files: PemFiles | None = None) -> None:
+    """Write the TLS files. Each PEM file is written atomically, and only if it changes, because the server watches the files.
+
+    The trusted CAs are written before the node's certificate, because a new CA must be trusted before its certificates are used.
+    `held.json` is written last, because it says that the other files are complete.
+    """
+    folder = folder_path(conf_dir)
+    files.make_folder(folder)
+    if pem_files is not None:
+        for name, text in (
+            ("everybody.pem", pem_files.all_cas),
+            ("members.pem", pem_files.member_cas),
+            ("node.pem", pem_files.node_key_and_certificate),
+        ):
+            if files.read_text(f"{folder}/{name}") != text:
+                files.write(f"{folder}/{name}", text)
+            elif name == "node.pem":
+                # A server loads this file and members.pem in two threads. If both changed at once, it may still use the former
+                # certificate. A new modification time makes the server load both files again.
+                os.utime(f"{folder}/{name}")
+    files.write(f"{folder}/held.json", json.dumps({"schema": SCHEMA, **tls_state._asdict()}, indent=1) + "\n")

@@ -1,0 +1,23 @@
+"""Reads facts about a process from /proc (proc(5))."""
+
+from contextlib import suppress
+
+
+def read_total_io_bytes(pid: int) -> int:
+    """Return the bytes that a process has read and written, on files and connections; 0 if the number cannot be read.
+
+    For a process of another user, the caller needs CAP_SYS_PTRACE.
+    """
+    with suppress(OSError), open(f"/proc/{pid}/io", encoding="ascii") as file:
+        return sum(int(line.split()[1]) for line in file if line.startswith(("rchar", "wchar")))
+    return 0
+
+
+def read_start_ticks(pid: int) -> int | None:
+    """Return when a process started, in clock ticks since boot; None if there is no such process, or if it has ended."""
+    try:
+        with open(f"/proc/{pid}/stat", encoding="utf-8", errors="replace") as file:
+            fields = file.read().rpartition(")")[2].split()
+    except (FileNotFoundError, ProcessLookupError):
+        return None
+    return None if fields[0] in "ZX" else int(fields[19])

@@ -1,0 +1,150 @@
+"""Lets the kernel end the connection between a leader and a follower if the other host is unresponsive (`timing.silence_limit`).
+
+ZooKeeper notices a dead host only after tickTime × syncLimit. That timeout cannot be short: a leader also drops each follower
+that needs longer to log a write, so overload would cause elections. The kernel can tell the two cases apart. A host whose server
+is slow or stalled still acknowledges packets, and a dead host does not.
+
+ZooKeeper has no setting for TCP's timeouts. So zkboot duplicates the server's sockets (pidfd_getfd(2)), and sets their options
+(tcp(7)). The options last as long as the connection. A connection without them has ZooKeeper's own timeout.
+
+The leader's end needs the options too. A leader that is cut off must stop serving before its successor can end a session.
+
+The quick check of each minute calls this module, so it imports slow modules only if there is a new connection.
+"""
+
+import os
+import socket
+from collections.abc import Iterator
+from contextlib import suppress
+
+from zkboot import files
+from zkboot.errors import UnknownFact
+from zkboot.model import SERVING_MODES
+from zkboot.settings.keys import Settings
+from zkboot.zookeeper.protocol import four_letter_words
+
+PIDFD_GETFD_SYSCALL = 438  # the number of the system call, on x86 and on Arm
+TCP_STATE_ESTABLISHED = "01"  # in the column `st` of /proc/net/tcp
+TCP_TIMER_KEEP_ALIVE = "02"  # in the column `tr` of /proc/net/tcp, which shows the running timer
+FAILURE_FILE = "silence-failure"  # a file in node.run_dir
+KEEP_ALIVE_INTERVAL_SECONDS = 1  # the shortest time between two keep-alive probes that Linux offers
+
+
+def apply_to_quorum_connections(settings: Settings) -> None:
+    """Set the timeouts on the server's new connections to or from the quorum port.
+
+    A failure is recorded for `read_last_failure`, and raises UnknownFact.
+    """
+    failure_file = f"{settings.node.run_dir}/{FAILURE_FILE}"
+    try:
+        _apply_to_new_connections(settings)
+    except OSError as error:
+        problem = UnknownFact(
+            f"zkboot cannot set the options of the server's connections: {error.strerror}",
+            "it needs Linux 5.6, CAP_SYS_PTRACE and pidfd_getfd; or set timing.silence_limit = 0",
+        )
+        with suppress(OSError):
+            files.write(failure_file, str(problem))
+        raise problem from error
+    with suppress(OSError):
+        os.unlink(failure_file)
+
+
+def read_last_failure(settings: Settings) -> str:
+    """Return why the last call of `apply_to_quorum_connections` failed; "" if it succeeded. Raises OSError."""
+    return files.read_text(f"{settings.node.run_dir}/{FAILURE_FILE}") or ""
+
+
+def _apply_to_new_connections(settings: Settings) -> None:
+    limit = settings.timing.silence_limit
+    if not limit:
+        return
+    new_sockets = _find_sockets_without_keep_alive(settings.zookeeper.quorum_port)
+    if not new_sockets:
+        return
+    from zkboot.zookeeper.process import server_service
+
+    if (pid := server_service.from_settings(settings).pid()) is None:
+        return
+    with suppress(ProcessLookupError, FileNotFoundError):  # the server has just ended
+        for connection in _duplicate_process_sockets(pid, new_sockets):
+            if _may_apply_timeout(connection, settings):
+                _set_tcp_timeout(connection, limit)
+
+
+def _find_sockets_without_keep_alive(port: int) -> set[str]:
+    """Return this machine's connections to or from the port that may lack the options, named as in /proc/PID/fd.
+
+    While a connection waits for an acknowledgement, it shows another timer. It then gets the same options again.
+    """
+    socket_names = set()
+    port_suffix = f":{port:04X}"
+    for table in ("tcp", "tcp6"):
+        for line in (files.read_text(f"/proc/net/{table}") or "").splitlines()[1:]:
+            _, local, remote, state, _, timer, _, _, _, inode, *_ = line.split()
+            if (
+                state == TCP_STATE_ESTABLISHED
+                and port_suffix in (local[-5:], remote[-5:])
+                and not timer.startswith(TCP_TIMER_KEEP_ALIVE)
+            ):
+                socket_names.add(f"socket:[{inode}]")
+    return socket_names
+
+
+def _duplicate_process_sockets(pid: int, socket_names: set[str]) -> Iterator[socket.socket]:
+    """Yield duplicates of the process's sockets with these names. Closing a duplicate does not end its connection."""
+    import ctypes
+    import errno
+
+    syscall = ctypes.CDLL(None, use_errno=True).syscall
+    pidfd = os.pidfd_open(pid)
+    try:
+        for descriptor in os.listdir(f"/proc/{pid}/fd"):
+            if _read_link_target(f"/proc/{pid}/fd/{descriptor}") not in socket_names:
+                continue
+            duplicate = syscall(PIDFD_GETFD_SYSCALL, pidfd, int(descriptor), 0)
+            if duplicate < 0:
+                code = ctypes.get_errno()
+                if code != errno.EBADF:  # EBADF means that the server has just closed the socket
+                    raise OSError(code, os.strerror(code))
+            elif _read_link_target(f"/proc/self/fd/{duplicate}") not in socket_names:  # the server has just reused the descriptor
+                os.close(duplicate)
+            else:
+                with socket.socket(fileno=duplicate) as connection:
+                    yield connection
+    finally:
+        os.close(pidfd)
+
+
+def _read_link_target(link: str) -> str:
+    with suppress(FileNotFoundError):
+        return os.readlink(link)
+    return ""
+
+
+def _may_apply_timeout(connection: socket.socket, settings: Settings) -> bool:
+    """Whether the connection may get the timeout. At the leader's end, the other server must serve first.
+
+    The kernel also ends a connection whose receiver reads nothing for so long that its buffer is full. A server that syncs with
+    the leader reads nothing while it writes its snapshot.
+    """
+    try:
+        address, port, *_ = connection.getpeername()
+    except OSError:  # the connection has just ended
+        return False
+    if port == settings.zookeeper.quorum_port:
+        return True
+    peer_endpoint = (address.removeprefix("::ffff:"), settings.zookeeper.client_port)
+    peer = four_letter_words.query_server_stats([peer_endpoint], settings.timing.ask_timeout)[peer_endpoint]
+    return peer is not None and peer.mode in SERVING_MODES
+
+
+def _set_tcp_timeout(connection: socket.socket, seconds: float) -> None:
+    """Make the kernel end the connection if its data or keep-alive probes get no acknowledgement for `seconds`.
+
+    The keep-alive options make an idle connection send such probes.
+    """
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, round(seconds * 1000))
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEP_ALIVE_INTERVAL_SECONDS)
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, KEEP_ALIVE_INTERVAL_SECONDS)
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
