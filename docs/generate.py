@@ -12,7 +12,7 @@ from textwrap import indent
 
 from docs import commands, tables
 from tests.policy.scenery import Alone, Among, observe
-from zkboot.backup.manifest import name_of
+from zkboot.backup.manifest import backup_name_at
 from zkboot.cli import output
 from zkboot.cli.status import Figures, Next, Status, Stream
 from zkboot.loop.chores import CHORES
@@ -83,7 +83,7 @@ NAMES = {
     "keepers": "orders",
     "cluster-of-ours": "3f0c…",
     "cluster-of-others": "9b7e…",
-    "backup-1": name_of(1_795_000_000),
+    "backup-1": backup_name_at(1_795_000_000),
     r"\b1(?=/\w+-\w+-1/)": "123456789012",
 }
 

@@ -5,7 +5,7 @@ locals {
   own_role = module.objects.role.name == null
 
   backup_prefix       = coalesce(try(var.settings.backup.prefix, null), "backups/${local.cluster}/")
-  stream_prefix       = "streams/${trimprefix(local.backup_prefix, "backups/")}" # as `stream_prefix` in zkboot/backup/place.py
+  stream_prefix       = "streams/${trimprefix(local.backup_prefix, "backups/")}" # as `stream_prefix` in zkboot/backup/backup_location.py
   more_backup_buckets = distinct(compact([try(var.settings.backup.bucket, ""), try(var.settings.backup.copy_bucket, "")]))
   role_name           = local.own_role ? aws_iam_role.node[0].name : module.objects.role.name
 

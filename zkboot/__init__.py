@@ -19,7 +19,7 @@ __version__ = "0.10.0"
 # Their former variants are in `legacy.in_place`.
 CHANGED_IN_PLACE = {
     "zkboot.actions.writing": ("own_claim", "put_report", "report_membership"),
-    "zkboot.backup.archive": ("Written",),
+    "zkboot.backup.tarball": ("Written",),
     "zkboot.model.facts": ("Disk",),
     "zkboot.model.cycle": ("Decision", "Observation"),
     "zkboot.policy.table": ("Row",),

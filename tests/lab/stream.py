@@ -8,12 +8,12 @@ from pathlib import Path
 from typing import Any
 
 from tests.lab.servers import IDENTITY
-from zkboot.backup import archive, survey
+from zkboot.backup import file_selection, tarball
 from zkboot.backup import manifest as manifests
-from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, Manifest
-from zkboot.backup.place import Place
-from zkboot.backup.repository import Repository
-from zkboot.backup.store import Listing, Upload
+from zkboot.backup.backup_location import BackupLocation
+from zkboot.backup.manifest import MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX, Manifest
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.store import ObjectListing, Upload
 from zkboot.errors import Damaged
 from zkboot.model import ClusterIdentity
 from zkboot.restore.node_backups import NodeBackups
@@ -33,8 +33,10 @@ class Bucket:
         self.objects: dict[str, bytes] = {}
         self.written: dict[str, float] = {}
 
-    def list(self, prefix: str, after: str = "") -> Listing:
-        return Listing({key: at for key, at in list(self.written.items()) if key.startswith(prefix) and key > after}, time.time())
+    def list(self, prefix: str, after: str = "") -> ObjectListing:
+        return ObjectListing(
+            {key: at for key, at in list(self.written.items()) if key.startswith(prefix) and key > after}, time.time()
+        )
 
     def get(self, key: str) -> bytes | None:
         return self.objects.get(key)
@@ -62,8 +64,8 @@ class Bucket:
         return 0
 
 
-def repository(store: Any, prefix: str = BACKUPS, bucket: str = "b") -> Repository:
-    return Repository(store, Place(bucket, prefix))
+def repository(store: Any, prefix: str = BACKUPS, bucket: str = "b") -> BackupRepository:
+    return BackupRepository(store, BackupLocation(bucket, prefix))
 
 
 def node_backups(store: Any, settings: Settings, copy: Any = None) -> NodeBackups:
@@ -74,12 +76,14 @@ def back_up(bucket: Bucket, data: Path, identity: ClusterIdentity = IDENTITY) ->
     """Make a verified backup of a server's data, while it may run."""
     began = time.time()
     taken = (
-        name for second in count() if f"{BACKUPS}{(name := manifests.name_of(began + second))}{MANIFEST}" not in bucket.objects
+        name
+        for second in count()
+        if f"{BACKUPS}{(name := manifests.backup_name_at(began + second))}{MANIFEST_SUFFIX}" not in bucket.objects
     )
     name, body = next(taken), bytearray()
     folder = str(data / "version-2")
-    with survey.survey(survey.DataFolders(folder, folder, LARGEST), 0) as found:
-        written = archive.write(found, began, LARGEST, body.extend)
+    with file_selection.open_consistent_files(file_selection.DataFolders(folder, folder, LARGEST), 0) as found:
+        written = tarball.write_tarball(found, began, LARGEST, body.extend)
     made = Manifest(
         name=name,
         cluster="test",
@@ -96,9 +100,9 @@ def back_up(bucket: Bucket, data: Path, identity: ClusterIdentity = IDENTITY) ->
         zookeeper="",
         **written._asdict(),
     )
-    bucket.put(f"{BACKUPS}{name}{ARCHIVE}", bytes(body))
-    bucket.put(f"{BACKUPS}{name}{MANIFEST}", manifests.to_json(made))
-    bucket.put(f"{BACKUPS}{name}{VERIFIED}", b"{}")
+    bucket.put(f"{BACKUPS}{name}{TARBALL_SUFFIX}", bytes(body))
+    bucket.put(f"{BACKUPS}{name}{MANIFEST_SUFFIX}", manifests.serialize_manifest(made))
+    bucket.put(f"{BACKUPS}{name}{VERIFIED_SUFFIX}", b"{}")
     return made
 
 

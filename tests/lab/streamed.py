@@ -7,7 +7,7 @@ from contextlib import suppress
 from tests.lab.group import Group
 from tests.lab.ledger import Ledger
 from tests.lab.story import record
-from zkboot.backup.place import stream_prefix
+from zkboot.backup.backup_location import stream_prefix_for
 from zkboot.stream import segments
 from zkboot.stream.segments import Segment
 
@@ -21,7 +21,7 @@ class Killed(Exception):
 
 def stored(zk: Group, bucket: str = "") -> list[Segment]:
     """Return the segments in the cluster's bucket, or in another one, as a restore lists them."""
-    prefix = stream_prefix(f"backups/{zk.plan.cluster}/")
+    prefix = stream_prefix_for(f"backups/{zk.plan.cluster}/")
     keys = ((key, 0.0) for key in zk.region.objects(prefix, bucket or zk.plan.bucket))
     return list(segments.listed(keys, prefix, record(zk)["cluster_id"]))
 

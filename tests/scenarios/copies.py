@@ -8,7 +8,7 @@ from tests.lab.group import Group
 from tests.lab.region import Region
 from tests.lab.restores import CONFIRM
 from tests.lab.story import LONG
-from zkboot.backup.place import stream_prefix
+from zkboot.backup.backup_location import stream_prefix_for
 
 COPIES, THERE = "zkboot-lab-copies", "us-west-2"
 COPIED = {"copy_bucket": COPIES, "copy_region": THERE}
@@ -31,7 +31,7 @@ def may_copy(to: str) -> dict[str, Any]:
     there = f"arn:aws:s3:::{COPIES}"
     objects = ["s3:GetObject", "s3:GetObjectVersion", "s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload"]
     listing = ["s3:ListBucket", "s3:ListBucketVersions", "s3:ListBucketMultipartUploads"]
-    allowed = [(objects, [f"{there}/{to}*", f"{there}/{stream_prefix(to)}*"]), (listing, there)]
+    allowed = [(objects, [f"{there}/{to}*", f"{there}/{stream_prefix_for(to)}*"]), (listing, there)]
     return {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": a, "Resource": r} for a, r in allowed]}
 
 

@@ -15,7 +15,7 @@ from tests.lab.layouts import ANSIBLE, CONFLUENT, DEBIAN, PUPPET, USER, attach, 
 from tests.lab.region import Region
 from tests.lab.settings import SMALL_JVM, zookeeper_home
 from tests.lab.story import LONG, created_once, every_write_kept
-from zkboot.migrate.needs import JAAS, SASL
+from zkboot.migrate.required_settings import JAAS, SASL
 from zkboot.tls import authority
 from zkboot.zookeeper.config.zoo_cfg import compute_super_digest
 

@@ -20,7 +20,7 @@ from tests.lab.story import LONG, created_once, delete_record, every_write_kept,
 from tests.lab.streamed import stored
 from tests.lab.survivors import ensemble_of, written
 from tests.scenarios.copies import ADOPTED, COPIES, THERE, lost, with_copies
-from zkboot.backup.manifest import VERIFIED
+from zkboot.backup.manifest import VERIFIED_SUFFIX
 from zkboot.restore import first_record
 from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
 
@@ -41,7 +41,7 @@ def copied(zk: Group) -> set[str]:
     """Return the names of the complete backups in the second bucket."""
     found = zk.region.client("s3", THERE).list_objects_v2(Bucket=COPIES, Prefix=prefix(zk)).get("Contents", [])
     keys = [str(item["Key"]).removeprefix(prefix(zk)) for item in found]
-    return {key.removesuffix(VERIFIED) for key in keys if key.endswith(VERIFIED)}
+    return {key.removesuffix(VERIFIED_SUFFIX) for key in keys if key.endswith(VERIFIED_SUFFIX)}
 
 
 def begun_from(name: str, typed: str) -> bool:

@@ -13,9 +13,9 @@ from tests.lab.iam import ACCOUNT, OTHER_ADMIN_KEY
 from tests.lab.vault import VAULT
 from zkboot.aws import places
 from zkboot.aws.backups import S3Backups
-from zkboot.backup.place import Place, parse_place
-from zkboot.backup.source import Source, source_of
-from zkboot.backup.store import ReadOnly
+from zkboot.backup.backup_location import BackupLocation, parse_location
+from zkboot.backup.restore_source import RestoreSource, parse_restore_source
+from zkboot.backup.store import ReadOnlyStore
 from zkboot.errors import Damaged, Denied, UsageError, ZkbootError
 from zkboot.restore import traces
 from zkboot.settings.keys import Backup, Settings
@@ -43,9 +43,9 @@ def test_the_bucket_as_it_was(found: Node) -> None:
         store.put(prefix + name, b"first")
     store.put(f"{prefix}changed", b"second")
     store.delete(f"{prefix}deleted before")
-    last = store.list(prefix).date + 1
-    found.region.wait_until(lambda: store.list(prefix).date > last, "S3's clock has gone on")
-    then = int(store.list(prefix).date)
+    last = store.list(prefix).listed_at + 1
+    found.region.wait_until(lambda: store.list(prefix).listed_at > last, "S3's clock has gone on")
+    then = int(store.list(prefix).listed_at)
     for name in ("changed", "added", "deleted before"):
         store.put(prefix + name, b"wrong")
     store.delete(f"{prefix}deleted")
@@ -68,7 +68,7 @@ def test_an_object_that_is_too_large_is_damaged(found: Node, monkeypatch: pytest
     store = S3Backups(settings)
     store.put(key, bytes(101))
     written = store.list(key).objects[key]
-    found.region.wait_until(lambda: store.list(key).date > written, "S3's clock has gone on")
+    found.region.wait_until(lambda: store.list(key).listed_at > written, "S3's clock has gone on")
     monkeypatch.setattr("zkboot.aws.backups.LARGEST_JSON", 100)
     for reader in (store, places.BucketAsOf(settings, int(written) + 1)):
         with pytest.raises(Damaged, match="may have at most"):
@@ -76,8 +76,8 @@ def test_an_object_that_is_too_large_is_damaged(found: Node, monkeypatch: pytest
 
 
 def test_a_place_is_not_changed_even_by_a_writer(found: Node) -> None:
-    store = places.read_only(under(found, "read"), Place(VAULT, "backups/zk/read/")).store
-    assert isinstance(store, ReadOnly) and not store.list("backups/zk/read/").objects
+    store = places.read_only(under(found, "read"), BackupLocation(VAULT, "backups/zk/read/")).store
+    assert isinstance(store, ReadOnlyStore) and not store.list("backups/zk/read/").objects
     with pytest.raises(ZkbootError, match="changes nothing"):
         store.put("backups/zk/read/a", b"")
 
@@ -120,11 +120,11 @@ def test_the_administrator_of_the_writers_account_is_a_stranger_to_the_copy(foun
         found.region.client("s3").list_objects_v2(Bucket=VAULT, Prefix="backups/zk/")
 
 
-@pytest.mark.parametrize("place", [Place("a.b-c", "backups/x/"), Place("abc", "x@1-", 1795344420)])
-def test_the_record_names_a_place(place: Place) -> None:
-    source = source_of(str(Source(str(place), "20261122T104700Z", 0x100000A31)))
-    assert (source.place, source.name, source.last) == (place, "20261122T104700Z", 0x100000A31)
-    assert source_of("backups/x/20261122T104700Z").place is None
+@pytest.mark.parametrize("place", [BackupLocation("a.b-c", "backups/x/"), BackupLocation("abc", "x@1-", 1795344420)])
+def test_the_record_names_a_place(place: BackupLocation) -> None:
+    source = parse_restore_source(str(RestoreSource(str(place), "20261122T104700Z", 0x100000A31)))
+    assert (source.location, source.backup_name, source.end_zxid) == (place, "20261122T104700Z", 0x100000A31)
+    assert parse_restore_source("backups/x/20261122T104700Z").location is None
 
 
 @pytest.mark.parametrize(
@@ -132,7 +132,7 @@ def test_the_record_names_a_place(place: Place) -> None:
 )
 def test_what_is_no_place(text: str) -> None:
     with pytest.raises(UsageError, match="is no place of backups"):
-        parse_place(text)
+        parse_location(text)
 
 
 @pytest.mark.parametrize(

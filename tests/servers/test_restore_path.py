@@ -184,7 +184,7 @@ def test_no_number_is_drawn_twice_not_even_while_the_command_is_interrupted(serv
         said = " ".join(restore_path.consequences(compare(server, then, "/drawn")))
         assert "begin again at 0" in said and "50 more writes" in said
         for _ in range(2):
-            with pytest.raises(Ended) as ended, progress.kept(end):
+            with pytest.raises(Ended) as ended, progress.call_on_progress(end):
                 restore_path.write(living(server, SMALL), compare(server, then, "/drawn"), print)
             assert "may not create children of /drawn yet" in ended.value.left
             with pytest.raises(NoAuthError):

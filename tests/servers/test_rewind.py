@@ -10,7 +10,7 @@ from kazoo.client import KazooClient, KazooState
 from tests.lab.servers import IDENTITY, PASSWORD, Machine, machines, wait_for
 from tests.lab.stream import BACKUPS, LARGEST, Bucket, back_up, node_backups, records, ship
 from tests.servers.backup.ensemble import client
-from zkboot.backup.repository import Repository
+from zkboot.backup.repository import BackupRepository
 from zkboot.model import Configuration, DiskState, Mode
 from zkboot.restore import drill, subtree
 from zkboot.restore.difference import COUNTING, Change
@@ -95,7 +95,7 @@ def test_clients_are_told_and_numbers_go_on(tmp_path: Path, monkeypatch: pytest.
             later.append(draw(zk, "/later"))
         assert drawn == sorted(set(drawn)) and later[0] < later[1]
         ship(bucket, records(machine.data, base.last), base.last, identity=IDENTITY._replace(generation=4))
-        drill.drill(Repository.of(bucket, settings), settings, base, "a test", states.append)
+        drill.drill(BackupRepository.from_settings(bucket, settings), settings, base, "a test", states.append)
         assert "transactions of the stream" in states[-1] and "as the ensemble's was" in states[-1]
 
 

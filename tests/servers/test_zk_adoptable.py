@@ -7,7 +7,7 @@ import pytest
 
 from tests.lab.servers import Machine, machines
 from zkboot.errors import Unsupported
-from zkboot.migrate import adoptable
+from zkboot.migrate import adoption_checks
 from zkboot.model import Mode
 from zkboot.operator.preconditions import Refused
 from zkboot.zookeeper.config import zoo_cfg
@@ -54,20 +54,20 @@ def test_an_ensemble_with_zookeepers_defaults_is_taken_in_once_its_servers_can_g
             Refused,
             match=f"(?s)nothing was done.*server 2, 3 could not.*reconfigEnabled=true and {zoo_cfg.FOUR_LETTER_WHITELIST_LINE}",
         ):
-            adoptable.check(own.settings, third.address)
+            adoption_checks.require_adoptable(own.settings, third.address)
         for machine in (second, third):
             machine.kill()
             more = f"maxSessionTimeout=90000\nreconfigEnabled=true\n{zoo_cfg.FOUR_LETTER_WHITELIST_LINE}, conf\n"
             set_up(machine, members, more)
         start(second, third)
         with pytest.raises(Refused, match=r"Add these lines.*\n\[zookeeper\]\nmax_session_timeout = 90000\nIf Terraform"):
-            adoptable.check(own.settings, third.address)
-        changes = adoptable.check(own.settings, third.address, "zookeeper.max_session_timeout".__eq__)
+            adoption_checks.require_adoptable(own.settings, third.address)
+        changes = adoption_checks.require_adoptable(own.settings, third.address, "zookeeper.max_session_timeout".__eq__)
         assert "zookeeper.max_session_timeout is 4000, and was 90000" in changes
         hidden = second.settings._replace(node=second.settings.node._replace(run_dir=str(own.root), data_dir=str(own.data)))
         (own.data / "myid").write_text("2")
         with pytest.raises(Refused, match=rf"stop it first \(it answers at {second.address}\)"):
-            adoptable.check(hidden, third.address)
+            adoption_checks.require_adoptable(hidden, third.address)
 
 
 def test_weighted_votes_halt_an_adoption(tmp_path: Path) -> None:
@@ -75,5 +75,5 @@ def test_weighted_votes_halt_an_adoption(tmp_path: Path) -> None:
         set_up(one, [one], "standaloneEnabled=false\nreconfigEnabled=true\ngroup.1=1\nweight.1=2\n")
         start(one)
         with pytest.raises(Unsupported, match="zkboot counts each voter as one"):
-            adoptable.check(one.settings, one.address)
+            adoption_checks.require_adoptable(one.settings, one.address)
         one.server.stop()

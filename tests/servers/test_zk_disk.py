@@ -14,7 +14,7 @@ from tests.lab.ensemble import client
 from tests.lab.servers import DEADLINE, IDENTITY, PASSWORD, Machine, machines, wait_for
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Configuration, DiskState, Mode, Reconfiguration, Role
-from zkboot.upkeep import making
+from zkboot.upkeep import backup_creation
 from zkboot.zookeeper.config import dynamic_config
 from zkboot.zookeeper.disk import NodeDisk
 from zkboot.zookeeper.protocol import four_letter_words
@@ -137,7 +137,7 @@ def test_a_folder_that_is_changed_over_data_is_refused_with_the_commands_that_mo
         assert (refused.state, refused.data) == (DiskState.UNKNOWN, None)
         assert refused.why.startswith(f"node.{setting} is {tmp_path}/moved, but this server's ")
         with pytest.raises(UnknownFact, match="but this server's"):
-            making.source(settings)
+            backup_creation.data_folders_from_settings(settings)
 
         subprocess.run(["sh", "-euc", refused.why.partition("run: ")[2]], check=True)
         assert machine.disk.read().data == held

@@ -11,7 +11,7 @@ from kazoo.client import KazooClient
 
 from tests.lab.servers import DEADLINE, IDENTITY, Machine, machines, wait_for
 from tests.lab.zk_data import UNLOADABLE, own, tree, write_snapshot, znode
-from zkboot.backup import survey
+from zkboot.backup import file_selection
 from zkboot.model import Configuration, DiskState, Mode
 from zkboot.zookeeper.file_formats import data_files, txnlog
 
@@ -202,8 +202,10 @@ def test_a_snapshot_that_lacks_acls_which_no_log_has_is_out_of_the_way_before_a_
         whole, newest = machine.disk.read(), snapshots(folder)[-1]
         lacking = write_snapshot(folder, made.zxid - 3, content=tree(znode("", acls=77), *own(b"")[1:]))
         assert machine.disk.read() == whole
-        with survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), made.zxid) as found:
-            assert found.parts[0].path.endswith(newest.name)
+        with file_selection.open_consistent_files(
+            file_selection.DataFolders(str(folder), str(folder), LARGEST), made.zxid
+        ) as found:
+            assert found.files[0].path.endswith(newest.name)
         machine.start()
         machine.wait_for(Mode.LEADER)
         assert loaded_by_server(machine) == made.zxid

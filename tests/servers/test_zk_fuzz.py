@@ -24,8 +24,8 @@ from hypothesis import strategies as st
 from kazoo.client import KazooClient
 
 from tests.lab.servers import machines
-from zkboot.backup import archive, survey
-from zkboot.backup.archive import Written
+from zkboot.backup import file_selection, tarball
+from zkboot.backup.tarball import WrittenTarball
 from zkboot.errors import Damaged, UnknownFact
 from zkboot.zookeeper.file_formats import data_files, transactions, txnlog
 
@@ -46,7 +46,7 @@ class Real(NamedTuple):
 @pytest.fixture(autouse=True)
 def no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
     """Skip the pauses: no server writes to these files, so more data will never come."""
-    monkeypatch.setattr(survey, "PAUSE", 0.0)
+    monkeypatch.setattr(file_selection, "RETRY_DELAY_SECONDS", 0.0)
 
 
 @pytest.fixture(scope="module")
@@ -156,8 +156,8 @@ def test_what_a_backup_makes_of_a_folder(real: Real, tmp_path: Path, steps: list
     if sealed_alike(victim.read_bytes(), good):
         return
     try:
-        with survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), 0) as found:
-            written: Written = archive.write(found, 1.7e9, LARGEST, lambda data: None)
+        with file_selection.open_consistent_files(file_selection.DataFolders(str(folder), str(folder), LARGEST), 0) as found:
+            written: WrittenTarball = tarball.write_tarball(found, 1.7e9, LARGEST, lambda data: None)
     except (Damaged, UnknownFact) as error:
         assert AT_AN_OFFSET.search(str(error)) or isinstance(error, UnknownFact), error
         return
@@ -177,11 +177,11 @@ def test_a_log_of_no_bytes(real: Real, tmp_path: Path) -> None:
     """A power cut can leave an empty log that was just created. A server starts with such files."""
     folder = tmp_path / "version-2"
     shutil.copytree(real.folder, folder)
-    with survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), 0) as found:
-        last = found.last
+    with file_selection.open_consistent_files(file_selection.DataFolders(str(folder), str(folder), LARGEST), 0) as found:
+        last = found.last_zxid
     (folder / f"log.{last + 1:x}").touch()
-    with survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), last) as found:
-        written = archive.write(found, 1.7e9, LARGEST, lambda data: None)
+    with file_selection.open_consistent_files(file_selection.DataFolders(str(folder), str(folder), LARGEST), last) as found:
+        written = tarball.write_tarball(found, 1.7e9, LARGEST, lambda data: None)
     assert written.last == last and f"version-2/log.{last + 1:x}" not in [file.path for file in written.files]
 
 
@@ -190,7 +190,7 @@ def test_no_snapshot_yet(real: Real, tmp_path: Path) -> None:
     shutil.copytree(real.folder, folder, ignore=shutil.ignore_patterns("snapshot.*"))
     with (
         pytest.raises(UnknownFact, match="holds no snapshot yet, without which no server starts"),
-        survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), 0),
+        file_selection.open_consistent_files(file_selection.DataFolders(str(folder), str(folder), LARGEST), 0),
     ):
         pass
 

@@ -7,8 +7,8 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import ConnectionLoss
 
 from tests.lab.servers import DEADLINE, machines
-from zkboot.backup import survey
-from zkboot.backup.sequence import largest
+from zkboot.backup import file_selection
+from zkboot.backup.sequence_verifier import max_loadable_record_bytes
 from zkboot.model import DiskState, Mode
 
 LIMIT = 20_000  # bytes of a request
@@ -43,6 +43,9 @@ def test_no_client_ends_an_ensemble_by_its_own_end(tmp_path: Path) -> None:
             disk = machine.disk.read()
             assert disk.state is DiskState.DATA, disk.why
             folder = str(machine.data / "version-2")
-            with survey.survey(survey.DataFolders(folder, folder, largest(machine.settings)), disk.data.zxid if disk.data else 0):
+            with file_selection.open_consistent_files(
+                file_selection.DataFolders(folder, folder, max_loadable_record_bytes(machine.settings)),
+                disk.data.zxid if disk.data else 0,
+            ):
                 machine.start()
         assert {machine.wait_for(Mode.LEADER, Mode.FOLLOWER) for machine in (one, two)} == {Mode.LEADER, Mode.FOLLOWER}

@@ -280,7 +280,7 @@ def test_the_last_of_an_ensemble_that_was_adopted_by_halves_goes_on(directed: Di
     directed.terminate(first, other)
     directed.wait(lambda: "if no member of it is left, run `zkboot adopt`" in last.said, "it halts", 120)
     for _ in range(2):  # zkboot refuses the first try, because the server runs
-        sim.command(last, "adopt", lambda: adopt.follow_group(last.world, sim.settings))
+        sim.command(last, "adopt", lambda: adopt.move_cluster_to_this_group(last.world, sim.settings))
         directed.run(2)
         sim.ensemble.end(last.address, silent=False)
     directed.wait(lambda: directed.serves(last), "it goes on", 120)
@@ -340,7 +340,7 @@ def test_the_record_follows_once_the_group_before_has_shut_down(directed: Direct
 
     def typed() -> str:
         begun = len(sim.story)
-        sim.command(new, "adopt", lambda: adopt.follow_group(new.world, sim.settings))
+        sim.command(new, "adopt", lambda: adopt.move_cluster_to_this_group(new.world, sim.settings))
         directed.run(2)
         return "\n".join(sim.story[begun:])
 

@@ -3,7 +3,7 @@
 from itertools import count
 
 from tests.lab.stream import Bucket
-from zkboot.backup.store import Listing
+from zkboot.backup.store import ObjectListing
 from zkboot.errors import Stale
 from zkboot.world import Stored
 
@@ -15,8 +15,8 @@ class TimedBucket(Bucket):
         super().__init__()
         self.now = now
 
-    def list(self, prefix: str, after: str = "") -> Listing:
-        return super().list(prefix, after)._replace(date=self.now)
+    def list(self, prefix: str, after: str = "") -> ObjectListing:
+        return super().list(prefix, after)._replace(listed_at=self.now)
 
     def put(self, key: str, body: bytes) -> None:
         self.objects[key], self.written[key] = body, self.now

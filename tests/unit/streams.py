@@ -8,7 +8,7 @@ from tests.lab.stream import BACKUPS, STREAMS, Bucket
 from tests.unit.backups import manifest_of
 from zkboot.backup import catalogue
 from zkboot.backup import manifest as manifests
-from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, File
+from zkboot.backup.manifest import MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX, TarballFile
 from zkboot.model import ClusterIdentity
 from zkboot.settings.keys import Aws, Backup, Settings
 from zkboot.stream import segments
@@ -22,7 +22,7 @@ NOTHING = {
     "size": 0,
     "sha256": "0" * 64,
     "pieces": (),
-    "files": (File("version-2/snapshot.1", 1, "0" * 64),),
+    "files": (TarballFile("version-2/snapshot.1", 1, "0" * 64),),
 }
 
 
@@ -86,10 +86,10 @@ class Cluster:
         self.put_backup(self.now + 1, self.generation, self.history[-1].zxid)
 
     def put_backup(self, began: float, generation: int, last: int) -> None:
-        name = manifests.name_of(began)
+        name = manifests.backup_name_at(began)
         made = manifest_of({**NOTHING, "last": last})._replace(name=name, generation=generation)
-        self.bucket.put(f"{BACKUPS}{name}{ARCHIVE}", b"")
-        self.bucket.put(f"{BACKUPS}{name}{MANIFEST}", manifests.to_json(made))
+        self.bucket.put(f"{BACKUPS}{name}{TARBALL_SUFFIX}", b"")
+        self.bucket.put(f"{BACKUPS}{name}{MANIFEST_SUFFIX}", manifests.serialize_manifest(made))
 
     def lose_leader(self) -> None:
         """Elect a new leader. It may lack the old leader's last proposals, which that server uploaded as its log tail."""
@@ -133,7 +133,7 @@ def backed_up_twice() -> tuple[Cluster, str, str]:
         cluster.back_up()
     cluster.write(5)
     cluster.ship()
-    first, second = (entry.name for entry in catalogue.read(cluster.bucket, BACKUPS).entries)
+    first, second = (entry.name for entry in catalogue.read_catalogue(cluster.bucket, BACKUPS).entries)
     for name in (first, second):
-        cluster.bucket.put(f"{BACKUPS}{name}{VERIFIED}", b"")
+        cluster.bucket.put(f"{BACKUPS}{name}{VERIFIED_SUFFIX}", b"")
     return cluster, first, second

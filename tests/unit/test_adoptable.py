@@ -10,8 +10,8 @@ from kazoo.exceptions import NoNodeError
 
 from zkboot.errors import UnknownFact
 from zkboot.loop import quorum_discovery
-from zkboot.migrate import adoptable
-from zkboot.migrate.former_settings import Compared, as_terraform, as_toml, compare
+from zkboot.migrate import adoption_checks
+from zkboot.migrate.former_settings import SettingsComparison, compare_settings, format_as_terraform, format_as_toml
 from zkboot.model import ClusterScope, Configuration, Disk, DiskState, LocalNode, Mode, Server, Unknown
 from zkboot.node_protocols import Peer
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
@@ -30,7 +30,7 @@ HERE = Settings("demo", Aws("bucket"))
     ],
 )
 def test_members_that_zkboot_cannot_keep(server: Server, says: str) -> None:
-    (found,) = adoptable.of_the_configuration(HERE, Configuration(1, (Server(1, "10.0.0.1"), server)))
+    (found,) = adoption_checks.find_membership_obstacles(HERE, Configuration(1, (Server(1, "10.0.0.1"), server)))
     assert says in found
 
 
@@ -38,14 +38,16 @@ def test_its_data_is_looked_for_where_its_own_file_says(tmp_path: Path) -> None:
     """The server's log may have its own folder. Without this check, every transaction in it would be lost."""
     conf, data, logs = tmp_path / "conf", tmp_path / "data", tmp_path / "logs"
     settings = HERE._replace(node=Node(conf_dir=str(conf), data_dir=str(data)))
-    (nothing,) = adoptable.of_the_own_file(settings)
+    (nothing,) = adoption_checks.find_zoo_cfg_obstacles(settings)
     assert "copy this server's own zoo.cfg there" in nothing
     conf.mkdir()
     theirs = f"dataDir={data}/\ndataLogDir={logs}\n"
     (conf / "zoo.cfg").write_text(theirs)
-    (elsewhere,) = adoptable.of_the_own_file(settings)
+    (elsewhere,) = adoption_checks.find_zoo_cfg_obstacles(settings)
     assert f"in {logs}, not in {data}: set node.data_log_dir" in elsewhere
-    assert not list(adoptable.of_the_own_file(settings._replace(node=settings.node._replace(data_log_dir=str(logs)))))
+    assert not list(
+        adoption_checks.find_zoo_cfg_obstacles(settings._replace(node=settings.node._replace(data_log_dir=str(logs))))
+    )
     zoo_cfg.save_copy_of_original(str(conf))
     (conf / "zoo.cfg").write_text("zkboot's own")
     zoo_cfg.save_copy_of_original(str(conf))
@@ -65,9 +67,9 @@ THEIRS = {
 
 def compared(
     *given: str, live: Mapping[str, str] | None = None, zookeeper: Zookeeper = HERE.zookeeper, **theirs: str
-) -> Compared:
+) -> SettingsComparison:
     names = {name.replace("__", "."): value for name, value in theirs.items()}
-    return compare({**THEIRS, **names}, live or {}, HERE._replace(zookeeper=zookeeper), given.__contains__)
+    return compare_settings({**THEIRS, **names}, live or {}, HERE._replace(zookeeper=zookeeper), given.__contains__)
 
 
 def test_a_server_that_ran_with_what_the_settings_say_lacks_nothing() -> None:
@@ -82,31 +84,33 @@ def test_what_clients_rely_on_is_named_as_it_is_to_be_written() -> None:
         ssl__keyStore__password="hush",
         **{"4lw.commands.whitelist": "srvr, stat,ruok"},
     )
-    written = tomllib.loads(as_toml(found.missing))["zookeeper"]
+    written = tomllib.loads(format_as_toml(found.settings_to_add))["zookeeper"]
     assert written == {
         "max_session_timeout": 120_000,
         "max_client_cnxns": 0,
         "extra": {"sslQuorum": "true", "ssl.keyStore.password": "...", "4lw.commands.whitelist": "ruok, stat"},
     }
-    assert as_terraform({"zookeeper.snap_count": "5", "zookeeper.extra.a.b": "c"}) == (
+    assert format_as_terraform({"zookeeper.snap_count": "5", "zookeeper.extra.a.b": "c"}) == (
         'settings = { zookeeper = { snap_count = 5, extra = { "a.b" = "c" } } }'
     )
     same = Zookeeper(max_session_timeout=120_000, max_client_cnxns=0, extra={"sslQuorum": True})
-    assert not compared(zookeeper=same, maxSessionTimeout="120000", maxClientCnxns="0", sslQuorum="yes").missing
+    assert not compared(zookeeper=same, maxSessionTimeout="120000", maxClientCnxns="0", sslQuorum="yes").settings_to_add
 
 
 def test_where_its_file_says_nothing_a_server_that_runs_tells_and_else_zookeepers_own_value_counts() -> None:
     live = {"maxClientCnxns": "200", "tickTime": "4000", "maxSessionTimeout": "40000"}
-    assert compared(live=live).missing == {"zookeeper.max_client_cnxns": "200"}
+    assert compared(live=live).settings_to_add == {"zookeeper.max_client_cnxns": "200"}
     silent = {name: value for name, value in THEIRS.items() if name != "tickTime"}
-    assert compare(silent, {}, HERE, lambda setting: False).missing == {"zookeeper.tick_time": "3000"}
-    assert len(compare(silent, {}, HERE, lambda setting: True).changed) == 3, "the sessions' limits follow from it"
+    assert compare_settings(silent, {}, HERE, lambda setting: False).settings_to_add == {"zookeeper.tick_time": "3000"}
+    assert len(compare_settings(silent, {}, HERE, lambda setting: True).change_notices) == 3, (
+        "the sessions' limits follow from it"
+    )
 
 
 def test_the_lines_to_add_can_be_read_as_they_are() -> None:
     """ZooKeeper keeps three snapshots, also if its file says one."""
     theirs = {"tickTime": "2000", "autopurge.snapRetainCount": "1", "snapCount": "0500", "commitLogCount": "0500"}
-    lines = as_toml(compare(theirs, {}, HERE, lambda setting: False).missing)
+    lines = format_as_toml(compare_settings(theirs, {}, HERE, lambda setting: False).settings_to_add)
     assert tomllib.loads(lines) == {"zookeeper": {"snap_count": 500, "extra": {"commitLogCount": "0500"}}}
 
 
@@ -124,16 +128,16 @@ def test_neither_the_former_nor_the_new_password_is_said() -> None:
 def test_what_zkboot_changes_all_the_same_is_said() -> None:
     silent = {name: value for name, value in THEIRS.items() if not name.startswith(("autopurge", "admin"))}
     theirs = {**silent, "DigestAuthenticationProvider.superDigest": "super:hush", "initLimit": "30"}
-    missing, impossible, changed = compare(theirs, {}, HERE, lambda setting: False)
+    missing, impossible, changed = compare_settings(theirs, {}, HERE, lambda setting: False)
     assert not missing and not impossible and "hush" not in str(changed)
     for part in ("initLimit", "superDigest: the super password is in SSM", "snapshots are kept", "AdminServer is off"):
         assert len([change for change in changed if part in change]) == 1
 
 
 def test_what_zkboot_cannot_live_with_is_refused() -> None:
-    (why,) = compared(skipACL="yes").impossible
+    (why,) = compared(skipACL="yes").obstacles
     assert why.startswith("with skipACL=yes everyone could read and change every znode: ")
-    assert compared(tickTime="2 s").impossible == ["tickTime=2 s is not a number: correct it in zoo.cfg"]
+    assert compared(tickTime="2 s").obstacles == ["tickTime=2 s is not a number: correct it in zoo.cfg"]
 
 
 def test_an_ensemble_of_zookeeper_3_4_shows_no_configuration() -> None:

@@ -10,27 +10,27 @@ from zkboot.backup.age_file import NewestBackup
 
 def test_what_was_seen_is_read_again(tmp_path: Path) -> None:
     state = f"{tmp_path}/state"
-    assert age_file.read(state) is None
-    age_file.write(state, NewestBackup("20261122T104700Z", 5.0, 7.0))
-    assert age_file.read(state) == NewestBackup("20261122T104700Z", 5.0, 7.0)
-    age_file.forget(state)
-    age_file.forget(state)
-    assert age_file.read(state) is None
+    assert age_file.read_newest_backup(state) is None
+    age_file.write_newest_backup(state, NewestBackup("20261122T104700Z", 5.0, 7.0))
+    assert age_file.read_newest_backup(state) == NewestBackup("20261122T104700Z", 5.0, 7.0)
+    age_file.delete_age_file(state)
+    age_file.delete_age_file(state)
+    assert age_file.read_newest_backup(state) is None
 
 
 def test_that_there_is_none_is_known_since_it_was_first_seen(tmp_path: Path) -> None:
     state = str(tmp_path)
-    age_file.write(state, NewestBackup(None, 5.0, 5.0))
-    age_file.write(state, NewestBackup(None, 9.0, 9.0))
-    assert age_file.read(state) == NewestBackup(None, 5.0, 9.0)
-    age_file.write(state, NewestBackup("20261122T104700Z", 8.0, 11.0))
-    age_file.write(state, NewestBackup(None, 12.0, 12.0))
-    assert age_file.read(state) == NewestBackup(None, 12.0, 12.0)
+    age_file.write_newest_backup(state, NewestBackup(None, 5.0, 5.0))
+    age_file.write_newest_backup(state, NewestBackup(None, 9.0, 9.0))
+    assert age_file.read_newest_backup(state) == NewestBackup(None, 5.0, 9.0)
+    age_file.write_newest_backup(state, NewestBackup("20261122T104700Z", 8.0, 11.0))
+    age_file.write_newest_backup(state, NewestBackup(None, 12.0, 12.0))
+    assert age_file.read_newest_backup(state) == NewestBackup(None, 12.0, 12.0)
 
 
 @pytest.mark.parametrize(
     "text", ["", "[]", "{", '{"schema": 2, "name": null, "as_of": 1, "seen": 1}', '{"schema": 1, "name": "x"}']
 )
 def test_what_is_none_of_ours_says_nothing(tmp_path: Path, text: str) -> None:
-    Path(age_file.path(str(tmp_path))).write_text(text)
-    assert age_file.read(str(tmp_path)) is None
+    Path(age_file.age_file_path(str(tmp_path))).write_text(text)
+    assert age_file.read_newest_backup(str(tmp_path)) is None

@@ -15,12 +15,12 @@ from hypothesis import strategies as st
 
 from tests.lab.zk_data import record, write_log, write_snapshot
 from tests.unit.backups import NAME, manifest_of
-from zkboot.backup import archive, compressed, survey
+from zkboot.backup import file_selection, gzip_stream, tarball
 from zkboot.backup import manifest as manifests
-from zkboot.backup.archive import Checksums
-from zkboot.backup.compressed import FAST, Inflater
+from zkboot.backup.gzip_stream import FAST_ZLIB, GzipLibrary
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.sequence import Sequence, Watched
+from zkboot.backup.sequence_verifier import HashingReader, SequenceVerifier
+from zkboot.backup.tarball import StreamHasher
 from zkboot.errors import Damaged, NewerSchema, UnknownFact
 from zkboot.zookeeper.file_formats import txnlog
 
@@ -38,29 +38,29 @@ def data(tmp_path: Path) -> Path:
     return folder
 
 
-def source(folder: Path) -> survey.DataFolders:
-    return survey.DataFolders(str(folder), str(folder), LARGEST)
+def source(folder: Path) -> file_selection.DataFolders:
+    return file_selection.DataFolders(str(folder), str(folder), LARGEST)
 
 
 def written(folder: Path, wanted: int = 0) -> tuple[Manifest, bytes]:
-    with survey.survey(source(folder), wanted) as found:
+    with file_selection.open_consistent_files(source(folder), wanted) as found:
         return send(found)
 
 
-def send(found: survey.Survey) -> tuple[Manifest, bytes]:
+def send(found: file_selection.BackupFileSet) -> tuple[Manifest, bytes]:
     sent: list[bytes] = []
-    made = archive.write(found, 1.7e9, LARGEST, sent.append)
+    made = tarball.write_tarball(found, 1.7e9, LARGEST, sent.append)
     return manifest_of(made._asdict()), b"".join(sent)
 
 
-def check(manifest: Manifest, body: bytes, library: Inflater = zlib) -> dict[str, bytes]:
+def check(manifest: Manifest, body: bytes, library: GzipLibrary = zlib) -> dict[str, bytes]:
     kept: dict[str, bytes] = {}
 
     def keep(path: str, data: bytes) -> None:
         kept[path] = kept.get(path, b"") + data
 
     pieces = iter([body[at : at + 100] for at in range(0, len(body), 100)])
-    archive.check(manifest, pieces, keep, library=library)
+    tarball.verify_tarball(manifest, pieces, keep, gzip_library=library)
     return kept
 
 
@@ -81,7 +81,7 @@ def test_the_newest_snapshot_and_the_logs_after_it_cut_at_their_last_record(data
     assert kept["version-2/log.9"] == (data / "log.9").read_bytes()[:-1000]
     with tarfile.open(fileobj=io.BytesIO(body), mode="r:gz") as tar:
         assert tar.getnames() == list(kept)
-    assert manifests.of_json(manifests.to_json(manifest), f"backups/a/{NAME}.manifest.json") == manifest
+    assert manifests.parse_manifest(manifests.serialize_manifest(manifest), f"backups/a/{NAME}.manifest.json") == manifest
 
 
 def test_split_folders(data: Path, tmp_path: Path) -> None:
@@ -89,7 +89,7 @@ def test_split_folders(data: Path, tmp_path: Path) -> None:
     logs.mkdir(parents=True)
     for path in data.glob("log.*"):
         path.rename(logs / path.name)
-    with survey.survey(survey.DataFolders(str(data), str(logs), LARGEST), 11) as found:
+    with file_selection.open_consistent_files(file_selection.DataFolders(str(data), str(logs), LARGEST), 11) as found:
         manifest, body = send(found)
     assert len(check(manifest, body)) == 3
 
@@ -147,7 +147,7 @@ def test_the_logs_must_reach_what_the_snapshot_may_hold(data: Path) -> None:
 
 
 def test_a_broken_record_is_named(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(survey, "TAIL_ATTEMPTS", 2)
+    monkeypatch.setattr(file_selection, "LOG_END_READ_ATTEMPTS", 2)
     for name in ("log.1", "log.9"):
         path = data / name
         good = path.read_bytes()
@@ -159,7 +159,7 @@ def test_a_broken_record_is_named(data: Path, monkeypatch: pytest.MonkeyPatch) -
 
 def test_nobody_takes_what_lies_before_a_broken_record_for_all(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Without a quorum, it is unknown which transactions the copy must contain. The copy must then reach the end of the log."""
-    monkeypatch.setattr(survey, "TAIL_ATTEMPTS", 2)
+    monkeypatch.setattr(file_selection, "LOG_END_READ_ATTEMPTS", 2)
     path = data / "log.9"
     second = [record.offset for record in txnlog.read_log(str(path), 2 << 20)][1]
     good = path.read_bytes()
@@ -171,7 +171,7 @@ def test_nobody_takes_what_lies_before_a_broken_record_for_all(data: Path, monke
 
 
 def test_a_server_that_is_behind(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(survey, "AHEAD_SECONDS", 0.2)
+    monkeypatch.setattr(file_selection, "LOG_CATCH_UP_TIMEOUT_SECONDS", 0.2)
     with pytest.raises(
         UnknownFact, match=r"ends with transaction 0xb after 0\.2 s; the ensemble is at 0xc: this server is behind"
     ):
@@ -182,21 +182,21 @@ def test_a_server_that_is_behind(data: Path, monkeypatch: pytest.MonkeyPatch) ->
 
 
 def test_files_that_are_purged_after_the_survey_are_copied_all_the_same(data: Path) -> None:
-    with survey.survey(source(data), 11) as found:
+    with file_selection.open_consistent_files(source(data), 11) as found:
         for path in data.iterdir():
             path.unlink()
         assert len(check(*send(found))) == 3
 
 
 def test_a_log_truncated_after_the_survey_is_no_backup(data: Path) -> None:
-    with survey.survey(source(data), 11) as found:
+    with file_selection.open_consistent_files(source(data), 11) as found:
         os.truncate(data / "log.9", 60)
         with pytest.raises(Damaged, match=r"version-2/log\.9, offset \d+: cut short"):
             send(found)
 
 
 def test_a_log_rewritten_after_the_survey_is_no_backup(data: Path) -> None:
-    with survey.survey(source(data), 11) as found:
+    with file_selection.open_consistent_files(source(data), 11) as found:
         body = (data / "log.9").read_bytes()
         (data / "log.9").write_bytes(body[:50] + b"??" + body[52:])
         with pytest.raises(Damaged, match=r"version-2/log\.9, offset 16: a record fails its checksum"):
@@ -241,12 +241,12 @@ def test_a_wrong_byte_anywhere_is_found_with_its_offset(whole: tuple[Manifest, b
 
 
 def test_the_piece_is_named(whole: tuple[Manifest, bytes], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(compressed, "PIECE", 64)
-    monkeypatch.setattr(manifests, "PIECE", 64)
+    monkeypatch.setattr(gzip_stream, "PIECE_BYTES", 64)
+    monkeypatch.setattr(manifests, "PIECE_BYTES", 64)
     manifest, body = whole
-    sums = Checksums()
-    sums.add(body)
-    size, sha256, pieces = sums.end()
+    sums = StreamHasher()
+    sums.update(body)
+    size, sha256, pieces = sums.finish()
     manifest = manifest._replace(size=size, sha256=sha256, pieces=pieces)
     check(manifest, body)
     with pytest.raises(Damaged, match="offset 128: the 64 bytes from here fail"):
@@ -280,9 +280,9 @@ def forged(manifest: Manifest, *members: tuple[tarfile.TarInfo, bytes]) -> tuple
 
 
 def resealed(manifest: Manifest, body: bytes) -> tuple[Manifest, bytes]:
-    sums = Checksums()
-    sums.add(body)
-    size, sha256, pieces = sums.end()
+    sums = StreamHasher()
+    sums.update(body)
+    size, sha256, pieces = sums.finish()
     return manifest._replace(size=size, sha256=sha256, pieces=pieces), body
 
 
@@ -296,10 +296,10 @@ def test_bytes_in_the_padding_behind_a_file_are_damage(whole: tuple[Manifest, by
 
 def test_a_second_snapshot_and_a_cut_log_are_damage_whatever_their_checksums(tmp_path: Path) -> None:
     def verify(*paths: Path) -> None:
-        sequence = Sequence(LARGEST)
+        sequence = SequenceVerifier(LARGEST)
         for path in paths:
             size = path.stat().st_size
-            sequence.file(Watched(io.BytesIO(path.read_bytes()).read, path.name, size, len), path.name, size)
+            sequence.verify_file(HashingReader(io.BytesIO(path.read_bytes()).read, path.name, size, len), path.name, size)
 
     snapshot, log = write_snapshot(tmp_path, 0), write_log(tmp_path, [1, 2], padding=0)
     verify(snapshot, log)
@@ -335,7 +335,7 @@ def test_what_the_manifest_does_not_name_is_refused_before_a_byte_is_kept(
     kept: list[str] = []
     forgery, body = forged(manifest, (about, b""))
     with pytest.raises(Damaged, match=rf"{NAME}\.tar\.gz: holds "):
-        archive.check(forgery, iter([body]), lambda path, data: kept.append(path))
+        tarball.verify_tarball(forgery, iter([body]), lambda path, data: kept.append(path))
     assert not kept
 
 
@@ -355,8 +355,8 @@ def test_a_file_replaced_by_a_whole_one_is_found(whole: tuple[Manifest, bytes], 
         check(forgery, body)
 
 
-@pytest.mark.parametrize("library", [zlib, FAST])
-def test_what_is_no_gzip(whole: tuple[Manifest, bytes], library: Inflater) -> None:
+@pytest.mark.parametrize("library", [zlib, FAST_ZLIB])
+def test_what_is_no_gzip(whole: tuple[Manifest, bytes], library: GzipLibrary) -> None:
     manifest = whole[0]
     with pytest.raises(Damaged, match="not gzip data"):
         check(*resealed(manifest, b"no gzip at all"), library)
@@ -380,7 +380,7 @@ def test_whatever_somebody_puts_there_is_whole_or_damaged(whole: tuple[Manifest,
         plain[at : at + data.draw(st.integers(0, 600))] = data.draw(st.binary(max_size=600))
     forgery, changed = resealed(manifest, gzip.compress(bytes(plain)))
     try:
-        kept = check(forgery, changed, data.draw(st.sampled_from([zlib, FAST])))
+        kept = check(forgery, changed, data.draw(st.sampled_from([zlib, FAST_ZLIB])))
     except Damaged as damage:
         assert str(damage).startswith(f"{NAME}.tar.gz")
     else:
@@ -392,25 +392,25 @@ def test_whatever_somebody_puts_there_is_whole_or_damaged(whole: tuple[Manifest,
 
 def test_a_manifest_that_cannot_be_read_is_named(whole: tuple[Manifest, bytes]) -> None:
     key = f"backups/a/{NAME}.manifest.json"
-    good = manifests.to_json(whole[0])
+    good = manifests.serialize_manifest(whole[0])
     with pytest.raises(Damaged, match=f"{key}: not JSON"):
-        manifests.of_json(good[:-5], key)
+        manifests.parse_manifest(good[:-5], key)
     with pytest.raises(Damaged, match=f"{key}: not JSON"):
-        manifests.of_json(b"[" * 100_000, key)
+        manifests.parse_manifest(b"[" * 100_000, key)
     with pytest.raises(NewerSchema, match="has schema 2, newer"):
-        manifests.of_json(good.replace(b'"schema": 1', b'"schema": 2'), key)
+        manifests.parse_manifest(good.replace(b'"schema": 1', b'"schema": 2'), key)
     with pytest.raises(Damaged, match="the manifest of another backup"):
-        manifests.of_json(good, "backups/a/20200101T000000Z.manifest.json")
+        manifests.parse_manifest(good, "backups/a/20200101T000000Z.manifest.json")
     for old, new in ((b"version-2/log.1", b"../../x/log.1"), (b'"0xb"', b'"b"'), (b'"generation": 1', b'"generation": -1')):
         with pytest.raises(Damaged, match="not a manifest of schema 1"):
-            manifests.of_json(good.replace(old, new), key)
+            manifests.parse_manifest(good.replace(old, new), key)
 
 
 def test_what_a_later_version_adds_to_a_manifest_is_passed_over(whole: tuple[Manifest, bytes]) -> None:
-    later = manifests.to_json(whole[0])
+    later = manifests.serialize_manifest(whole[0])
     for field in (b'"schema"', b'"path"'):
         later = later.replace(field, b'"colour": "red", ' + field)
-    assert manifests.of_json(later, f"backups/a/{NAME}.manifest.json") == whole[0]
+    assert manifests.parse_manifest(later, f"backups/a/{NAME}.manifest.json") == whole[0]
 
 
 def test_files_that_come_twice_or_out_of_order_are_no_manifest(whole: tuple[Manifest, bytes]) -> None:
@@ -425,11 +425,11 @@ def test_files_that_come_twice_or_out_of_order_are_no_manifest(whole: tuple[Mani
         (first, snapshot),
     ):
         with pytest.raises(Damaged, match="not a manifest of schema 1: files must be a snapshot and then"):
-            manifests.of_json(manifests.to_json(good._replace(files=files)), key)
+            manifests.parse_manifest(manifests.serialize_manifest(good._replace(files=files)), key)
 
 
 def test_names_are_times() -> None:
-    assert manifests.name_of(manifests.instant_of(NAME)) == NAME
+    assert manifests.backup_name_at(manifests.start_time_from_name(NAME)) == NAME
 
 
 def test_a_broken_record_in_an_older_log_is_damage_although_the_next_log_begins_an_epoch(tmp_path: Path) -> None:
@@ -452,5 +452,5 @@ def test_a_backup_waits_a_second_for_a_record_that_the_server_is_writing(data: P
         if sum(pauses) >= 1:
             log.write_bytes(finished)
 
-    monkeypatch.setattr(survey.time, "sleep", sleep)
+    monkeypatch.setattr(file_selection.time, "sleep", sleep)
     assert written(data, wanted=11)[0].last == 11

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from tests.unit.backups import manifest_of
-from zkboot.backup.sequence import expect_fit, extended_types
+from zkboot.backup.sequence_verifier import has_extended_types, require_compatible_settings
 from zkboot.errors import Unfit
 from zkboot.settings.keys import Aws, Settings, Zookeeper
 
@@ -25,13 +25,13 @@ EMPTY = {"first": 1, "last": 2, "largest": 0, "size": 0, "sha256": "", "pieces":
 )
 def test_znodes_with_a_time_to_live_go_only_where_they_are_kept(zookeeper: dict[str, Any], known: bool) -> None:
     settings, plain = Settings("demo", Aws("bucket"), zookeeper=Zookeeper(**zookeeper)), manifest_of(dict(EMPTY))
-    assert extended_types(settings) is known
-    expect_fit(plain, settings)
+    assert has_extended_types(settings) is known
+    require_compatible_settings(plain, settings)
     if known:
-        expect_fit(plain._replace(extended_types=True), settings)
+        require_compatible_settings(plain._replace(extended_types=True), settings)
     else:
         with pytest.raises(Unfit, match=r"Set zookeeper\.extra\.extendedTypesEnabled = true on every node"):
-            expect_fit(plain._replace(extended_types=True), settings)
+            require_compatible_settings(plain._replace(extended_types=True), settings)
 
 
 @pytest.mark.parametrize("record", [70 << 20, 200 << 20])
@@ -39,8 +39,8 @@ def test_the_setting_is_named_with_which_a_server_loads_the_longest_record(recor
     manifest = manifest_of(EMPTY | {"largest": record})
     settings = Settings("demo", Aws("bucket"))
     with pytest.raises(Unfit, match=r"Set zookeeper\.jute_maxbuffer = \d+ or more") as raised:
-        expect_fit(manifest, settings)
+        require_compatible_settings(manifest, settings)
     least = int(str(raised.value).partition("jute_maxbuffer = ")[2].split()[0])
-    expect_fit(manifest, settings._replace(zookeeper=Zookeeper(jute_maxbuffer=least)))
+    require_compatible_settings(manifest, settings._replace(zookeeper=Zookeeper(jute_maxbuffer=least)))
     with pytest.raises(Unfit):
-        expect_fit(manifest, settings._replace(zookeeper=Zookeeper(jute_maxbuffer=least - 1)))
+        require_compatible_settings(manifest, settings._replace(zookeeper=Zookeeper(jute_maxbuffer=least - 1)))

@@ -8,17 +8,17 @@ import pytest
 from tests.unit.backups import quorum
 from zkboot.backup import catalogue
 from zkboot.backup import manifest as manifests
-from zkboot.backup.manifest import instant_of, name_of
-from zkboot.backup.store import Listing
+from zkboot.backup.manifest import backup_name_at, start_time_from_name
+from zkboot.backup.store import ObjectListing
 from zkboot.errors import UnknownFact, UsageError
 from zkboot.model import Quorum
 from zkboot.settings.keys import Aws, Settings
-from zkboot.upkeep import due, lease, schedule
+from zkboot.upkeep import due_checks, lease, schedule
 from zkboot.world import HookWait, Stored
 
 DAY = 86_400.0
 NAME = "20261122T104700Z"
-BEGAN = instant_of(NAME)
+BEGAN = start_time_from_name(NAME)
 
 
 def listed(date: float, *objects: str, **modified: float) -> catalogue.Catalogue:
@@ -26,10 +26,10 @@ def listed(date: float, *objects: str, **modified: float) -> catalogue.Catalogue
     archives = [name.replace(".manifest.json", ".tar.gz") for name in objects if name.endswith(".manifest.json")]
     kinds = {name: name.rpartition(".")[0].rpartition(".")[2] for name in (*objects, *archives)}
     keys = {
-        f"b/{name}": modified.get(kind, manifests.instant_of(name[:16]) if manifests.is_name(name[:16]) else 0.0)
+        f"b/{name}": modified.get(kind, manifests.start_time_from_name(name[:16]) if manifests.is_backup_name(name[:16]) else 0.0)
         for name, kind in kinds.items()
     }
-    return catalogue.of_listing(Listing(keys, date), "b/")
+    return catalogue.catalogue_from_listing(ObjectListing(keys, date), "b/")
 
 
 @pytest.mark.parametrize(
@@ -42,84 +42,103 @@ def listed(date: float, *objects: str, **modified: float) -> catalogue.Catalogue
     ],
 )
 def test_an_observer_or_a_follower_before_the_leader(seen: Quorum, order: tuple[int, ...]) -> None:
-    assert schedule.order(seen) == order
+    assert schedule.rank_members_for_backup(seen) == order
 
 
 def test_the_first_goes_at_once_the_others_when_it_does_not() -> None:
     seen = quorum(1)
-    assert schedule.refusal(seen, 2, 0.0) == ""
-    assert schedule.refusal(seen, 3, 60.0) == "it is server 2's turn; this node takes over in 2340 s if it is not done by then"
-    assert schedule.refusal(seen, 3, 2 * schedule.TIMER_PERIOD) == ""
-    assert schedule.refusal(seen, 1, 2 * schedule.TIMER_PERIOD) and not schedule.refusal(seen, 1, 4 * schedule.TIMER_PERIOD)
+    assert schedule.reason_to_wait_for_other_members(seen, 2, 0.0) == ""
     assert (
-        schedule.refusal(seen, 9, 1e9) == schedule.refusal(seen, None, 1e9) == "this node is not a serving member of the ensemble"
+        schedule.reason_to_wait_for_other_members(seen, 3, 60.0)
+        == "it is server 2's turn; this node takes over in 2340 s if it is not done by then"
+    )
+    assert schedule.reason_to_wait_for_other_members(seen, 3, 2 * schedule.TIMER_PERIOD_SECONDS) == ""
+    assert schedule.reason_to_wait_for_other_members(
+        seen, 1, 2 * schedule.TIMER_PERIOD_SECONDS
+    ) and not schedule.reason_to_wait_for_other_members(seen, 1, 4 * schedule.TIMER_PERIOD_SECONDS)
+    assert (
+        schedule.reason_to_wait_for_other_members(seen, 9, 1e9)
+        == schedule.reason_to_wait_for_other_members(seen, None, 1e9)
+        == "this node is not a serving member of the ensemble"
     )
 
 
 def test_one_follower_makes_the_first_backup_while_others_still_observe() -> None:
     seen = quorum(1, observers=(4, 5))
-    assert [own for own in (None, 1, 2, 3, 4, 5) if due.is_first_follower(SimpleNamespace(quorum=seen, server_id=own))] == [2]
+    assert [
+        own for own in (None, 1, 2, 3, 4, 5) if due_checks.is_lowest_id_follower(SimpleNamespace(quorum=seen, server_id=own))
+    ] == [2]
 
 
 def test_exactly_one_goes_while_none_is_late() -> None:
     for seen in (quorum(1), quorum(3), quorum(2, observers=(4,)), quorum(2, silent=(1,))):
-        assert [i for i in range(6) if not schedule.refusal(seen, i, 0.0)] == [schedule.order(seen)[0]]
+        assert [i for i in range(6) if not schedule.reason_to_wait_for_other_members(seen, i, 0.0)] == [
+            schedule.rank_members_for_backup(seen)[0]
+        ]
 
 
 def test_a_backup_is_due_a_look_before_the_interval_has_passed() -> None:
     archive, manifest, current = f"{NAME}.tar.gz", f"{NAME}.manifest.json", f"{NAME}.current.json"
-    assert schedule.due(listed(BEGAN), DAY) == 0.0
-    assert schedule.due(listed(BEGAN + DAY, archive), DAY) == 0.0  # without a manifest it is no backup
-    assert schedule.due(listed(BEGAN + 100, archive, manifest), DAY) == 100 + schedule.TIMER_PERIOD - DAY
-    assert schedule.due(listed(BEGAN + DAY, archive, manifest), DAY) == schedule.TIMER_PERIOD
+    assert schedule.seconds_backup_overdue(listed(BEGAN), DAY) == 0.0
+    assert schedule.seconds_backup_overdue(listed(BEGAN + DAY, archive), DAY) == 0.0  # without a manifest it is no backup
     assert (
-        schedule.due(listed(BEGAN + DAY, archive, manifest, current, current=BEGAN + DAY - 10), DAY)
-        == 10 + schedule.TIMER_PERIOD - DAY
+        schedule.seconds_backup_overdue(listed(BEGAN + 100, archive, manifest), DAY) == 100 + schedule.TIMER_PERIOD_SECONDS - DAY
+    )
+    assert schedule.seconds_backup_overdue(listed(BEGAN + DAY, archive, manifest), DAY) == schedule.TIMER_PERIOD_SECONDS
+    assert (
+        schedule.seconds_backup_overdue(listed(BEGAN + DAY, archive, manifest, current, current=BEGAN + DAY - 10), DAY)
+        == 10 + schedule.TIMER_PERIOD_SECONDS - DAY
     )
 
 
 def test_a_clock_that_was_ahead_for_a_while_puts_no_backup_off() -> None:
     """The clock of a store (not Amazon's) was one year ahead when a backup was made. Backup names never go backwards."""
     ahead = BEGAN + 365 * DAY
-    names = [name_of(ahead), name_of(ahead + 1)]
+    names = [backup_name_at(ahead), backup_name_at(ahead + 1)]
     objects = {f"b/{name}{ending}": ahead for name in names[:1] for ending in (".tar.gz", ".manifest.json")}
-    found = catalogue.of_listing(Listing(objects, BEGAN + DAY), "b/")
-    assert schedule.due(found, DAY) == 0.0, "nobody knows when that was"
+    found = catalogue.catalogue_from_listing(ObjectListing(objects, BEGAN + DAY), "b/")
+    assert schedule.seconds_backup_overdue(found, DAY) == 0.0, "nobody knows when that was"
     objects |= {f"b/{names[1]}{ending}": BEGAN + DAY for ending in (".tar.gz", ".manifest.json")}
-    found = catalogue.of_listing(Listing(objects, BEGAN + DAY + 100), "b/")
-    assert found.newest and found.newest.name == names[1] and found.newest.as_of == BEGAN + DAY
-    assert schedule.due(found, DAY) == 100 + schedule.TIMER_PERIOD - DAY
+    found = catalogue.catalogue_from_listing(ObjectListing(objects, BEGAN + DAY + 100), "b/")
+    assert (
+        found.newest_undamaged
+        and found.newest_undamaged.name == names[1]
+        and found.newest_undamaged.complete_as_of == BEGAN + DAY
+    )
+    assert schedule.seconds_backup_overdue(found, DAY) == 100 + schedule.TIMER_PERIOD_SECONDS - DAY
 
 
 def test_the_newest_is_the_last_by_name_and_others_are_asked_for_by_name() -> None:
-    later = name_of(BEGAN + 1)
+    later = backup_name_at(BEGAN + 1)
     found = listed(
         0.0, f"{later}.manifest.json", f"{NAME}.manifest.json", f"{NAME}.verified.json", "x.manifest.json", verified=5.0
     )
-    assert [(e.name, e.verified) for e in found.entries] == [(NAME, 5.0), (later, None)]
-    assert found.newest and found.newest.name == later and found.named(NAME).began == BEGAN
+    assert [(e.name, e.verified_at) for e in found.entries] == [(NAME, 5.0), (later, None)]
+    assert found.newest_undamaged and found.newest_undamaged.name == later and found.require_backup(NAME).started_at == BEGAN
     with pytest.raises(UsageError, match=f"there is no backup x; the latest is {later}"):
-        found.named("x")
+        found.require_backup("x")
 
 
 def test_what_no_clock_ever_shows_is_no_name() -> None:
     found = listed(0.0, f"{NAME}.manifest.json", "20261322T104700Z.manifest.json", "20260230T000000Z.manifest.json")
-    assert [entry.began for entry in found.entries] == [BEGAN]
+    assert [entry.started_at for entry in found.entries] == [BEGAN]
 
 
 def test_a_backup_found_damaged_is_not_the_newest_any_more() -> None:
-    later = name_of(BEGAN + DAY)
+    later = backup_name_at(BEGAN + DAY)
     names = f"{NAME}.manifest.json", f"{later}.manifest.json", f"{later}.verified.json", f"{later}.damaged.json"
     for verified, damaged, newest in ((5.0, 6.0, NAME), (6.0, 6.0, NAME), (7.0, 6.0, later)):
         found = listed(BEGAN + DAY, *names, verified=verified, damaged=damaged)
-        assert found.latest and found.latest.name == later and found.newest and found.newest.name == newest
-        assert schedule.due(found, DAY) == (schedule.TIMER_PERIOD if newest == NAME else schedule.TIMER_PERIOD - DAY)
+        assert found.latest and found.latest.name == later and found.newest_undamaged and found.newest_undamaged.name == newest
+        assert schedule.seconds_backup_overdue(found, DAY) == (
+            schedule.TIMER_PERIOD_SECONDS if newest == NAME else schedule.TIMER_PERIOD_SECONDS - DAY
+        )
 
 
 def test_a_backup_without_its_archive_is_a_damaged_one() -> None:
     marks = {f"b/{NAME}.manifest.json": 4.0, f"b/{NAME}.verified.json": 5.0}
-    (entry,) = catalogue.of_listing(Listing(marks, 9.0), "b/").entries
-    assert (entry.verified, entry.damaged) == (None, 4.0)
+    (entry,) = catalogue.catalogue_from_listing(ObjectListing(marks, 9.0), "b/").entries
+    assert (entry.verified_at, entry.damaged_at) == (None, 4.0)
 
 
 @pytest.mark.parametrize(("drilled", "differs"), [(BEGAN + 8, BEGAN + 9), (BEGAN + 9, BEGAN + 8)])
@@ -127,23 +146,26 @@ def test_of_two_drills_the_later_one_holds_and_either_was_one(drilled: float, di
     objects = (f"{NAME}.{mark}.json" for mark in ("manifest", "drilled", "differs"))
     found = listed(BEGAN + 10, *objects, drilled=drilled, differs=differs)
     (entry,) = found.entries
-    assert (entry.drilled is None, entry.differs is None) == (drilled < differs, drilled > differs) and not entry.damaged
-    assert schedule.drill_due(found, DAY) == 1 - DAY
-    assert bool(schedule.drill_trouble(found, DAY)) == (drilled < differs)
-    assert schedule.drill_trouble(found._replace(date=BEGAN + 2 * DAY), DAY), "also if the next one cannot run"
+    assert (entry.drill_passed_at is None, entry.drill_differed_at is None) == (
+        drilled < differs,
+        drilled > differs,
+    ) and not entry.damaged_at
+    assert schedule.seconds_drill_overdue(found, DAY) == 1 - DAY
+    assert bool(schedule.reason_drills_are_unhealthy(found, DAY)) == (drilled < differs)
+    assert schedule.reason_drills_are_unhealthy(found._replace(listed_at=BEGAN + 2 * DAY), DAY), "also if the next one cannot run"
 
 
 def test_the_first_drill_is_due_at_once_and_for_the_others_when_it_is_late() -> None:
     found = listed(BEGAN + 100, f"{NAME}.manifest.json")
-    assert schedule.drill_due(found, DAY) == 100
-    assert schedule.drill_due(found._replace(entries=()), DAY) < 0
+    assert schedule.seconds_drill_overdue(found, DAY) == 100
+    assert schedule.seconds_drill_overdue(found._replace(entries=()), DAY) < 0
 
 
 def test_a_backup_that_was_never_read_back_is_noticed_a_look_later() -> None:
     manifest, verified = f"{NAME}.manifest.json", f"{NAME}.verified.json"
-    assert not schedule.unverified(listed(BEGAN + schedule.TIMER_PERIOD, manifest))
-    assert schedule.unverified(listed(BEGAN + schedule.TIMER_PERIOD + 1, manifest))
-    assert not schedule.unverified(listed(BEGAN + DAY, manifest, verified))
+    assert not schedule.is_verification_overdue(listed(BEGAN + schedule.TIMER_PERIOD_SECONDS, manifest))
+    assert schedule.is_verification_overdue(listed(BEGAN + schedule.TIMER_PERIOD_SECONDS + 1, manifest))
+    assert not schedule.is_verification_overdue(listed(BEGAN + DAY, manifest, verified))
 
 
 def stored(holder: str, age: float) -> Stored:
@@ -151,12 +173,14 @@ def stored(holder: str, age: float) -> Stored:
 
 
 def test_a_lease_is_free_when_nobody_renews_it() -> None:
-    assert lease.free(None, "i-1") and lease.free(stored("", 0), "i-1")
-    assert lease.free(stored("i-1", 0), "i-1")  # a killed zkboot of the same node held it; the node's lock prevents two at once
-    assert not lease.free(stored("i-2", lease.LASTS), "i-1")
-    assert lease.free(stored("i-2", lease.LASTS + 1), "i-1")
+    assert lease.can_acquire_lease(None, "i-1") and lease.can_acquire_lease(stored("", 0), "i-1")
+    assert lease.can_acquire_lease(
+        stored("i-1", 0), "i-1"
+    )  # a killed zkboot of the same node held it; the node's lock prevents two at once
+    assert not lease.can_acquire_lease(stored("i-2", lease.LEASE_TTL_SECONDS), "i-1")
+    assert lease.can_acquire_lease(stored("i-2", lease.LEASE_TTL_SECONDS + 1), "i-1")
     with pytest.raises(UnknownFact, match="delete this object"):
-        lease.free(Stored(b"[]", "e", 0, 0), "i-1")
+        lease.can_acquire_lease(Stored(b"[]", "e", 0, 0), "i-1")
 
 
 @pytest.mark.parametrize(("waits", "kept"), [(None, False), (60.0, False), (1201.0, True), ("unknown", True)])
@@ -169,4 +193,4 @@ def test_whoever_leaves_within_minutes_makes_no_backup(waits: float | str | None
         return None if waits is None else HookWait(BEGAN - waits, BEGAN + DAY)
 
     world: Any = SimpleNamespace(group=SimpleNamespace(wait=wait))
-    assert due.is_kept(world, Settings("orders", Aws(bucket="b")), BEGAN) is kept
+    assert due_checks.is_termination_stalled(world, Settings("orders", Aws(bucket="b")), BEGAN) is kept

@@ -14,9 +14,18 @@ import pytest
 from tests.lab.stream import repository
 from tests.unit.backups import manifest_of
 from zkboot.backup import age_file, catalogue
-from zkboot.backup.manifest import ARCHIVE, CURRENT, DRILLED, MANIFEST, VERIFIED, File, instant_of, to_json
-from zkboot.backup.repository import Repository
-from zkboot.backup.store import Listing
+from zkboot.backup.manifest import (
+    CURRENT_SUFFIX,
+    DRILLED_SUFFIX,
+    MANIFEST_SUFFIX,
+    TARBALL_SUFFIX,
+    VERIFIED_SUFFIX,
+    TarballFile,
+    serialize_manifest,
+    start_time_from_name,
+)
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.store import ObjectListing
 from zkboot.errors import UnknownFact
 from zkboot.model import ClusterIdentity, GenerationState, Intent
 from zkboot.operator.preconditions import Refused
@@ -26,12 +35,12 @@ from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import segments
 from zkboot.stream.buckets import Buckets
 from zkboot.stream.point_in_time import END, Point
-from zkboot.upkeep import copies, prune, table, tasks
+from zkboot.upkeep import backup_copies, backup_listing, prune, tasks
 from zkboot.zookeeper.data.generation_file import GenerationFile
 
 PREFIX = "backups/orders/"
 OLD, EU, US = "20261121T100000Z", "20261122T100000Z", "20261122T150000Z"
-NOW = instant_of(US) + 600
+NOW = start_time_from_name(US) + 600
 BOTH = ((OLD, "eu"), (EU, "eu"), (US, "us"))
 
 
@@ -39,18 +48,28 @@ class Shelf:
     """A bucket with complete backups, each with a name and a cluster id."""
 
     def __init__(self, held: Sequence[tuple[str, str]]) -> None:
-        none = {"largest": 1, "size": 0, "sha256": "0" * 64, "pieces": (), "files": (File("version-2/snapshot.1", 1, "0" * 64),)}
+        none = {
+            "largest": 1,
+            "size": 0,
+            "sha256": "0" * 64,
+            "pieces": (),
+            "files": (TarballFile("version-2/snapshot.1", 1, "0" * 64),),
+        }
         self.objects: dict[str, bytes] = {}
         for name, cluster_id in held:
             made = manifest_of({"first": 1, "last": 2, "largest": 1, **none})
             whose = made._replace(name=name, cluster="orders", cluster_id=cluster_id)
-            self.objects |= {f"{PREFIX}{name}{MANIFEST}": to_json(whose)}
-            self.objects |= {f"{PREFIX}{name}{ending}": b"" for ending in (ARCHIVE, VERIFIED)}
+            self.objects |= {f"{PREFIX}{name}{MANIFEST_SUFFIX}": serialize_manifest(whose)}
+            self.objects |= {f"{PREFIX}{name}{ending}": b"" for ending in (TARBALL_SUFFIX, VERIFIED_SUFFIX)}
 
-    def list(self, prefix: str, after: str = "") -> Listing:
+    def list(self, prefix: str, after: str = "") -> ObjectListing:
         there = [key for key in self.objects if key.startswith(prefix) and key > after]
-        written = {key: instant_of(key.removeprefix(PREFIX)[: len(EU)]) for key in there if PREFIX in key and CURRENT not in key}
-        return Listing({key: written.get(key, NOW) for key in there}, NOW)
+        written = {
+            key: start_time_from_name(key.removeprefix(PREFIX)[: len(EU)])
+            for key in there
+            if PREFIX in key and CURRENT_SUFFIX not in key
+        }
+        return ObjectListing({key: written.get(key, NOW) for key in there}, NOW)
 
     def get(self, key: str) -> bytes | None:
         return self.objects.get(key)
@@ -70,7 +89,9 @@ def choose(settings: Settings, held: Sequence[tuple[str, str]], own: str | None,
     store = SimpleNamespace(get=lambda key: None, secret=lambda name: own)
     shelf: Any = Shelf(held)
     world: Any = SimpleNamespace(store=store, backups=SimpleNamespace(moved=lambda cluster_id: moved, copy_ahead=lambda *_: None))
-    return whole.choose(world, Repository.of(shelf, settings), settings, Asked(*asked or (None, None, True)), lambda text: None)
+    return whole.choose(
+        world, BackupRepository.from_settings(shelf, settings), settings, Asked(*asked or (None, None, True)), lambda text: None
+    )
 
 
 def test_a_lost_region_is_told_whose_backups_there_are_and_what_to_type(settings: Settings) -> None:
@@ -82,7 +103,7 @@ def test_a_lost_region_is_told_whose_backups_there_are_and_what_to_type(settings
 
 
 def test_before_the_other_region_had_any_nobody_is_asked(settings: Settings) -> None:
-    assert choose(settings, BOTH, None, None, Point(instant=instant_of(US) - 1), True).manifest.name == EU
+    assert choose(settings, BOTH, None, None, Point(instant=start_time_from_name(US) - 1), True).manifest.name == EU
     assert choose(settings, BOTH[:2], None).manifest.name == EU
 
 
@@ -118,18 +139,18 @@ def test_the_age_of_the_copies_is_that_of_ones_own(settings: Settings) -> None:
         backups=SimpleNamespace(moved=lambda cluster_id: ""),
     )
     said: list[str] = []
-    tasks.scheduled(leaving, Buckets.of(settings, first, second), settings, said.append)
-    known = age_file.read(settings.node.state_dir)
-    assert known and (known.name, known.as_of) == (OLD, instant_of(OLD)), said
+    tasks.run_scheduled_backup(leaving, Buckets.of(settings, first, second), settings, said.append)
+    known = age_file.read_newest_backup(settings.node.state_dir)
+    assert known and (known.name, known.as_of) == (OLD, start_time_from_name(OLD)), said
 
 
 def test_while_nothing_is_written_the_copy_is_as_young_as_its_backup(settings: Settings) -> None:
     """Each day the backup is marked as current in the first bucket, and nothing is copied."""
     first, second = Shelf([(OLD, "eu")]), Shelf([(OLD, "eu")])
-    first.objects[f"{PREFIX}{OLD}{CURRENT}"] = b""
+    first.objects[f"{PREFIX}{OLD}{CURRENT_SUFFIX}"] = b""
     world: Any = SimpleNamespace(metadata=SimpleNamespace(terminating=lambda: False))
-    tasks.scheduled(world, Buckets.of(settings, first, second), settings, lambda text: None)
-    known = age_file.read(settings.node.state_dir)
+    tasks.run_scheduled_backup(world, Buckets.of(settings, first, second), settings, lambda text: None)
+    known = age_file.read_newest_backup(settings.node.state_dir)
     assert known and known.as_of == NOW, "else the alarm for old backups rings"
 
 
@@ -138,7 +159,7 @@ def test_a_drill_of_an_import_does_not_stand_for_ones_own(settings: Settings) ->
     Path(settings.node.data_dir).mkdir()
     GenerationFile(ClusterIdentity("eu", 1), 1, seeded=False).write(settings.node.data_dir)
     shelf = Shelf([(OLD, "eu"), (EU, "imported"), (US, "eu")])
-    shelf.objects |= {f"{PREFIX}{name}{DRILLED}": b"" for name in (OLD, EU)}
+    shelf.objects |= {f"{PREFIX}{name}{DRILLED_SUFFIX}": b"" for name in (OLD, EU)}
     daily = settings._replace(backup=settings.backup._replace(drill_interval=86_400))
     store: Any = shelf
 
@@ -147,17 +168,19 @@ def test_a_drill_of_an_import_does_not_stand_for_ones_own(settings: Settings) ->
 
     world: Any = SimpleNamespace(metadata=SimpleNamespace(me=me))
     with pytest.raises(UnknownFact, match="it is due"):
-        tasks.drill_scheduled(world, Repository.of(store, daily), daily, lambda text: None)
+        tasks.run_scheduled_drill(world, BackupRepository.from_settings(store, daily), daily, lambda text: None)
 
 
 def test_what_the_other_region_copied_later_hides_no_lacking_copy() -> None:
     def listed(*held: tuple[str, str]) -> catalogue.Catalogue:
         shelf: Any = Shelf(held)
-        return catalogue.read(shelf, PREFIX)
+        return catalogue.read_catalogue(shelf, PREFIX)
 
-    assert [entry.name for entry in copies.missing(listed(*BOTH[:2]), listed(BOTH[0], BOTH[2]))] == [EU]
-    assert [entry.name for entry in copies.missing(listed(*BOTH[:2]), listed(BOTH[2]))] == [EU], "to it the bucket is new"
-    assert copies.missing(listed(*BOTH[:2]), listed(*BOTH)) == ()
+    assert [entry.name for entry in backup_copies.find_uncopied_backups(listed(*BOTH[:2]), listed(BOTH[0], BOTH[2]))] == [EU]
+    assert [entry.name for entry in backup_copies.find_uncopied_backups(listed(*BOTH[:2]), listed(BOTH[2]))] == [EU], (
+        "to it the bucket is new"
+    )
+    assert backup_copies.find_uncopied_backups(listed(*BOTH[:2]), listed(*BOTH)) == ()
 
 
 def test_the_rules_of_one_region_delete_nothing_of_the_other(settings: Settings) -> None:
@@ -170,9 +193,11 @@ def test_the_rules_of_one_region_delete_nothing_of_the_other(settings: Settings)
     second.objects |= dict.fromkeys(streams.values(), b"")
     world: Any = SimpleNamespace(store=SimpleNamespace(get=lambda key: None))
     strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0, stream_days=0))
-    planned = prune.plan(world, Repository.of(second, strict), strict, table.read(repository(first, PREFIX)))
-    assert planned.delete == (OLD,) and planned.segments == (streams["eu"],)
-    assert planned.kept[US] == "it belongs to cluster us, which may still run"
+    planned = prune.plan_prune(
+        world, BackupRepository.from_settings(second, strict), strict, backup_listing.read_listing(repository(first, PREFIX))
+    )
+    assert planned.backups_to_delete == (OLD,) and planned.segments_to_delete == (streams["eu"],)
+    assert planned.keep_reasons[US] == "it belongs to cluster us, which may still run"
 
 
 @pytest.mark.parametrize("stream", ["on", "off", "unreadable"])
@@ -189,7 +214,7 @@ def test_a_rehearsal_in_the_bucket_of_copies_deletes_nothing_of_production(
             segments.key_of("streams/orders/", ClusterIdentity(whose, 1), 1, 2, 1): b"" for whose in ("eu", "young")
         }
 
-    def without_the_stream(prefix: str) -> Listing:
+    def without_the_stream(prefix: str) -> ObjectListing:
         if prefix != PREFIX:
             raise UnknownFact("SlowDown")
         return Shelf.list(shelf, prefix)
@@ -198,33 +223,33 @@ def test_a_rehearsal_in_the_bucket_of_copies_deletes_nothing_of_production(
         shelf.list = without_the_stream
     strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0, stream_days=0))
     world: Any = SimpleNamespace(store=None)
-    planned = prune.plan(world, repository(shelf, PREFIX), strict)
-    assert (planned.delete, planned.segments) == ((own_old,) if recorded else (), ())
+    planned = prune.plan_prune(world, repository(shelf, PREFIX), strict)
+    assert (planned.backups_to_delete, planned.segments_to_delete) == ((own_old,) if recorded else (), ())
 
 
 def test_older_imports_are_deleted_unless_they_may_be_another_clusters(
     settings: Settings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shelf: Any = Shelf([(OLD, "imported"), (EU, "imported"), (US, "us")])
-    for key in (f"{PREFIX}{name}{MANIFEST}" for name in (OLD, EU)):
+    for key in (f"{PREFIX}{name}{MANIFEST_SUFFIX}" for name in (OLD, EU)):
         shelf.objects[key] = shelf.objects[key].replace(b'"hot"', b'"import"')
     monkeypatch.setattr(prune.records, "read", lambda *_: (SimpleNamespace(cluster_id="us", intent=None, state=None), ""))
     strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0))
     world: Any = SimpleNamespace(store=None)
-    assert prune.plan(world, repository(shelf, PREFIX), strict).delete == (OLD,)
+    assert prune.plan_prune(world, repository(shelf, PREFIX), strict).backups_to_delete == (OLD,)
     shelf.objects |= Shelf([("20261122T140000Z", "eu")]).objects
-    assert prune.plan(world, repository(shelf, PREFIX), strict).delete == ()
+    assert prune.plan_prune(world, repository(shelf, PREFIX), strict).backups_to_delete == ()
 
 
 def test_the_list_judges_the_stream_of_the_cluster_that_is_meant() -> None:
-    listed = table.read(repository(Shelf(BOTH), PREFIX))
-    assert "with --of CLUSTER_ID" in table.as_text(listed)
-    assert [entry.name for entry in listed._replace(meant="eu").complete.entries] == [OLD, EU]
-    assert [entry.name for entry, _ in listed.only("us").rows] == [US]
+    listed = backup_listing.read_listing(repository(Shelf(BOTH), PREFIX))
+    assert "with --of CLUSTER_ID" in backup_listing.format_listing_as_text(listed)
+    assert [entry.name for entry in listed._replace(selected_cluster_id="eu").backups_with_all_writes.entries] == [OLD, EU]
+    assert [entry.name for entry, _ in listed.filter_by_cluster("us").rows] == [US]
 
 
 def test_a_backup_that_was_still_being_made_is_not_from_before_that_time(settings: Settings) -> None:
-    assert choose(settings, BOTH, None, None, Point(instant=instant_of(US) + 0.5), True).manifest.name == EU
+    assert choose(settings, BOTH, None, None, Point(instant=start_time_from_name(US) + 0.5), True).manifest.name == EU
 
 
 @pytest.mark.parametrize(
@@ -243,4 +268,4 @@ def test_an_old_backup_is_kept_while_a_restore_needs_it(
     monkeypatch.setattr(prune.records, "read", lambda *_: (record, ""))
     strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0))
     world: Any = SimpleNamespace(store=None)
-    assert prune.plan(world, repository(Shelf(BOTH[:2]), PREFIX), strict).delete == deleted
+    assert prune.plan_prune(world, repository(Shelf(BOTH[:2]), PREFIX), strict).backups_to_delete == deleted

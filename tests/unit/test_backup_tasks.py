@@ -15,14 +15,14 @@ from tests.unit import jute
 from tests.unit.backups import quorum
 from tests.unit.stand_ins import ControlStore, TimedBucket
 from zkboot.backup import age_file
-from zkboot.backup.manifest import ARCHIVE, VERIFIED
+from zkboot.backup.manifest import TARBALL_SUFFIX, VERIFIED_SUFFIX
 from zkboot.errors import Damaged, UnknownFact
 from zkboot.loop import observe
 from zkboot.model import ClusterIdentity, ClusterScope, LocalNode, Mode, ProbeResult, QuarantineEntry, Quorum
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream.buckets import Buckets
-from zkboot.upkeep import copies, lease, prune, schedule, tasks
-from zkboot.upkeep.node import belongs
+from zkboot.upkeep import backup_copies, lease, prune, schedule, tasks
+from zkboot.upkeep.node_facts import data_belongs_to_cluster
 from zkboot.zookeeper.data.generation_file import GenerationFile
 from zkboot.zookeeper.data.quarantine import Quarantine
 
@@ -84,14 +84,14 @@ class Member:
         self.bucket.now = self.copy.now = self.bucket.now + seconds_later
         task(self.world, self.buckets, self.settings, self.said.append)
         first = self.buckets.first
-        return [first.manifest(entry.name).last - E1 for entry in first.catalogue().entries if entry.good]
+        return [first.read_manifest(entry.name).last - E1 for entry in first.list_backups().entries if entry.is_restorable]
 
     def delete_marks(self, ending: str) -> None:
         self.bucket.delete_all([key for key in self.bucket.objects if key.endswith(ending)])
 
     @property
     def known_gap(self) -> str | None:
-        known = age_file.read(self.settings.node.state_dir)
+        known = age_file.read_newest_backup(self.settings.node.state_dir)
         assert known is not None
         return known.gap
 
@@ -105,16 +105,18 @@ def member(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Member:
 
 
 def test_the_first_backup_may_be_a_snapshot_alone_and_the_next_needs_a_write(member: Member) -> None:
-    assert member.run(tasks.make_now) == [0]
-    assert member.run(tasks.make_now, schedule.LOCK_RENEWAL) == [0], "only a copy has a lock that must be renewed"
+    assert member.run(tasks.run_manual_backup) == [0]
+    assert member.run(tasks.run_manual_backup, schedule.OBJECT_LOCK_RENEWAL_SECONDS) == [0], (
+        "only a copy has a lock that must be renewed"
+    )
     member.write()
-    assert member.run(tasks.make_now) == [0, 1]
+    assert member.run(tasks.run_manual_backup) == [0, 1]
     assert not member.stops
 
 
 def test_a_cold_backup_starts_the_server_again_also_if_it_fails(member: Member) -> None:
     member.configure(mode="cold")
-    assert (member.run(tasks.make_now), member.stops, member.running) == ([0], 1, True)
+    assert (member.run(tasks.run_manual_backup), member.stops, member.running) == ([0], 1, True)
     member.write()
 
     def refuse(key: str, size: int) -> None:
@@ -122,30 +124,32 @@ def test_a_cold_backup_starts_the_server_again_also_if_it_fails(member: Member) 
 
     member.bucket.upload = refuse
     with pytest.raises(UnknownFact, match="SlowDown"):
-        member.run(tasks.make_now)
+        member.run(tasks.run_manual_backup)
     assert (member.stops, member.running) == (2, True)
 
 
 def test_a_member_without_a_quorum_does_not_back_up_data_that_is_older_than_a_backup(member: Member) -> None:
     """That backup was never read back, so it must be verified first."""
     member.write()
-    member.run(tasks.make_now)
-    member.delete_marks(VERIFIED)
+    member.run(tasks.run_manual_backup)
+    member.delete_marks(VERIFIED_SUFFIX)
     (member.folder / f"log.{E1 + 1:x}").unlink()
     member.quorum = None
-    assert member.run(tasks.make_now) == [1]
+    assert member.run(tasks.run_manual_backup) == [1]
 
 
 def test_the_timer_verifies_a_backup_whose_maker_died_before_it_read_it_back(member: Member) -> None:
-    member.run(tasks.make_now)
-    member.delete_marks(VERIFIED)
-    assert member.run(tasks.scheduled, schedule.TIMER_PERIOD + 1) == [0]
+    member.run(tasks.run_manual_backup)
+    member.delete_marks(VERIFIED_SUFFIX)
+    assert member.run(tasks.run_scheduled_backup, schedule.TIMER_PERIOD_SECONDS + 1) == [0]
 
 
-@pytest.mark.parametrize("task", [tasks.scheduled, tasks.make_now])
+@pytest.mark.parametrize("task", [tasks.run_scheduled_backup, tasks.run_manual_backup])
 def test_only_a_new_backup_ends_a_gap_in_the_stream(member: Member, task: Any) -> None:
     member.run(task)
-    member.quorum = member.quorum if task is tasks.scheduled else None  # with a quorum, the backup would become current
+    member.quorum = (
+        member.quorum if task is tasks.run_scheduled_backup else None
+    )  # with a quorum, the backup would become current
     assert member.run(task, DAY) == [0] and member.known_gap
     member.write()
     assert member.run(task, DAY) == [0, 1] and member.known_gap == ""
@@ -153,12 +157,12 @@ def test_only_a_new_backup_ends_a_gap_in_the_stream(member: Member, task: Any) -
 
 def test_a_backup_that_is_due_by_time_is_not_one_for_a_long_stream(member: Member, monkeypatch: pytest.MonkeyPatch) -> None:
     """Retention keeps the backups for a long stream for a shorter time."""
-    monkeypatch.setattr(tasks.due, "by_volume", lambda *_: 1.0)
+    monkeypatch.setattr(tasks.due_checks, "seconds_overdue_by_stream_size", lambda *_: 1.0)
     for seconds_later in (1, 1, DAY):
         member.write()
-        member.run(tasks.scheduled, seconds_later)
+        member.run(tasks.run_scheduled_backup, seconds_later)
         first = member.buckets.first
-        assert first.manifest(first.catalogue().entries[-1].name).by_volume == (member.writes == 2)
+        assert first.read_manifest(first.list_backups().entries[-1].name).by_volume == (member.writes == 2)
 
 
 def test_the_timer_deletes_an_archive_once_a_newer_backup_is_verified(member: Member, tmp_path: Path) -> None:
@@ -167,40 +171,40 @@ def test_the_timer_deletes_an_archive_once_a_newer_backup_is_verified(member: Me
     write_snapshot(Path(archives.create_empty_entry_folders("1-old")[0]), E1)
     archives.mark_entry_complete(QuarantineEntry("1-old", OWN, 1, E1))
     os.utime(tmp_path / "archive/1-old/archive.json", (jute.BEGAN, jute.BEGAN))
-    member.run(tasks.scheduled)
+    member.run(tasks.run_scheduled_backup)
     assert os.listdir(tmp_path / "archive") == ["1-old"], "there was no backup when that run began"
-    member.run(tasks.scheduled)
+    member.run(tasks.run_scheduled_backup)
     assert os.listdir(tmp_path / "archive") == []
 
 
 def test_a_backup_that_turns_out_damaged_is_marked_and_holds_up_no_later_copy(member: Member) -> None:
-    member.run(tasks.make_now)
+    member.run(tasks.run_manual_backup)
     member.write()
-    member.run(tasks.make_now)
+    member.run(tasks.run_manual_backup)
     member.configure(copy_bucket="copies")
     first, second = member.buckets
-    older, newer = (entry.name for entry in first.catalogue().entries)
-    member.bucket.objects[first.key(newer, ARCHIVE)] += b"?"
+    older, newer = (entry.name for entry in first.list_backups().entries)
+    member.bucket.objects[first.object_key(newer, TARBALL_SUFFIX)] += b"?"
     with pytest.raises(Damaged):
-        copies.copy_missing(first, second, "i-1", lambda: None, member.said.append)
-    copies.copy_missing(first, second, "i-1", lambda: None, member.said.append)
-    assert [entry.name for entry in second.catalogue().entries if entry.good] == [older]
+        backup_copies.copy_missing_backups(first, second, "i-1", lambda: None, member.said.append)
+    backup_copies.copy_missing_backups(first, second, "i-1", lambda: None, member.said.append)
+    assert [entry.name for entry in second.list_backups().entries if entry.is_restorable] == [older]
 
 
 def test_the_first_drill_is_due_in_the_second_of_the_first_backup(member: Member, monkeypatch: pytest.MonkeyPatch) -> None:
     member.configure(drill_interval=DAY)
-    member.run(tasks.make_now)
+    member.run(tasks.run_manual_backup)
     member.quorum = None
     with pytest.raises(UnknownFact, match="makes no drill: no quorum"):
-        tasks.drill_scheduled(member.world, member.buckets.first, member.settings, member.said.append)
+        tasks.run_scheduled_drill(member.world, member.buckets.first, member.settings, member.said.append)
 
 
 def test_the_first_backup_of_a_generation_waits_for_the_lease_but_not_forever(member: Member) -> None:
     member.control.put(LEASE, json.dumps({"holder": "i-2"}).encode(), None)
     with pytest.raises(lease.LeaseTaken, match="i-2"):
-        member.run(tasks.make_first)
+        member.run(tasks.run_first_backup_of_generation)
     member.world.clock.sleep = lambda seconds: member.control.objects.clear()
-    assert member.run(tasks.make_first) == [0]
+    assert member.run(tasks.run_first_backup_of_generation) == [0]
 
 
 def test_a_lease_that_another_node_has_overwritten_at_once_is_not_held() -> None:
@@ -211,11 +215,11 @@ def test_a_lease_that_another_node_has_overwritten_at_once_is_not_held() -> None
             return etag
 
     with pytest.raises(lease.LeaseTaken):
-        lease.Lease(Overtaken(), LEASE, "i-1").take()
+        lease.Lease(Overtaken(), LEASE, "i-1").acquire()
 
 
 def test_a_lease_is_renewed_again_after_a_renewal_has_failed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(lease, "RENEWED", 0.001)
+    monkeypatch.setattr(lease, "RENEW_INTERVAL_SECONDS", 0.001)
     calls, renewed = iter(["take", "fail"]), threading.Event()
 
     class Flaky(ControlStore):
@@ -226,31 +230,31 @@ def test_a_lease_is_renewed_again_after_a_renewal_has_failed(monkeypatch: pytest
                 renewed.set()
             return super().put(key, body, match)
 
-    with lease.held(Flaky(), "test", "i-1"):
+    with lease.hold_lease(Flaky(), "test", "i-1"):
         assert renewed.wait(30)
 
 
 def test_a_member_whose_tree_differs_from_the_leaders_leaves_the_backup_to_another(member: Member) -> None:
     member.pulses["10.0.0.1"] = pulse = ProbeResult(0.01, Mode.FOLLOWER, E1, differs=True)
     with pytest.raises(UnknownFact):
-        member.run(tasks.make_now)
+        member.run(tasks.run_manual_backup)
     assert not member.bucket.objects
     member.pulses["10.0.0.1"] = pulse._replace(differs=False)
-    assert member.run(tasks.make_now) == [0]
+    assert member.run(tasks.run_manual_backup) == [0]
 
 
 def test_pruning_tells_whether_there_was_anything_to_delete(member: Member) -> None:
     for _ in range(2):
         member.write()
-        member.run(tasks.make_now)
+        member.run(tasks.run_manual_backup)
     member.configure(keep_count=1, keep_days=0)
     held: Any = SimpleNamespace(confirm=lambda: None)
-    deleted = [prune.delete_old(member.world, member.buckets.first, member.settings, held, print) for _ in range(2)]
-    assert deleted == [True, False] and len(member.buckets.first.catalogue().entries) == 1
+    deleted = [prune.prune_and_merge(member.world, member.buckets.first, member.settings, held, print) for _ in range(2)]
+    assert deleted == [True, False] and len(member.buckets.first.list_backups().entries) == 1
 
 
 def test_data_of_an_earlier_generation_is_backed_up_only_if_there_is_no_quorum() -> None:
     record: Any = SimpleNamespace(cluster_id="c", generation=2)
     disks = ClusterIdentity("c", 1), ClusterIdentity("c", 2), ClusterIdentity("c", 3), ClusterIdentity("other", 2)
-    assert [belongs(identity, record, None) for identity in disks] == [True, True, False, False]
-    assert [belongs(identity, record, quorum(leader=3)) for identity in disks] == [False, True, False, False]
+    assert [data_belongs_to_cluster(identity, record, None) for identity in disks] == [True, True, False, False]
+    assert [data_belongs_to_cluster(identity, record, quorum(leader=3)) for identity in disks] == [False, True, False, False]

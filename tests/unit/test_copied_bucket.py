@@ -9,10 +9,10 @@ import pytest
 
 from tests.lab.stream import BACKUPS, STREAMS, Bucket, node_backups, repository
 from tests.unit.streams import BEGAN, SETTINGS, backed_up_twice
-from zkboot.backup.manifest import CURRENT, DIFFERS, DRILLED
-from zkboot.backup.place import Place, parse_place
-from zkboot.backup.repository import Repository
-from zkboot.backup.store import ReadOnly
+from zkboot.backup.backup_location import BackupLocation, parse_location
+from zkboot.backup.manifest import CURRENT_SUFFIX, DIFFERS_SUFFIX, DRILLED_SUFFIX
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.store import ReadOnlyStore
 from zkboot.cli import places
 from zkboot.errors import Damaged, UsageError
 from zkboot.model import ClusterIdentity
@@ -30,8 +30,8 @@ def synced(bucket: Bucket, folder: str = "") -> Bucket:
     return copy
 
 
-def read_only(bucket: Bucket, prefix: str) -> Repository:
-    return Repository(ReadOnly(bucket), Place("b", prefix))
+def read_only(bucket: Bucket, prefix: str) -> BackupRepository:
+    return BackupRepository(ReadOnlyStore(bucket), BackupLocation("b", prefix))
 
 
 def test_the_stream_stays_as_old_as_it_is(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -57,12 +57,12 @@ def test_the_stream_stays_as_old_as_it_is(monkeypatch: pytest.MonkeyPatch) -> No
 
 def test_marks_keep_their_times_and_their_order(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster, _, name = backed_up_twice()
-    for day, kind in enumerate((DRILLED, DIFFERS, CURRENT), 1):
+    for day, kind in enumerate((DRILLED_SUFFIX, DIFFERS_SUFFIX, CURRENT_SUFFIX), 1):
         with monkeypatch.context() as patch:
             patch.setattr(time, "time", lambda day=day: BEGAN + day * 86_400)
-            repository(cluster.bucket).mark(name, kind)
-    entry = repository(synced(cluster.bucket)).catalogue().named(name)
-    assert entry.as_of == BEGAN + 3 * 86_400 and entry.differs and not entry.drilled
+            repository(cluster.bucket).write_marker(name, kind)
+    entry = repository(synced(cluster.bucket)).list_backups().require_backup(name)
+    assert entry.complete_as_of == BEGAN + 3 * 86_400 and entry.drill_differed_at and not entry.drill_passed_at
 
 
 def test_the_stream_is_found_beside_the_backups_or_its_lack_is_named() -> None:
@@ -94,7 +94,7 @@ def test_a_place_keeps_its_time(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(places, "_settings_for", lambda *_: SETTINGS)
     typed = f"s3://copies@{BEGAN}/{BACKUPS}"
     for as_of in (None, str(BEGAN)):
-        assert places.opened(Namespace(place=typed, as_of=as_of))[1].place == Place("copies", BACKUPS, BEGAN)
+        assert places.opened(Namespace(place=typed, as_of=as_of))[1].location == BackupLocation("copies", BACKUPS, BEGAN)
     with pytest.raises(UsageError, match="and --as-of another one"):
         places.opened(Namespace(place=typed, as_of="1h ago"))
 
@@ -102,4 +102,4 @@ def test_a_place_keeps_its_time(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize("text", ["s3://B_/backups/test/", "s3://copies/control/test/"])
 def test_a_place_needs_both_a_valid_bucket_and_a_valid_prefix(text: str) -> None:
     with pytest.raises(UsageError, match="is no place of backups"):
-        parse_place(text)
+        parse_location(text)

@@ -16,7 +16,7 @@ from zkboot.loop import repeat
 from zkboot.loop.blockers import find_blocker
 from zkboot.loop.memory import Notes
 from zkboot.loop.turn import Turn, failed
-from zkboot.migrate.adopt import describe_move
+from zkboot.migrate.adopt import describe_group_move
 from zkboot.model import Action, ConditionAge, Decision, Mode, Observation, ServerHealth, ServerProcess, Unknown
 from zkboot.monitoring import figures
 from zkboot.node_protocols import Probes
@@ -167,7 +167,7 @@ def test_a_boot_says_created_nothing_only_without_a_cluster(latest: Turn, result
 
 
 def test_a_move_between_groups_of_one_name_names_their_vpcs() -> None:
-    assert describe_move(SCOPE, SCOPE._replace(vpc="vpc-2")) == "from group demo in vpc-1 to group demo in vpc-2"
+    assert describe_group_move(SCOPE, SCOPE._replace(vpc="vpc-2")) == "from group demo in vpc-1 to group demo in vpc-2"
 
 
 def test_the_last_message_of_a_server_comes_last_although_it_was_logged_before() -> None:

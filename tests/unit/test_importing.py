@@ -12,7 +12,7 @@ import pytest
 from tests.lab.zk_data import LOG_HEADER, record, write_log, write_snapshot
 from zkboot import files
 from zkboot.errors import Damaged, NoRoom, UsageError, ZkbootError
-from zkboot.migrate import inputs, loading
+from zkboot.migrate import import_files, snapshot_conversion
 from zkboot.settings.keys import Aws, Node, Settings
 
 
@@ -27,10 +27,10 @@ def data(tmp_path: Path) -> Path:
     return folder
 
 
-def find(path: Path, log_dir: Path | None = None) -> tuple[inputs.Given, list[str]]:
+def find(path: Path, log_dir: Path | None = None) -> tuple[import_files.ImportFolders, list[str]]:
     """Return what is found, and the names of the files that were unpacked."""
     folder = path.parent / "unpacked"
-    found = inputs.find(str(path), str(log_dir) if log_dir else None, str(folder))
+    found = import_files.locate_or_extract_files(str(path), str(log_dir) if log_dir else None, str(folder))
     return found, sorted(file.name for file in folder.iterdir())
 
 
@@ -54,22 +54,22 @@ def content(data: Path, name: str) -> bytes:
 
 def test_a_data_directory_is_read_where_it_is(data: Path, tmp_path: Path) -> None:
     inside = str(data / "version-2")
-    assert find(data) == (inputs.Given(inside, inside), [])
-    assert find(data / "version-2") == (inputs.Given(inside, inside), [])
+    assert find(data) == (import_files.ImportFolders(inside, inside), [])
+    assert find(data / "version-2") == (import_files.ImportFolders(inside, inside), [])
     logs = tmp_path / "logs/version-2"
     logs.mkdir(parents=True)
     (data / "version-2/log.4").rename(logs / "log.4")
-    assert find(data, tmp_path / "logs") == (inputs.Given(inside, str(logs)), [])
+    assert find(data, tmp_path / "logs") == (import_files.ImportFolders(inside, str(logs)), [])
     with pytest.raises(ZkbootError, match=r"no transaction log, so the newest data would be missing.*add --data-log-dir"):
         find(data)
-    assert find(data / "version-2/snapshot.5")[0].alone, "one snapshot alone, if its file is named"
+    assert find(data / "version-2/snapshot.5")[0].is_single_snapshot, "one snapshot alone, if its file is named"
 
 
 def test_the_swapped_folders_of_3_4_11_are_understood(data: Path, tmp_path: Path) -> None:
     log_dir = tmp_path / "logs/version-2"
     log_dir.mkdir(parents=True)
     (data / "version-2/snapshot.5").rename(log_dir / "snapshot.5")
-    assert find(data, log_dir.parent)[0] == inputs.Given(snapshots=str(log_dir), logs=str(data / "version-2"))
+    assert find(data, log_dir.parent)[0] == import_files.ImportFolders(snapshot_dir=str(log_dir), log_dir=str(data / "version-2"))
 
 
 @pytest.mark.parametrize("name", ["nightly-backup", "snapshot.0", "snapshot.500000031", "backup.gz"])
@@ -77,7 +77,7 @@ def test_a_single_snapshot_gets_its_zxid_from_its_content(tmp_path: Path, name: 
     written = write_snapshot(tmp_path / "written", 0x10000006B).read_bytes()
     (tmp_path / name).write_bytes(gzip.compress(written) if name.endswith(".gz") else written)
     given, unpacked = find(tmp_path / name)
-    assert (given.alone, unpacked) == (True, ["snapshot.10000006b"])
+    assert (given.is_single_snapshot, unpacked) == (True, ["snapshot.10000006b"])
     assert (tmp_path / "unpacked/snapshot.10000006b").read_bytes() == written
 
 
@@ -108,7 +108,7 @@ def test_wrong_folders_get_the_right_ones_named(data: Path, tmp_path: Path) -> N
 def test_an_archive_is_unpacked_without_its_folders(data: Path, tmp_path: Path) -> None:
     members = [(f"/var/../{name}", content(data, name)) for name in ("snapshot.5", "log.4", "currentEpoch")]
     found, names = find(archive(tmp_path, *members, ("../../etc/passwd", b"root")))
-    assert names == ["currentEpoch", "log.4", "snapshot.5"] and found.snapshots == found.logs == str(tmp_path / "unpacked")
+    assert names == ["currentEpoch", "log.4", "snapshot.5"] and found.snapshot_dir == found.log_dir == str(tmp_path / "unpacked")
     assert (tmp_path / "unpacked/log.4").read_bytes() == content(data, "log.4")
 
 
@@ -119,7 +119,7 @@ def test_exhibitors_logs_get_their_names_back(data: Path, tmp_path: Path) -> Non
     (stored / "exhibitor-host_a-71234-1").write_bytes(LOG_HEADER + record(9) + bytes(100))
     (stored / "exhibitor-host_a-71234-2").write_bytes(LOG_HEADER + bytes(100))
     (stored / "snapshot.5").write_bytes(content(data, "snapshot.5"))
-    assert find(stored) == (inputs.Given(str(stored), str(tmp_path / "unpacked")), ["log.4", "log.9"])
+    assert find(stored) == (import_files.ImportFolders(str(stored), str(tmp_path / "unpacked")), ["log.4", "log.9"])
 
 
 @pytest.mark.parametrize(
@@ -162,13 +162,13 @@ def test_damage_in_an_archive_is_named_by_the_archive(data: Path, tmp_path: Path
     settings = Settings("test", Aws("bucket"), Node(state_dir=str(tmp_path / "state")))
     with (
         pytest.raises(Damaged, match=rf"^{path}: snapshot\.5"),
-        loading.loaded(settings, loading.Asked(str(path)), lambda *_, **__: None),
+        snapshot_conversion.convert_to_snapshot(settings, snapshot_conversion.ImportRequest(str(path)), lambda *_, **__: None),
     ):
         pass
 
 
 def test_an_archive_that_is_larger_than_the_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(files, "room", lambda folder: inputs.SPARE + 100_000)
+    monkeypatch.setattr(files, "room", lambda folder: import_files.SPARE + 100_000)
     packed = gzip.compress(LOG_HEADER + record(1) + bytes(10_000_000))
     (tmp_path / "log.1.gz").write_bytes(packed)
     for path in (archive(tmp_path, ("log.1", bytes(200_000))), tmp_path / "log.1.gz"):
@@ -177,9 +177,9 @@ def test_an_archive_that_is_larger_than_the_disk(tmp_path: Path, monkeypatch: py
 
 
 def test_a_compressed_file_that_cannot_be_loaded_here_fills_no_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(files, "room", lambda folder: inputs.SPARE + 20_000_000)
+    monkeypatch.setattr(files, "room", lambda folder: import_files.SPARE + 20_000_000)
     packed = tmp_path / "snapshot.5.gz"
     packed.write_bytes(gzip.compress(write_snapshot(tmp_path / "plain", 5, data=bytes(10_000_000)).read_bytes(), 1))
     with pytest.raises(NoRoom):
-        inputs.find(str(packed), None, str(tmp_path / "given"))
+        import_files.locate_or_extract_files(str(packed), None, str(tmp_path / "given"))
     assert not list((tmp_path / "given").iterdir())

@@ -15,12 +15,19 @@ from tests.unit.streams import BEGAN, NOTHING
 from zkboot.actions import seeding
 from zkboot.actions.seeding import LEAP
 from zkboot.aws import places
-from zkboot.backup import moved
-from zkboot.backup.manifest import ARCHIVE, DIFFERS, MANIFEST, VERIFIED, name_of, to_json
-from zkboot.backup.moved import Mark, Why
-from zkboot.backup.place import Place
-from zkboot.backup.repository import IMPORT, Repository
-from zkboot.backup.store import ReadOnly
+from zkboot.backup import moved_marker
+from zkboot.backup.backup_location import BackupLocation
+from zkboot.backup.manifest import (
+    DIFFERS_SUFFIX,
+    MANIFEST_SUFFIX,
+    TARBALL_SUFFIX,
+    VERIFIED_SUFFIX,
+    backup_name_at,
+    serialize_manifest,
+)
+from zkboot.backup.moved_marker import MovedMarker, MoveReason
+from zkboot.backup.repository import IMPORT_MODE, BackupRepository
+from zkboot.backup.store import ReadOnlyStore
 from zkboot.cli import moves, parser
 from zkboot.errors import Denied, UnknownFact
 from zkboot.host.clock import NodeClock
@@ -145,16 +152,19 @@ class Site:
 @pytest.fixture
 def copies(monkeypatch: pytest.MonkeyPatch) -> Bucket:
     bucket = Bucket()
-    monkeypatch.setattr(places, "read_only", lambda settings, place: Repository(ReadOnly(bucket), place))
+    monkeypatch.setattr(places, "read_only", lambda settings, place: BackupRepository(ReadOnlyStore(bucket), place))
     return bucket
 
 
 def ran(bucket: Bucket, identity: ClusterIdentity, until: float, epoch: int = 5) -> str:
     """That cluster has made a backup and sent a segment. Returns the backup's name."""
-    name, zxid = name_of(until), (epoch << 32) + 7
+    name, zxid = backup_name_at(until), (epoch << 32) + 7
     whose = {"cluster": "test", "cluster_id": identity.cluster_id, "generation": identity.generation, "epoch": epoch}
-    bucket.put(f"{BACKUPS}{name}{MANIFEST}", to_json(manifest_of({**NOTHING, "last": zxid})._replace(name=name, **whose)))
-    for key in (f"{BACKUPS}{name}{ARCHIVE}", f"{BACKUPS}{name}{VERIFIED}"):
+    bucket.put(
+        f"{BACKUPS}{name}{MANIFEST_SUFFIX}",
+        serialize_manifest(manifest_of({**NOTHING, "last": zxid})._replace(name=name, **whose)),
+    )
+    for key in (f"{BACKUPS}{name}{TARBALL_SUFFIX}", f"{BACKUPS}{name}{VERIFIED_SUFFIX}"):
         bucket.put(key, b"")
     bucket.put(key := segments.key_of(STREAMS, identity, zxid, zxid, 1), segments.pack(()))
     bucket.written[key] = until
@@ -162,7 +172,11 @@ def ran(bucket: Bucket, identity: ClusterIdentity, until: float, epoch: int = 5)
 
 
 def marked(bucket: Bucket) -> set[str]:
-    return {key.removeprefix(BACKUPS).removesuffix(moved.MOVED) for key in bucket.objects if key.endswith(moved.MOVED)}
+    return {
+        key.removeprefix(BACKUPS).removesuffix(moved_marker.MOVED_SUFFIX)
+        for key in bucket.objects
+        if key.endswith(moved_marker.MOVED_SUFFIX)
+    }
 
 
 def test_rehearsals_a_move_a_move_back_and_another_rehearsal(copies: Bucket, tmp_path: Path) -> None:
@@ -195,9 +209,9 @@ def test_a_rehearsal_in_the_former_region_does_not_mark_production(copies: Bucke
 
 
 def test_a_rehearsal_leaves_the_mark_of_its_source_alone(copies: Bucket, tmp_path: Path) -> None:
-    moved.write(repository(copies), "c", Mark("third", 0x10))
+    moved_marker.write_marker(repository(copies), "c", MovedMarker("third", 0x10))
     Site("new", copies, tmp_path).restored(ran(copies, OWN, BEGAN + 5), BEGAN)
-    assert marked(copies) == {"c", "new"} and moved.read(repository(copies), "c") == Mark("third", 0x10)
+    assert marked(copies) == {"c", "new"} and moved_marker.read_marker(repository(copies), "c") == MovedMarker("third", 0x10)
 
 
 def switch_stream_off(bucket: Bucket, keep_until: float = 0.0) -> None:
@@ -260,7 +274,7 @@ def test_a_generation_is_created_although_the_source_has_gone_away(tmp_path: Pat
     site, said, steps = Site("new", Away(), tmp_path), list[str](), list[str]()
     monkeypatch.setattr(places, "read_only", lambda settings, place: repository(Away()))
     monkeypatch.setattr(seeding, "amend_record", lambda context, change, name: steps.append(name))
-    site.restores(name_of(BEGAN), BEGAN)
+    site.restores(backup_name_at(BEGAN), BEGAN)
     seeding.set_created(action_context(site, said))
     assert steps == ["set created"] and "is not marked as moved" in said[0]
 
@@ -296,7 +310,7 @@ def test_the_operators_word_marks_a_source_that_runs(copies: Bucket, tmp_path: P
     assert (typed(new, "--dry-run"), typed(new), marked(copies)) == (0, 2, {"new"})
     for flags in (("--of", "c"), ()):
         assert typed(new, *flags, *CONFIRM) == 0
-        assert moved.remembered(new.settings.node.state_dir) == "", "the alarm ends"
+        assert moved_marker.read_cached_warning(new.settings.node.state_dir) == "", "the alarm ends"
         assert "was restored in cluster new" in old.warning and "--since 0x11" in old.warning and not new.warning
     new.restored(name, BEGAN)
     assert marked(copies) == {"c"}, "a member that is late does not undo it"
@@ -373,13 +387,13 @@ def test_the_command_marks_the_source_although_no_member_has(
 def test_a_node_keeps_what_the_copy_said_last(copies: Bucket, tmp_path: Path) -> None:
     site, cut_off = Site("c", copies, tmp_path), Site("c", Away(), tmp_path)
     assert cut_off.warning == site.warning == ""
-    moved.write(repository(copies), "c", Mark("new\x1b", 0x10))
+    moved_marker.write_marker(repository(copies), "c", MovedMarker("new\x1b", 0x10))
     assert "in cluster new\\x1b" in site.warning and f"--since 0x11 --from s3://copies/{BACKUPS} --of c`" in cut_off.warning
-    copies.put(f"{BACKUPS}c{moved.MOVED}", b"[")
+    copies.put(f"{BACKUPS}c{moved_marker.MOVED_SUFFIX}", b"[")
     assert "restored elsewhere" in site.warning
-    moved.write(repository(copies), "new", Mark("c", 0x20))
+    moved_marker.write_marker(repository(copies), "new", MovedMarker("c", 0x20))
     assert site.warning == cut_off.warning == ""
-    moved.write(repository(cut_off.first), "c", Mark("other", 1, Why.REHEARSAL))
+    moved_marker.write_marker(repository(cut_off.first), "c", MovedMarker("other", 1, MoveReason.REHEARSAL))
     assert "is a rehearsal" in cut_off.warning
 
 
@@ -439,7 +453,7 @@ def test_a_typed_restore_says_that_it_passes_over_the_copy(copies: Bucket, tmp_p
 
 
 def choose_from(copies: Bucket, site: Site, planned: bool = False, as_of: int | None = None) -> plans.Chosen:
-    there = Repository(ReadOnly(copies), Place("copies", BACKUPS, as_of))
+    there = BackupRepository(ReadOnlyStore(copies), BackupLocation("copies", BACKUPS, as_of))
     return whole.choose(site.world, there, site.settings, plans.Asked(None, None, True, of="c", planned=planned), print)
 
 
@@ -460,7 +474,7 @@ def test_last_reports_prove_nothing_as_of_an_earlier_time_or_for_a_backup_that_d
     assert choose_from(copies, site, planned=True).whole
     with pytest.raises(Refused, match="has no proof"):
         choose_from(copies, site, planned=True, as_of=BEGAN + 60)
-    copies.put(f"{BACKUPS}{name}{DIFFERS}", b"{}")
+    copies.put(f"{BACKUPS}{name}{DIFFERS_SUFFIX}", b"{}")
     with pytest.raises(Refused, match="has no proof"):
         choose_from(copies, site, planned=True)
 
@@ -476,19 +490,19 @@ def test_a_verified_archive_that_cannot_be_read_now_is_refused_before_a_server_s
         choose_from(copies, Site("new", copies, tmp_path))
 
 
-@pytest.mark.parametrize("other", [{"cluster": "staging"}, {"cluster_id": "new"}, {"mode": IMPORT}], ids=str)
+@pytest.mark.parametrize("other", [{"cluster": "staging"}, {"cluster_id": "new"}, {"mode": IMPORT_MODE}], ids=str)
 def test_a_restore_of_an_import_an_own_backup_or_another_names_backup_marks_nobody(
     copies: Bucket, tmp_path: Path, other: dict[str, Any]
 ) -> None:
     site, name = Site("new", copies, tmp_path), ran(copies, OWN, BEGAN)
-    copies.put(f"{BACKUPS}{name}{MANIFEST}", to_json(repository(copies).manifest(name)._replace(**other)))
+    copies.put(f"{BACKUPS}{name}{MANIFEST_SUFFIX}", serialize_manifest(repository(copies).read_manifest(name)._replace(**other)))
     site.restored(name, BEGAN + 600)
     assert marked(copies) == marked(site.first) == set()
 
 
 def test_a_damaged_manifest_of_the_source_is_no_evidence_that_it_has_stopped(copies: Bucket, tmp_path: Path) -> None:
     site, name = Site("new", copies, tmp_path), ran(copies, OWN, BEGAN)
-    copies.put(f"{BACKUPS}{name}{MANIFEST}", b"{")
+    copies.put(f"{BACKUPS}{name}{MANIFEST_SUFFIX}", b"{")
     with pytest.raises(NoEvidence):
         site.restored(name, BEGAN + 600)
     assert marked(copies) == marked(site.first) == set()

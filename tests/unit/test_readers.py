@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from tests.lab.zk_data import LOG_HEADER, own, record, text, tree, write_snapshot, znode
-from zkboot.backup import survey
+from zkboot.backup import file_selection
 from zkboot.errors import Damaged
 from zkboot.restore import difference, top
 from zkboot.zookeeper.file_formats import data_files, log_blocks, snapshot_parser, txnlog, znode_tree
@@ -114,7 +114,7 @@ def test_a_damaged_snapshot_is_read_once(tmp_path: Path, monkeypatch: pytest.Mon
     monkeypatch.setattr(data_files, "verify_snapshot_stream", lambda *asked: read.append(asked) or verify(*asked))  # type: ignore[func-returns-value]
     with (
         pytest.raises(Damaged, match="without its parent"),
-        survey.survey(survey.DataFolders(str(tmp_path), str(tmp_path), 99), -1),
+        file_selection.open_consistent_files(file_selection.DataFolders(str(tmp_path), str(tmp_path), 99), -1),
     ):
         pass
     assert len(read) == 1

@@ -14,8 +14,8 @@ from tests.unit import jute
 from tests.unit.stand_ins import ControlStore
 from zkboot import files
 from zkboot.backup import manifest as manifests
-from zkboot.backup.manifest import MANIFEST, Manifest
-from zkboot.backup.source import Source
+from zkboot.backup.manifest import MANIFEST_SUFFIX, Manifest
+from zkboot.backup.restore_source import RestoreSource
 from zkboot.errors import Unfit, UsageError
 from zkboot.model import (
     ClusterIdentity,
@@ -75,13 +75,13 @@ class Site:
         records.create(self.world.store, "test", record)
 
     def replace_manifest(self, manifest: Manifest) -> None:
-        self.bucket.put(f"{BACKUPS}{manifest.name}{MANIFEST}", manifests.to_json(manifest))
+        self.bucket.put(f"{BACKUPS}{manifest.name}{MANIFEST_SUFFIX}", manifests.serialize_manifest(manifest))
 
     def choose(self, before: Point | None = None, **more: Any) -> plans.Chosen:
         return whole.choose(self.world, self.repository, self.settings, plans.Asked(None, before, True, **more), print)
 
     def download(self, last: int | None) -> folder_contents.FolderContents:
-        download = unpack.find(self.repository, Source(BACKUPS, self.manifest.name, last))
+        download = unpack.find(self.repository, RestoreSource(BACKUPS, self.manifest.name, last))
         unpack.to_archive(download, self.settings, "restored", NEXT, 1, print)
         return held_in(self.archives.entry_data_and_log_dirs("restored")[0])
 
@@ -107,7 +107,7 @@ def test_the_stream_is_measured_before_it_is_restored(site: Site) -> None:
 
 def test_a_backup_that_this_server_would_damage_is_refused_before_its_archive_is_read(site: Site) -> None:
     site.replace_manifest(site.manifest._replace(extended_types=True))
-    site.bucket.objects.pop(site.repository.key(site.manifest.name, manifests.ARCHIVE))
+    site.bucket.objects.pop(site.repository.object_key(site.manifest.name, manifests.TARBALL_SUFFIX))
     with pytest.raises(Unfit, match="extendedTypesEnabled"):
         site.choose()
 
@@ -127,7 +127,7 @@ def test_a_zxid_of_a_later_epoch_is_taken_for_a_typing_error(site: Site) -> None
 @pytest.mark.parametrize("last", [LAST - 1, LAST + 2], ids=["the stream has grown since", "it ends in a member's last log"])
 def test_a_repeated_restore_goes_to_the_transaction_that_the_interrupted_one_chose(site: Site, last: int) -> None:
     site.stream(LAST, *[jute.set_data("/a", b"last")] * 3, ending=segments.REST)
-    site.record(GenerationState.RESTORING, str(Source(BACKUPS, site.manifest.name, last)))
+    site.record(GenerationState.RESTORING, str(RestoreSource(BACKUPS, site.manifest.name, last)))
     assert site.choose().last == last
 
 

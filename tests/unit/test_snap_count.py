@@ -100,7 +100,7 @@ def test_a_full_root_disk_keeps_no_server_down_whose_tree_has_grown(tmp_path: Pa
 
 def test_the_logs_in_a_backup_count_for_what_a_restore_replays() -> None:
     def is_due(stream: int, snapshot: int, logs: int) -> bool:
-        return schedule.due_by_volume(600, *(mib * sizing.MIB for mib in (stream, snapshot, logs))) >= 0
+        return schedule.seconds_overdue_by_volume(600, *(mib * sizing.MIB for mib in (stream, snapshot, logs))) >= 0
 
     assert not is_due(stream=1100, snapshot=600, logs=0)
     assert is_due(stream=1100, snapshot=600, logs=150)

@@ -8,9 +8,9 @@ from tests.lab.stream import BACKUPS, STREAMS, node_backups, repository
 from tests.unit.backups import manifest_of
 from tests.unit.streams import NOTHING, SETTINGS, Cluster, Written
 from zkboot.backup import manifest as manifests
-from zkboot.backup.manifest import ARCHIVE, MANIFEST
-from zkboot.backup.source import source_of
-from zkboot.backup.store import Listing
+from zkboot.backup.manifest import MANIFEST_SUFFIX, TARBALL_SUFFIX
+from zkboot.backup.restore_source import parse_restore_source
+from zkboot.backup.store import ObjectListing
 from zkboot.errors import Denied
 from zkboot.model import ClusterIdentity, GenerationOrigin
 from zkboot.stream import beginnings, point_in_time, search
@@ -32,10 +32,10 @@ class Known(Cluster):
 
     def imported(self, last: int) -> str:
         self.now += 10
-        name = manifests.name_of(self.now)
+        name = manifests.backup_name_at(self.now)
         made = manifest_of({**NOTHING, "last": last})._replace(name=name, cluster_id="other", epoch=last >> 32)
-        self.bucket.put(f"{BACKUPS}{name}{ARCHIVE}", b"")
-        self.bucket.put(f"{BACKUPS}{name}{MANIFEST}", manifests.to_json(made))
+        self.bucket.put(f"{BACKUPS}{name}{TARBALL_SUFFIX}", b"")
+        self.bucket.put(f"{BACKUPS}{name}{MANIFEST_SUFFIX}", manifests.serialize_manifest(made))
         return name
 
     def begin(self, zxid: int, parent: int, name: str = "") -> None:
@@ -63,7 +63,7 @@ def test_an_import_and_the_writes_after_it_come_back(last: int) -> None:
     assert newest is not None and (newest.name, newest.identity, newest.zxid) == (name, ClusterIdentity("c", 2), end)
     for again in (cluster.backups.backup(BACKUPS + newest.source_name), cluster.backups.reaching("c", end)):
         assert again is not None and again._replace(age=0) == newest._replace(age=0)
-    assert source_of(BACKUPS + newest.source_name).backup == BACKUPS + name
+    assert parse_restore_source(BACKUPS + newest.source_name).backup_path == BACKUPS + name
     assert cluster.found(point_in_time.Point("then", instant=until + 5)) == ("c", [E1 + 2, E1 + 3, E1 + 4, E1 + 5])
 
 
@@ -110,7 +110,7 @@ def test_a_stream_that_may_not_be_listed_is_not_empty(monkeypatch: pytest.Monkey
     cluster.put_backup(time.time() - 60, 1, E1 + 3)
     listing = cluster.bucket.list
 
-    def refusing(prefix: str, after: str = "") -> Listing:
+    def refusing(prefix: str, after: str = "") -> ObjectListing:
         if prefix.startswith(STREAMS):
             raise Denied("s3:ListBucket: AccessDenied")
         return listing(prefix, after)

@@ -8,12 +8,12 @@ from tests.lab.stream import BACKUPS, STREAMS, node_backups, repository
 from tests.unit.streams import BEGAN, SETTINGS, Cluster, Written, backed_up_twice
 from zkboot.backup import catalogue, retention
 from zkboot.backup import manifest as manifests
-from zkboot.backup.manifest import DIFFERS, MANIFEST, VERIFIED
+from zkboot.backup.manifest import DIFFERS_SUFFIX, MANIFEST_SUFFIX, VERIFIED_SUFFIX
 from zkboot.errors import UsageError
 from zkboot.restore import coverage, restore_point_parser
 from zkboot.restore.whole import moment_of
 from zkboot.stream import keep, point_in_time, search, segments
-from zkboot.upkeep import copies, schedule
+from zkboot.upkeep import backup_copies, schedule
 
 
 def life(seed: int) -> Cluster:
@@ -120,7 +120,7 @@ def test_a_stream_without_its_backup_leaves_the_newest_backup_alone() -> None:
     cluster = Cluster(3)
     cluster.write(5)
     cluster.back_up()
-    (first,) = catalogue.read(cluster.bucket, BACKUPS).entries
+    (first,) = catalogue.read_catalogue(cluster.bucket, BACKUPS).entries
     cluster.write(20)
     cluster.back_up()
     cluster.ship()
@@ -128,11 +128,11 @@ def test_a_stream_without_its_backup_leaves_the_newest_backup_alone() -> None:
     cluster.generation, cluster.epoch, cluster.after = 2, 9, cluster.history[-1].zxid
     cluster.write(5)
     cluster.ship()
-    cluster.bucket.delete(f"{BACKUPS}{first.name}{MANIFEST}")
+    cluster.bucket.delete(f"{BACKUPS}{first.name}{MANIFEST_SUFFIX}")
     with pytest.raises(search.TooEarly, match="no backup is left from which the stream"):
         search.find(repository(cluster.bucket), point_in_time.END, "c")
-    (second,) = catalogue.read(cluster.bucket, BACKUPS).entries
-    cluster.bucket.put(f"{BACKUPS}{second.name}{VERIFIED}", b"")
+    (second,) = catalogue.read_catalogue(cluster.bucket, BACKUPS).entries
+    cluster.bucket.put(f"{BACKUPS}{second.name}{VERIFIED_SUFFIX}", b"")
     newest = node_backups(cluster.bucket, SETTINGS).newest("c")
     assert newest and newest.name == second.name and not newest.streamed
 
@@ -152,7 +152,7 @@ def test_a_backup_gives_no_write_from_after_the_time_whatever_its_name_says() ->
     cluster.put_backup(last.instant - 5, 1, last.zxid)  # the leader's clock is ahead
     assert found_at(cluster, point_in_time.Point("then", instant=last.instant))[0][-1] == before.zxid
     cluster.bucket.delete_all(list(cluster.bucket.list(STREAMS).objects))
-    ended = manifests.instant_of(second) + catalogue.load(cluster.bucket, BACKUPS, second).seconds
+    ended = manifests.start_time_from_name(second) + catalogue.load_manifest(cluster.bucket, BACKUPS, second).seconds
     assert found_at(cluster, point_in_time.Point("then", instant=ended + 0.5))[0] == [cluster.history[4].zxid]
 
 
@@ -177,11 +177,11 @@ def test_the_future_is_refused() -> None:
 def test_a_backup_that_differed_gives_way_to_the_older_one_and_the_stream() -> None:
     cluster, first, second = backed_up_twice()
     bucket, backups = cluster.bucket, node_backups(cluster.bucket, SETTINGS)
-    bucket.put(f"{BACKUPS}{second}{DIFFERS}", b"")
+    bucket.put(f"{BACKUPS}{second}{DIFFERS_SUFFIX}", b"")
     newest = backups.newest("c")
     assert newest and (newest.name, newest.zxid) == (first, cluster.history[-1].zxid)
     assert moment_of(repository(bucket), point_in_time.END, "c").entry.name == first
-    bucket.put(f"{BACKUPS}{first}{DIFFERS}", b"")
+    bucket.put(f"{BACKUPS}{first}{DIFFERS_SUFFIX}", b"")
     newest = backups.newest("c")
     assert newest and newest.age is None, "only an operator restores it"
     assert moment_of(repository(bucket), point_in_time.END, "c").entry.name == second
@@ -190,16 +190,20 @@ def test_a_backup_that_differed_gives_way_to_the_older_one_and_the_stream() -> N
 def test_a_backup_that_differed_replaces_nothing_and_its_copy_and_successor_are_doubted() -> None:
     cluster, first, second = backed_up_twice()
     bucket, copy = cluster.bucket, backed_up_twice()[0].bucket
-    bucket.put(f"{BACKUPS}{second}{DIFFERS}", b"")
-    listed = catalogue.read(bucket, BACKUPS)
-    assert first in retention.kept(listed.entries, retention.Rules(newest=1), listed.date)
-    both = list(repository(bucket).usable(listed, "c"))[::-1]
+    bucket.put(f"{BACKUPS}{second}{DIFFERS_SUFFIX}", b"")
+    listed = catalogue.read_catalogue(bucket, BACKUPS)
+    assert first in retention.select_backups_to_keep(listed.entries, retention.RetentionRules(keep_count=1), listed.listed_at)
+    both = list(repository(bucket).iter_undamaged_backups(listed, "c"))[::-1]
     bucket.delete_all(keep.outdated(bucket.list(STREAMS), STREAMS, 0, both, "c"))
     assert found_at(cluster, point_in_time.END) == (tail(cluster.history, 11), "")
-    copies.copy_missing(repository(bucket), repository(copy), "i-1", lambda: None, print)
+    backup_copies.copy_missing_backups(repository(bucket), repository(copy), "i-1", lambda: None, print)
     assert search.find(repository(copy), point_in_time.END, "c").entry.name == first
     cluster.back_up()
-    assert schedule.drill_due(listed, 3600) < 0 <= schedule.drill_due(catalogue.read(bucket, BACKUPS), 3600)
+    assert (
+        schedule.seconds_drill_overdue(listed, 3600)
+        < 0
+        <= schedule.seconds_drill_overdue(catalogue.read_catalogue(bucket, BACKUPS), 3600)
+    )
 
 
 def restored_to_the_seventh_of_ten() -> tuple[Cluster, int]:

@@ -9,10 +9,10 @@ from hypothesis import strategies as st
 
 from tests.lab import zk_data
 from tests.lab.stream import STREAMS, Bucket, repository
-from zkboot.backup.catalogue import Entry
-from zkboot.backup.manifest import Manifest, name_of
-from zkboot.backup.retention import DAY
-from zkboot.backup.store import Listing
+from zkboot.backup.catalogue import BackupEntry
+from zkboot.backup.manifest import Manifest, backup_name_at
+from zkboot.backup.retention import DAY_SECONDS
+from zkboot.backup.store import ObjectListing
 from zkboot.model import ClusterIdentity
 from zkboot.stream import keep, segments
 from zkboot.stream.replay import Span, Stream
@@ -23,19 +23,19 @@ E1 = 1 << 32
 ENSEMBLE = ClusterIdentity("c", 1)
 
 
-def backup(days: float, last: int, verified: bool, cluster_id: str = "c") -> tuple[Entry, Manifest]:
-    began = NOW - days * DAY
-    entry = Entry(name_of(began), began if verified else None, None, None)
+def backup(days: float, last: int, verified: bool, cluster_id: str = "c") -> tuple[BackupEntry, Manifest]:
+    began = NOW - days * DAY_SECONDS
+    entry = BackupEntry(backup_name_at(began), began if verified else None, None, None)
     names = dict.fromkeys(Manifest._fields, "")
     return entry, Manifest(**names | {"cluster_id": cluster_id, "generation": 1, "last": last, "had_quorum": True})  # type: ignore[arg-type]
 
 
-def outdated(days: float, backups: list[tuple[Entry, Manifest]], cluster_id: str = "c", own: str = "c") -> set[int]:
+def outdated(days: float, backups: list[tuple[BackupEntry, Manifest]], cluster_id: str = "c", own: str = "c") -> set[int]:
     """Return the days whose segments are deleted. Each day has one, and transaction 100 - N is the last one N days ago."""
     ensemble = ClusterIdentity(cluster_id, 1)
-    keys = {segments.key_of(STREAMS, ensemble, 99 - day, 100 - day, 1): NOW - day * DAY for day in range(60)}
-    found = keep.outdated(Listing(keys, NOW), STREAMS, days, backups, own)
-    return {round((NOW - keys[key]) / DAY) for key in found}
+    keys = {segments.key_of(STREAMS, ensemble, 99 - day, 100 - day, 1): NOW - day * DAY_SECONDS for day in range(60)}
+    found = keep.outdated(ObjectListing(keys, NOW), STREAMS, days, backups, own)
+    return {round((NOW - keys[key]) / DAY_SECONDS) for key in found}
 
 
 @given(st.lists(st.tuples(st.integers(0, 50), st.booleans()), unique_by=lambda one: one[0]), st.integers(0, 30))

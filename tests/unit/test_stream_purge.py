@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab import zk_data
-from zkboot.backup import survey
+from zkboot.backup import file_selection
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.stream import purge, sent
 from zkboot.stream.tail import Tail
@@ -65,7 +65,7 @@ def test_unsent_logs_stay_while_there_is_room(disk: Disk) -> None:
 def test_what_a_backup_reads_stays(disk: Disk) -> None:
     disk.others = 0.8
     disk.write(2)
-    with survey.survey(survey.DataFolders(str(disk.folder), str(disk.folder), 1000), 0):
+    with file_selection.open_consistent_files(file_selection.DataFolders(str(disk.folder), str(disk.folder), 1000), 0):
         disk.write(5)
         disk.purge(disk.last)
         assert disk.has("snapshot") == [18, 48, 58, 68] and disk.has("log")[0] == 11

@@ -10,9 +10,17 @@ import pytest
 from tests.lab.stream import repository
 from tests.unit.backups import manifest_of
 from zkboot.backup import age_file
-from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, File, instant_of, name_of, to_json
-from zkboot.backup.repository import Repository
-from zkboot.backup.store import Listing
+from zkboot.backup.manifest import (
+    MANIFEST_SUFFIX,
+    TARBALL_SUFFIX,
+    VERIFIED_SUFFIX,
+    TarballFile,
+    backup_name_at,
+    serialize_manifest,
+    start_time_from_name,
+)
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.store import ObjectListing
 from zkboot.model import ClusterIdentity, Unknown
 from zkboot.restore import reach
 from zkboot.restore.reach import Reach
@@ -20,9 +28,9 @@ from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import segments
 from zkboot.stream.buckets import Buckets
 from zkboot.stream.segments import MOST
-from zkboot.upkeep import table, tasks
+from zkboot.upkeep import backup_listing, tasks
 
-NOW = instant_of("20261122T150000Z")
+NOW = start_time_from_name("20261122T150000Z")
 ORDERS = ClusterIdentity("c0ffee", 3)
 
 
@@ -36,10 +44,10 @@ class Bucket:
         }
         self.listed = 0
 
-    def list(self, prefix: str, after: str = "") -> Listing:
+    def list(self, prefix: str, after: str = "") -> ObjectListing:
         found = {key: time for key, time in self.objects.items() if key.startswith(prefix) and key > after}
         self.listed += len(found)
-        return Listing(found, NOW)
+        return ObjectListing(found, NOW)
 
     def get(self, key: str) -> bytes | None:
         return self.contents.get(key)
@@ -47,11 +55,13 @@ class Bucket:
     def add_backup(self, age: float, cluster_id: str = ORDERS.cluster_id, had_quorum: bool = True) -> None:
         """Add a verified backup that ends with transaction 10."""
         facts = {"first": 1, "last": 10, "largest": 1, "size": 0, "sha256": "0" * 64, "pieces": ()}
-        made = manifest_of({**facts, "files": (File("version-2/snapshot.1", 1, "0" * 64),)})
-        name = name_of(NOW - age)
+        made = manifest_of({**facts, "files": (TarballFile("version-2/snapshot.1", 1, "0" * 64),)})
+        name = backup_name_at(NOW - age)
         whose = made._replace(name=name, cluster="orders", cluster_id=cluster_id, generation=ORDERS.generation)
-        self.contents[f"backups/orders/{name}{MANIFEST}"] = to_json(whose._replace(had_quorum=had_quorum))
-        self.objects |= {f"backups/orders/{name}{ending}": NOW - age for ending in (MANIFEST, ARCHIVE, VERIFIED)}
+        self.contents[f"backups/orders/{name}{MANIFEST_SUFFIX}"] = serialize_manifest(whose._replace(had_quorum=had_quorum))
+        self.objects |= {
+            f"backups/orders/{name}{ending}": NOW - age for ending in (MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX)
+        }
 
 
 @pytest.mark.parametrize(
@@ -79,7 +89,7 @@ def test_the_volume_after_a_backup_is_that_of_its_unpacked_segments(count: int) 
     bucket.contents = dict.fromkeys(bucket.objects, segments.pack([bytes(1000)]))
     bucket.add_backup(7200)
     backups = repository(bucket, "backups/orders/")
-    assert reach.volume(backups, backups.manifest(name_of(NOW - 7200))) == pytest.approx(count * 1000, rel=0.05)
+    assert reach.volume(backups, backups.read_manifest(backup_name_at(NOW - 7200))) == pytest.approx(count * 1000, rel=0.05)
 
 
 def test_the_segments_of_a_week_are_not_listed() -> None:
@@ -111,10 +121,10 @@ def test_a_gap_makes_a_backup_due_each_hour(
         metadata=SimpleNamespace(terminating=lambda: True), group=SimpleNamespace(wait=lambda hook: None)
     )
     told: list[str] = []
-    tasks.scheduled(leaving, Buckets.of(settings, bucket), settings, told.append)
+    tasks.run_scheduled_backup(leaving, Buckets.of(settings, bucket), settings, told.append)
     assert told[-1] == said
     assert (f"{gap}: a new backup goes on from there" in told) == bool(gap)
-    known = age_file.read(node.state_dir)
+    known = age_file.read_newest_backup(node.state_dir)
     assert known and known.gap == gap
 
 
@@ -130,35 +140,43 @@ def test_a_gap_in_the_second_bucket_makes_one_due_too(tmp_path: Path) -> None:
     )
     told: list[str] = []
     settings = Settings("orders", Aws("b"), node, backup=backup)
-    tasks.scheduled(leaving, Buckets.of(settings, first, second), settings, told.append)
+    tasks.run_scheduled_backup(leaving, Buckets.of(settings, first, second), settings, told.append)
     gap = "in copies, the stream lacks the transactions after 0x14, up to 0x19"
     assert told == [
         "no backup is due: the next one in 22 h",
         f"{gap}: a new backup goes on from there",
         "this node makes no backup: Auto Scaling is terminating this instance",
     ]
-    known = age_file.read(node.state_dir)
+    known = age_file.read_newest_backup(node.state_dir)
     assert known and known.gap == gap
 
 
 def test_the_list_of_backups_says_how_far_the_stream_goes_on() -> None:
     bucket: Any = Bucket((5, 20, 1, 9.0))
     bucket.add_backup(7200)
-    listed = table.read(repository(bucket, "backups/orders/"))._replace(stream=Reach(20, 9.0))
-    assert table.as_text(listed).endswith("\nthe stream goes on from the newest verified one to 0x14, 9.0 s ago")
-    assert json.loads(table.as_json(listed))["stream"] == {"zxid": "0x14", "age": 9.0, "gap": None}
-    broken = listed._replace(stream=Reach(10, None))
-    assert table.as_text(broken).endswith("\nthe stream has nothing after 0xa: a new backup is due")
-    assert table.as_text(listed._replace(stream=Unknown("no answer"))).endswith("\nthe stream is unknown: no answer")
+    listed = backup_listing.read_listing(repository(bucket, "backups/orders/"))._replace(stream_coverage=Reach(20, 9.0))
+    assert backup_listing.format_listing_as_text(listed).endswith(
+        "\nthe stream goes on from the newest verified one to 0x14, 9.0 s ago"
+    )
+    assert json.loads(backup_listing.format_listing_as_json(listed))["stream"] == {"zxid": "0x14", "age": 9.0, "gap": None}
+    broken = listed._replace(stream_coverage=Reach(10, None))
+    assert backup_listing.format_listing_as_text(broken).endswith("\nthe stream has nothing after 0xa: a new backup is due")
+    assert backup_listing.format_listing_as_text(listed._replace(stream_coverage=Unknown("no answer"))).endswith(
+        "\nthe stream is unknown: no answer"
+    )
 
 
 def test_the_list_does_not_look_for_the_stream_of_an_import() -> None:
     bucket: Any = Bucket((5, 20, 1, 9.0))
     bucket.add_backup(7200)
     bucket.add_backup(3600, "another ZooKeeper's", had_quorum=False)
-    listed = table.read(repository(bucket, "backups/orders/"))
+    listed = backup_listing.read_listing(repository(bucket, "backups/orders/"))
     settings = Settings("orders", Aws("b"), backup=Backup(prefix="backups/orders/", bucket="b"))
-    listed = listed._replace(stream=reach.of_backups(Repository.of(bucket, settings), listed.complete))
-    assert table.as_text(listed).endswith("\nthe stream goes on from the newest verified one to 0x14, 9.0 s ago")
-    own, imported = map(json.loads, table.as_json(listed).splitlines())
+    listed = listed._replace(
+        stream_coverage=reach.of_backups(BackupRepository.from_settings(bucket, settings), listed.backups_with_all_writes)
+    )
+    assert backup_listing.format_listing_as_text(listed).endswith(
+        "\nthe stream goes on from the newest verified one to 0x14, 9.0 s ago"
+    )
+    own, imported = map(json.loads, backup_listing.format_listing_as_json(listed).splitlines())
     assert own["stream"]["gap"] is None and "stream" not in imported

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab.zk_data import LOG_HEADER, WHOLE, record, text, tree, write_snapshot, znode
-from zkboot.backup import survey
+from zkboot.backup import file_selection
 from zkboot.errors import Damaged
 from zkboot.zookeeper.data import acl_repair, folder_contents
 from zkboot.zookeeper.file_formats import data_files, snappy, znode_tree
@@ -59,8 +59,8 @@ def test_the_snapshot_of_a_start_and_of_a_backup(
     for zxid in (*complete, *lacking):
         write_snapshot(folder, zxid, content=LACKING if zxid in lacking else b"")
     write_transactions(folder, log)
-    with survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), 0) as found:
-        assert (found.sequence.first, found.last) == (backup, last)
+    with file_selection.open_consistent_files(file_selection.DataFolders(str(folder), str(folder), LARGEST), 0) as found:
+        assert (found.verifier.snapshot_zxid, found.last_zxid) == (backup, last)
     held = prepare_load(tmp_path)
     assert (held.zxid, held.damage) == (last, "")
     newest = data_files.list_data_files(str(folder), data_files.SNAPSHOT_PREFIX)[-1]

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab.zk_data import tree, write_log, write_snapshot, znode
-from zkboot.backup import survey
+from zkboot.backup import file_selection
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.zookeeper.data import folder_contents, suspect_snapshots
 from zkboot.zookeeper.disk import NodeDisk
@@ -31,7 +31,7 @@ CASES = {  # the snapshots, the logs, and the snapshot to begin with
 def test_the_snapshot_to_begin_with(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, snapshots: list[int], logs: list[list[int]], first: int
 ) -> None:
-    monkeypatch.setattr(survey.time, "sleep", lambda _: pytest.fail("a gap in the logs is no reason to wait"))
+    monkeypatch.setattr(file_selection.time, "sleep", lambda _: pytest.fail("a gap in the logs is no reason to wait"))
     folder = tmp_path / "version-2"
     paths = {zxid: str(write_snapshot(folder, zxid)) for zxid in snapshots}
     for zxids in logs:
@@ -40,8 +40,10 @@ def test_the_snapshot_to_begin_with(
     held = folder_contents.DataFolderReader(str(tmp_path), str(tmp_path), LARGEST).choose_contents_for_start()
     assert (held.zxid, held.damage) == (last, "")
     assert held.excluded_snapshot_paths == tuple(path for zxid, path in paths.items() if zxid > first)
-    with survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), last, doubting=True) as found:
-        assert (found.sequence.first, found.last) == (first, last)
+    with file_selection.open_consistent_files(
+        file_selection.DataFolders(str(folder), str(folder), LARGEST), last, skip_suspect_snapshots=True
+    ) as found:
+        assert (found.verifier.snapshot_zxid, found.last_zxid) == (first, last)
 
 
 def loaded_by_a_start(data: Path) -> int:
@@ -95,6 +97,8 @@ def test_an_only_voter_keeps_its_snapshots(tmp_path: Path, roles: list[str], ver
     write_snapshot(folder, E1)
     write_log(folder, TWICE)
     write_snapshot(folder, E1 + 3, content=tree(znode(""), znode("/zookeeper"), config))
-    with survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), E1 + 3, doubting=True) as found:
-        assert found.sequence.first == first
+    with file_selection.open_consistent_files(
+        file_selection.DataFolders(str(folder), str(folder), LARGEST), E1 + 3, skip_suspect_snapshots=True
+    ) as found:
+        assert found.verifier.snapshot_zxid == first
     assert loaded_by_a_start(tmp_path) == first

@@ -22,7 +22,7 @@ from tests.lab.zk_data import (
     write_snapshot,
     znode,
 )
-from zkboot.backup import survey
+from zkboot.backup import file_selection
 from zkboot.errors import Damaged, UnknownFact
 from zkboot.settings import sizing
 from zkboot.zookeeper.data import folder_contents
@@ -261,8 +261,8 @@ def test_a_damaged_newest_snapshot_falls_back_to_an_older_one(tmp_path: Path, co
     folder = made(tmp_path)
     path = write_snapshot(folder, E1 + 7, E1 + 8, content=content)
     path.write_bytes(path.read_bytes().replace(b"data", b"ants"))
-    with survey.survey(survey.DataFolders(str(folder), str(folder), LARGEST), 0) as found:
-        assert (found.sequence.first, found.last) == (0, E2 + 3)
+    with file_selection.open_consistent_files(file_selection.DataFolders(str(folder), str(folder), LARGEST), 0) as found:
+        assert (found.verifier.snapshot_zxid, found.last_zxid) == (0, E2 + 3)
     held = read(tmp_path)
     assert (held.zxid, held.damage, held.snapshot and held.snapshot.zxid) == (E2 + 3, "", 0)
     (folder / f"log.{E1 + 1:x}").unlink()
@@ -284,14 +284,14 @@ def test_what_only_a_damaged_snapshot_held_is_missing(tmp_path: Path, later: Ite
     if later:
         write_log(folder, later)
     write_epochs(folder, 2, 2)
-    held, source = read(tmp_path), survey.DataFolders(str(folder), str(folder), LARGEST)
+    held, source = read(tmp_path), file_selection.DataFolders(str(folder), str(folder), LARGEST)
     if cut:
-        with survey.survey(source, 0) as found:
-            assert held.damage == "" and held.zxid == found.last == max(later, default=E1 + 4)
+        with file_selection.open_consistent_files(source, 0) as found:
+            assert held.damage == "" and held.zxid == found.last_zxid == max(later, default=E1 + 4)
         return
     wrong = "those between are missing" if later else "a damaged snapshot held 0x100000009"
     assert held.zxid == E1 + 4 and wrong in held.damage
-    with pytest.raises(Damaged, match=wrong), survey.survey(source, 0):
+    with pytest.raises(Damaged, match=wrong), file_selection.open_consistent_files(source, 0):
         pass
 
 

@@ -7,7 +7,7 @@ from contextlib import suppress
 from zkboot.actions.context import ActionContext, password
 from zkboot.actions.server import archive, fence_on_disk, prepare_tls, release, start, stop
 from zkboot.actions.writing import amend_record, claim, look_again, own_claim, replace_record, report_joining, write_report
-from zkboot.backup.source import source_of
+from zkboot.backup.restore_source import parse_restore_source
 from zkboot.errors import Damaged, Denied, Halted, NoRoom, Unfit, UnknownFact, ZkbootError
 from zkboot.model import (
     BackupSummary,
@@ -104,7 +104,7 @@ def restoring(a: ActionContext, backup: BackupSummary, source: str) -> ClusterRe
     location, or the record is new, the backup's ensemble may still exist. That ensemble must never reach the new epochs, so the
     margin is larger.
     """
-    margin = EPOCHS_PER_GENERATION * (LEAP if source_of(source).place or not a.record.created else 1)
+    margin = EPOCHS_PER_GENERATION * (LEAP if parse_restore_source(source).location or not a.record.created else 1)
     new = next_generation(a, GenerationState.RESTORING, source, backup.zxid, backup.identity)
     return new._replace(
         generation=max(new.generation, backup.identity.generation + 1),
@@ -271,7 +271,7 @@ def former(a: ActionContext) -> ClusterIdentity | None:
     if a.record.state is not GenerationState.RESTORING:
         return None
     try:
-        return a.world.backups.backup(source_of(a.record.source).backup).identity
+        return a.world.backups.backup(parse_restore_source(a.record.source).backup_path).identity
     except Damaged:
         return None  # deleted meanwhile: then only this cluster's own identity may be overwritten
 

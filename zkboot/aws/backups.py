@@ -16,7 +16,7 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 
 from zkboot.aws.session import Clients, asking, code_of, date_of, get_object, listed
-from zkboot.backup.store import Listing
+from zkboot.backup.store import ObjectListing
 from zkboot.errors import Damaged, Stale
 from zkboot.settings import aws_keys
 from zkboot.settings.keys import Settings
@@ -58,11 +58,13 @@ class Bucket:
         config = Config(request_checksum_calculation=asked, response_checksum_validation=asked, **limits)
         self._clients = Clients(aws, backup.profile, credentials_of(backup.profile, settings.node.state_dir), config)
 
-    def _pages(self, prefix: str, after: str) -> Iterator[Listing]:
+    def _pages(self, prefix: str, after: str) -> Iterator[ObjectListing]:
         with asking("s3:ListBucket", self._name(prefix)):
             begin = {"StartAfter": after} if after else {}
             for page in self._s3.get_paginator("list_objects_v2").paginate(Bucket=self.bucket, Prefix=prefix, **begin):
-                yield Listing({one["Key"]: one["LastModified"].timestamp() for one in page.get("Contents", ())}, date_of(page))
+                yield ObjectListing(
+                    {one["Key"]: one["LastModified"].timestamp() for one in page.get("Contents", ())}, date_of(page)
+                )
 
     def _whole(self, key: str, answer: Any) -> bytes:
         """Return the content of a small object.
@@ -102,9 +104,9 @@ class S3Backups(Bucket):
         """
         return cls(of_second_bucket(settings), quick) if settings.backup.copy_bucket else None
 
-    def list(self, prefix: str, after: str = "") -> Listing:
+    def list(self, prefix: str, after: str = "") -> ObjectListing:
         pages = list(self._pages(prefix, after))
-        return Listing({key: written for page in pages for key, written in page.objects.items()}, pages[-1].date)
+        return ObjectListing({key: written for page in pages for key, written in page.objects.items()}, pages[-1].listed_at)
 
     def get(self, key: str) -> bytes | None:
         with asking("s3:GetObject", self._name(key)):

@@ -11,9 +11,9 @@ from botocore.exceptions import ClientError
 
 from zkboot.aws.backups import LIMITS, MIB, Bucket, S3Backups, of_second_bucket
 from zkboot.aws.session import asking, code_of, date_of
-from zkboot.backup.place import Place
-from zkboot.backup.repository import Repository
-from zkboot.backup.store import Listing, ReadOnly
+from zkboot.backup.backup_location import BackupLocation
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.store import ObjectListing, ReadOnlyStore
 from zkboot.errors import Damaged, UnknownFact, UsageError
 from zkboot.settings.keys import Settings
 from zkboot.stream.buckets import Buckets
@@ -63,7 +63,7 @@ class BucketAsOf(Versions):
         self._as_of = as_of
         self._then: dict[str, Version] = {}  # the version at `as_of` of each key that was listed
 
-    def list(self, prefix: str, after: str = "") -> Listing:
+    def list(self, prefix: str, after: str = "") -> ObjectListing:
         then: dict[str, Version] = {}
         date = 0.0
         for versions, date in self.pages(prefix, after):
@@ -76,7 +76,7 @@ class BucketAsOf(Versions):
                 if version.written < self._as_of and (key not in then or version[:-1] > then[key][:-1]):
                     then[key] = version
         self._then |= then
-        return Listing({key: version.written for key, version in sorted(then.items()) if version.exists}, date)
+        return ObjectListing({key: version.written for key, version in sorted(then.items()) if version.exists}, date)
 
     def get(self, key: str) -> bytes | None:
         with asking("s3:GetObjectVersion", self._name(key)):
@@ -109,13 +109,13 @@ def buckets(settings: Settings, quick: bool = False) -> Buckets:
     return Buckets.of(settings, S3Backups(settings), S3Backups.of_copies(settings, quick))
 
 
-def read_only(settings: Settings, place: Place) -> Repository:
+def read_only(settings: Settings, place: BackupLocation) -> BackupRepository:
     there = _reaching(settings, place.bucket)
     reader = S3Backups(there) if place.as_of is None else BucketAsOf(there, place.as_of)
-    return Repository(ReadOnly(reader), place, settings.backup.stream != "off")
+    return BackupRepository(ReadOnlyStore(reader), place, settings.backup.stream != "off")
 
 
-def has_versions(settings: Settings, place: Place) -> bool:
+def has_versions(settings: Settings, place: BackupLocation) -> bool:
     return Versions(_reaching(settings, place.bucket)).has_any(place.prefix)
 
 

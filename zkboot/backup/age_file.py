@@ -26,13 +26,13 @@ class NewestBackup(NamedTuple):
     drill: str | None = None  # why the last drill failed or could not run; "" if it passed, None if that is unknown
 
 
-def path(state_dir: str) -> str:
+def age_file_path(state_dir: str) -> str:
     return f"{state_dir}/backup.json"
 
 
-def read(state_dir: str) -> NewestBackup | None:
+def read_newest_backup(state_dir: str) -> NewestBackup | None:
     """Return the content of the age file, or None if the file is missing or not in zkboot's format. Raises OSError."""
-    text = files.read_text(path(state_dir))
+    text = files.read_text(age_file_path(state_dir))
     try:
         document = json.loads(text or "")
         if document["schema"] != SCHEMA:
@@ -49,15 +49,15 @@ def read(state_dir: str) -> NewestBackup | None:
         return None
 
 
-def write(state_dir: str, seen: NewestBackup) -> None:
+def write_newest_backup(state_dir: str, newest: NewestBackup) -> None:
     """Write the age file. As long as there is no backup, `as_of` keeps its first value. Raises OSError."""
-    before = read(state_dir)
-    if seen.name is None and before is not None and before.name is None:
-        seen = seen._replace(as_of=before.as_of)
+    previous = read_newest_backup(state_dir)
+    if newest.name is None and previous is not None and previous.name is None:
+        newest = newest._replace(as_of=previous.as_of)
     files.make_folder(state_dir)
-    files.write(path(state_dir), json.dumps({"schema": SCHEMA, **seen._asdict()}) + "\n")
+    files.write(age_file_path(state_dir), json.dumps({"schema": SCHEMA, **newest._asdict()}) + "\n")
 
 
-def forget(state_dir: str) -> None:
+def delete_age_file(state_dir: str) -> None:
     """Delete the age file, because backups are switched off and their age must not be reported. Raises OSError."""
-    files.remove(path(state_dir))
+    files.remove(age_file_path(state_dir))

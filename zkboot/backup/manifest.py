@@ -27,24 +27,24 @@ from zkboot.record.fields import Field, Wrong
 from zkboot.zookeeper.file_formats import data_files
 
 SCHEMA = 1
-ARCHIVE = ".tar.gz"
-MANIFEST = ".manifest.json"
-VERIFIED = ".verified.json"
-DAMAGED = ".damaged.json"
-CURRENT = ".current.json"
-DRILLED = ".drilled.json"
-DIFFERS = ".differs.json"
+TARBALL_SUFFIX = ".tar.gz"
+MANIFEST_SUFFIX = ".manifest.json"
+VERIFIED_SUFFIX = ".verified.json"
+DAMAGED_SUFFIX = ".damaged.json"
+CURRENT_SUFFIX = ".current.json"
+DRILLED_SUFFIX = ".drilled.json"
+DIFFERS_SUFFIX = ".differs.json"
 
-PIECE = 1 << 20  # so many bytes of the tarball share one checksum
+PIECE_BYTES = 1 << 20  # so many bytes of the tarball share one checksum
 
-NAME_FORMAT = "%Y%m%dT%H%M%SZ"
-NAME = re.compile(r"[0-9]{8}T[0-9]{6}Z")
+NAME_TIME_FORMAT = "%Y%m%dT%H%M%SZ"
+NAME_PATTERN = re.compile(r"[0-9]{8}T[0-9]{6}Z")
 NAME_LENGTH = 16
-PATH = re.compile(r"version-2/(snapshot\.[0-9a-f]{1,16}(\.gz|\.snappy)?|log\.[0-9a-f]{1,16})")
-SHA256 = re.compile(r"[0-9a-f]{64}")
+DATA_FILE_PATTERN = re.compile(r"version-2/(snapshot\.[0-9a-f]{1,16}(\.gz|\.snappy)?|log\.[0-9a-f]{1,16})")
+SHA256_PATTERN = re.compile(r"[0-9a-f]{64}")
 
 
-class File(NamedTuple):
+class TarballFile(NamedTuple):
     """A file in the tarball. `size` is in bytes."""
 
     path: str
@@ -75,44 +75,44 @@ class Manifest(NamedTuple):
     extended_types: bool  # whether the servers kept znodes with a time to live
     sha256: str  # the tarball's SHA-256
     pieces: tuple[str, ...]  # the SHA-256 of each `PIECE_BYTES` of the tarball
-    files: tuple[File, ...]  # in the tarball's order: the snapshot, then the logs
+    files: tuple[TarballFile, ...]  # in the tarball's order: the snapshot, then the logs
     zkboot: str  # zkboot's version
     zookeeper: str  # ZooKeeper's version, "" if it is unknown
     by_volume: bool = False  # the backup was due only because the stream had grown long; such backups are thinned out
     region: str = ""  # the region of the node that made the backup; "" if it is unknown
 
     @property
-    def bytes(self) -> int:
+    def uncompressed_bytes(self) -> int:
         return sum(file.size for file in self.files)
 
 
-def name_of(instant: float) -> str:
+def backup_name_at(timestamp: float) -> str:
     """Return the name of a backup that begins at `timestamp` (seconds since 1970)."""
-    return time.strftime(NAME_FORMAT, time.gmtime(instant))
+    return time.strftime(NAME_TIME_FORMAT, time.gmtime(timestamp))
 
 
-def instant_of(name: str) -> float:
+def start_time_from_name(name: str) -> float:
     """Return when the backup with this name began, in seconds since 1970. Raises ValueError if the text is no backup's name."""
-    return float(calendar.timegm(time.strptime(name, NAME_FORMAT)))
+    return float(calendar.timegm(time.strptime(name, NAME_TIME_FORMAT)))
 
 
-def is_name(text: str) -> bool:
+def is_backup_name(text: str) -> bool:
     """Whether the text can be a backup's name, which must be a valid time."""
-    if not NAME.fullmatch(text):
+    if not NAME_PATTERN.fullmatch(text):
         return False
     try:
-        instant_of(text)
+        start_time_from_name(text)
     except ValueError:
         return False
     return True
 
 
-def is_path(path: str) -> bool:
+def is_data_file_path(path: str) -> bool:
     """Whether the path is allowed in a tarball: it names a snapshot or a log, and stays inside `version-2/`."""
-    return PATH.fullmatch(path) is not None
+    return DATA_FILE_PATTERN.fullmatch(path) is not None
 
 
-def to_json(manifest: Manifest) -> bytes:
+def serialize_manifest(manifest: Manifest) -> bytes:
     document = manifest._asdict() | {
         "schema": SCHEMA,
         "first": hex(manifest.first),
@@ -122,7 +122,7 @@ def to_json(manifest: Manifest) -> bytes:
     return (json.dumps(document, indent=1, sort_keys=True) + "\n").encode()
 
 
-def of_json(body: bytes, key: str) -> Manifest:
+def parse_manifest(body: bytes, key: str) -> Manifest:
     """Parse a manifest. Raises Damaged with `key` and the wrong field, NewerSchema."""
     try:
         fields = json.loads(body)
@@ -132,15 +132,15 @@ def of_json(body: bytes, key: str) -> Manifest:
     if isinstance(schema, int) and schema > SCHEMA:
         raise NewerSchema(f"{key} has schema {schema}, newer than this zkboot:", "upgrade it")
     try:
-        manifest = _manifest(Field("", fields))
+        manifest = _parse_manifest_fields(Field("", fields))
     except Wrong as error:
         raise Damaged(f"{key}: not a manifest of schema {SCHEMA}: {error}") from error
-    if not key.endswith(f"{manifest.name}{MANIFEST}"):
+    if not key.endswith(f"{manifest.name}{MANIFEST_SUFFIX}"):
         raise Damaged(f"{key}: the manifest of another backup, {manifest.name}")
     return manifest
 
 
-def _manifest(document: Field) -> Manifest:
+def _parse_manifest_fields(document: Field) -> Manifest:
     """Build a manifest from its JSON document. Unknown fields are ignored, because a later version may have written them."""
     optional = {name: Field("", default) for name, default in Manifest._field_defaults.items()}
     fields = optional | document.fields(*(name for name in Manifest._fields if name not in optional))
@@ -150,39 +150,41 @@ def _manifest(document: Field) -> Manifest:
         ("had_quorum", "extended_types", "by_volume"): Field.truth,
         ("first", "last"): Field.zxid,
     }
-    found = Manifest(
-        name=_text(fields["name"], is_name, "a time such as 20261124T031502Z"),
+    manifest = Manifest(
+        name=_parse_valid_text(fields["name"], is_backup_name, "a time such as 20261124T031502Z"),
         seconds=fields["seconds"].instant(),
-        sha256=_sha256(fields["sha256"]),
-        pieces=tuple(map(_sha256, fields["pieces"].items())),
-        files=tuple(map(_file, fields["files"].items())),
+        sha256=_parse_sha256(fields["sha256"]),
+        pieces=tuple(map(_parse_sha256, fields["pieces"].items())),
+        files=tuple(map(_parse_file_entry, fields["files"].items())),
         **{name: read(fields[name]) for names, read in readers.items() for name in names},
     )
-    if len(found.pieces) != -(-found.size // PIECE):
+    if len(manifest.pieces) != -(-manifest.size // PIECE_BYTES):
         raise fields["pieces"].wrong("must have one checksum for each MiB of the archive")
-    if not found.files or not _in_order([file.path for file in found.files]):
+    if not manifest.files or not _is_in_replay_order([file.path for file in manifest.files]):
         raise fields["files"].wrong("must be a snapshot and then the logs, oldest first")
-    return found
+    return manifest
 
 
-def _file(field: Field) -> File:
-    fields = field.fields(*File._fields)
-    return File(
-        _text(fields["path"], is_path, "a snapshot or log in version-2"), fields["size"].whole(), _sha256(fields["sha256"])
+def _parse_file_entry(field: Field) -> TarballFile:
+    fields = field.fields(*TarballFile._fields)
+    return TarballFile(
+        _parse_valid_text(fields["path"], is_data_file_path, "a snapshot or log in version-2"),
+        fields["size"].whole(),
+        _parse_sha256(fields["sha256"]),
     )
 
 
-def _in_order(paths: list[str]) -> bool:
+def _is_in_replay_order(paths: list[str]) -> bool:
     """Whether the paths are in the order in which a server reads them: a snapshot, then the logs, oldest first."""
     zxids = [data_files.zxid_from_file_name(os.path.basename(path), data_files.LOG_PREFIX) for path in paths]  # -1 for a snapshot
-    return zxids[0] < 0 and all(one < other for one, other in itertools.pairwise(zxids))
+    return zxids[0] < 0 and all(earlier < later for earlier, later in itertools.pairwise(zxids))
 
 
-def _sha256(field: Field) -> str:
-    return _text(field, SHA256.fullmatch, "a SHA-256")
+def _parse_sha256(field: Field) -> str:
+    return _parse_valid_text(field, SHA256_PATTERN.fullmatch, "a SHA-256")
 
 
-def _text(field: Field, fits: Callable[[str], object], what: str) -> str:
-    if not fits(field.text()):
-        raise field.wrong(f"must be {what}")
+def _parse_valid_text(field: Field, is_valid: Callable[[str], object], expectation: str) -> str:
+    if not is_valid(field.text()):
+        raise field.wrong(f"must be {expectation}")
     return field.text()

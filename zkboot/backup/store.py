@@ -5,26 +5,26 @@ from typing import NamedTuple, NoReturn, Protocol
 
 from zkboot.errors import ZkbootError
 
-LATE = 10.0  # so long may an object need to reach the store
+MAX_UPLOAD_DELAY_SECONDS = 10.0  # so long may an object need to reach the store
 
 
-class Listing(NamedTuple):
+class ObjectListing(NamedTuple):
     """All objects under a prefix: the key of each object, and the time when the object was written.
 
     `listed_at` is the time of the store's clock when the store answered. All times are in seconds since 1970.
     """
 
     objects: Mapping[str, float]
-    date: float
+    listed_at: float
 
 
-def made_at(written: float, stated: float) -> float:
+def original_write_time(modified_at: float, stated_at: float) -> float:
     """Return when an object was first written.
 
     `modified_at` is the object's time in the store, and `stated_at` the time in its content, or 0. Syncing or restoring a bucket
     gives each object a new time. Only then does the stated time, from a node's clock, count.
     """
-    return stated if 0 < stated < written - LATE else written
+    return stated_at if 0 < stated_at < modified_at - MAX_UPLOAD_DELAY_SECONDS else modified_at
 
 
 class Upload(Protocol):
@@ -39,10 +39,10 @@ class Upload(Protocol):
         """Abort the upload, and leave nothing in the store. Raises UnknownFact if that is not certain."""
 
 
-class Reader(Protocol):
+class ObjectReader(Protocol):
     """The operations that are needed to read backups. Every method may raise `UnknownFact`."""
 
-    def list(self, prefix: str, after: str = "") -> Listing:
+    def list(self, prefix: str, after: str = "") -> ObjectListing:
         """List all objects under a prefix whose keys sort after `after`, even if the store's answer has several pages."""
 
     def get(self, key: str) -> bytes | None:
@@ -52,7 +52,7 @@ class Reader(Protocol):
         """Read a large object, in pieces. Raises Damaged if it does not exist."""
 
 
-class ObjectStore(Reader, Protocol):
+class ObjectStore(ObjectReader, Protocol):
     """The bucket of backups. Every method may raise `UnknownFact`."""
 
     def put(self, key: str, body: bytes) -> None:
@@ -71,13 +71,13 @@ class ObjectStore(Reader, Protocol):
         """Abort all unfinished uploads of an object, and return their number."""
 
 
-class ReadOnly:
+class ReadOnlyStore:
     """A store that refuses every change, whatever the credentials allow."""
 
-    def __init__(self, reader: Reader) -> None:
+    def __init__(self, reader: ObjectReader) -> None:
         self.list, self.get, self.read = reader.list, reader.get, reader.read
 
-    def _refuse(self, *_: object, **__: object) -> NoReturn:
+    def _refuse_write(self, *_: object, **__: object) -> NoReturn:
         raise ZkbootError("zkboot changes nothing in a place that --from or --as-of names")
 
-    put = delete = delete_all = upload = abort_unfinished = _refuse
+    put = delete = delete_all = upload = abort_unfinished = _refuse_write

@@ -4,18 +4,20 @@ import time
 import zlib
 from collections.abc import Callable
 
-from zkboot.backup import archive, progress
-from zkboot.backup.compressed import FAST
-from zkboot.backup.manifest import VERIFIED, Manifest
-from zkboot.backup.repository import Repository
+from zkboot.backup import progress, tarball
+from zkboot.backup.gzip_stream import FAST_ZLIB
+from zkboot.backup.manifest import VERIFIED_SUFFIX, Manifest
+from zkboot.backup.repository import BackupRepository
 from zkboot.errors import Damaged
 from zkboot.steps import step
 from zkboot.text import mib, span
 
-Tell = Callable[[str], None]
+LogCallback = Callable[[str], None]
 
 
-def read_back(repository: Repository, manifest: Manifest, by: str, tell: Tell, known: bool = False) -> None:
+def verify_and_mark_backup(
+    repository: BackupRepository, manifest: Manifest, author: str, log: LogCallback, checksums_only: bool = False
+) -> None:
     """Read a backup back to its last log entry, and mark the backup as verified or as damaged.
 
     `checksums_only` (see `tarball.verify_tarball`) is for a backup that was made just now beside a server, and must be read with
@@ -25,19 +27,21 @@ def read_back(repository: Repository, manifest: Manifest, by: str, tell: Tell, k
     """
     started = time.monotonic()
     name = manifest.name
-    gzip_library = FAST if known else zlib
+    gzip_library = FAST_ZLIB if checksums_only else zlib
     try:
-        with step("read back"), progress.shown(f"verifying {name}", manifest.bytes) as moved:
-            archive.check(manifest, repository.archive(name), lambda path, data: moved(len(data)), known, gzip_library)
+        with step("read back"), progress.show_progress_bar(f"verifying {name}", manifest.uncompressed_bytes) as advance:
+            tarball.verify_tarball(
+                manifest, repository.read_tarball(name), lambda path, data: advance(len(data)), checksums_only, gzip_library
+            )
     except Damaged as damage:
-        repository.mark_damaged(name, by, damage)
+        repository.mark_damaged(name, author, damage)
         raise
     seconds = time.monotonic() - started
     with step("mark verified"):
-        repository.mark(name, VERIFIED, by=by, sha256=manifest.sha256, seconds=round(seconds, 3))
-    tell(f"verified {name} to its last record, 0x{manifest.last:x}: {figures(manifest, seconds)}")
+        repository.write_marker(name, VERIFIED_SUFFIX, by=author, sha256=manifest.sha256, seconds=round(seconds, 3))
+    log(f"verified {name} to its last record, 0x{manifest.last:x}: {format_size_and_rate(manifest, seconds)}")
 
 
-def figures(manifest: Manifest, seconds: float) -> str:
-    rate = mib(manifest.bytes / max(seconds, 0.001))
-    return f"{mib(manifest.bytes)}, an archive of {mib(manifest.size)}, in {span(seconds)} ({rate}/s)"
+def format_size_and_rate(manifest: Manifest, seconds: float) -> str:
+    rate = mib(manifest.uncompressed_bytes / max(seconds, 0.001))
+    return f"{mib(manifest.uncompressed_bytes)}, an archive of {mib(manifest.size)}, in {span(seconds)} ({rate}/s)"

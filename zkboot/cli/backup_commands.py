@@ -31,7 +31,7 @@ from zkboot.settings.keys import Settings
 
 if TYPE_CHECKING:
     from zkboot.backup.manifest import Manifest
-    from zkboot.backup.repository import Repository
+    from zkboot.backup.repository import BackupRepository
 
 
 @command(Group.BACKUPS, "zkboot backup", SCHEDULED, on_member=OnMember(Document.OPERATE))
@@ -52,12 +52,12 @@ def backup(options: Namespace) -> int:
     from zkboot.upkeep import tasks
 
     given = world(settings), buckets_of(settings), settings, speaker(options)
-    with progress.kept(progress.resting()) if beside else nullcontext():
+    with progress.call_on_progress(progress.make_throttle()) if beside else nullcontext():
         if options.scheduled:
-            tasks.scheduled(*given, lambda: backup_lock(options, settings))
+            tasks.run_scheduled_backup(*given, lambda: backup_lock(options, settings))
         else:
             with backup_lock(options, settings):
-                tasks.make_now(*given)
+                tasks.run_manual_backup(*given)
     return DONE
 
 
@@ -70,19 +70,24 @@ def backups(options: Namespace) -> int:
     """
     from zkboot.loop.unknown_facts import learn
     from zkboot.restore import reach
-    from zkboot.upkeep import table
+    from zkboot.upkeep import backup_listing
 
     settings, repository = opened(options)
-    listed = table.read(repository)
-    cluster_id = of_several(options, settings, repository, listed.writers)
-    listed = listed.only(options.of) if options.of else listed._replace(meant=cluster_id)
-    if listed.meant or len(listed.writers) < 2:
-        listed = listed._replace(stream=learn(lambda: reach.of_backups(repository, listed.complete)))
+    listed = backup_listing.read_listing(repository)
+    cluster_id = of_several(options, settings, repository, listed.writer_cluster_ids)
+    listed = listed.filter_by_cluster(options.of) if options.of else listed._replace(selected_cluster_id=cluster_id)
+    if listed.selected_cluster_id or len(listed.writer_cluster_ids) < 2:
+        listed = listed._replace(stream_coverage=learn(lambda: reach.of_backups(repository, listed.backups_with_all_writes)))
     if not listed.rows and repository.read_only and not options.of and not options.json:
-        print(repository.no_backup())
+        print(repository.no_backup_error())
     else:
-        print_as(options, listed, lambda told: place_of(options).text(table.as_text(told)), table.as_json)
-    return FAILED if listed.unreadable else DONE
+        print_as(
+            options,
+            listed,
+            lambda told: place_of(options).text(backup_listing.format_listing_as_text(told)),
+            backup_listing.format_listing_as_json,
+        )
+    return FAILED if listed.has_unreadable_manifest else DONE
 
 
 @command(
@@ -117,21 +122,21 @@ def verify(options: Namespace) -> int:
     marked = "it is marked as damaged; zkboot backup makes a new one"
     with lock, advice_on_damage("try an older backup, or an earlier --as-of" if repository.read_only else marked):
         if options.scheduled:
-            tasks.drill_scheduled(world(settings), repository, settings, speaker(options))
+            tasks.run_scheduled_drill(world(settings), repository, settings, speaker(options))
         elif options.drill:
             drill.drill(repository, settings, _to_verify(options, settings, repository), by, speaker(options))
         else:
-            verify.read_back(repository, _to_verify(options, settings, repository), by, speaker(options))
+            verify.verify_and_mark_backup(repository, _to_verify(options, settings, repository), by, speaker(options))
     return DONE
 
 
-def _to_verify(options: Namespace, settings: Settings, repository: "Repository") -> "Manifest":
+def _to_verify(options: Namespace, settings: Settings, repository: "BackupRepository") -> "Manifest":
     """Return the named backup, or else the latest one. If several clusters have backups, return the selected cluster's latest."""
     from zkboot.restore.source_selection import not_one
 
-    writers = {} if options.name else repository.writers()
+    writers = {} if options.name else repository.manifests_by_cluster_id()
     if options.name or (len(writers) < 2 and options.of is None):
-        return repository.named_or_latest(options.name, os.uname().nodename)
+        return repository.read_named_or_latest_manifest(options.name, os.uname().nodename)
     cluster_id = of_several(options, settings, repository, writers)
     if cluster_id in writers:
         return writers[cluster_id][0]
@@ -153,13 +158,18 @@ def prune(options: Namespace) -> int:
     verified backups count, and the newest verified backup is never deleted. If a listing or a manifest cannot be read, nothing is
     deleted.
     """
-    from zkboot.upkeep import prune, table, tasks
+    from zkboot.upkeep import backup_listing, prune, tasks
 
     settings = settings_of(options)
     repository = buckets_of(settings).first
     if options.dry_run:
-        print_as(options, prune.plan(world(settings), repository, settings), table.plan_as_text, table.plan_as_json)
+        print_as(
+            options,
+            prune.plan_prune(world(settings), repository, settings),
+            backup_listing.format_prune_plan_as_text,
+            backup_listing.format_prune_plan_as_json,
+        )
         return DONE
     with backup_lock(options, settings):
-        tasks.prune_now(world(settings), repository, settings, speaker(options))
+        tasks.run_manual_prune(world(settings), repository, settings, speaker(options))
     return DONE

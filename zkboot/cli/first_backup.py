@@ -44,7 +44,7 @@ def _back_up(settings: Settings, speak: Callable[[str], None]) -> None:
 
     if settings.backup.interval:
         with node_lock(f"{settings.node.state_dir}/backup", patience_of(settings), speak, NodeClock()):
-            tasks.make_first(world(settings), buckets_of(settings), settings, speak)
+            tasks.run_first_backup_of_generation(world(settings), buckets_of(settings), settings, speak)
 
 
 def _without(options: Namespace, *keys: str) -> Namespace:

@@ -60,7 +60,7 @@ def adopt(options: Namespace) -> int:
     starts the server.
     """
     from zkboot.migrate import adopt as adoptions
-    from zkboot.migrate import adoptable
+    from zkboot.migrate import adoption_checks
 
     if options.check:
         with files.unknown_on_error():
@@ -73,14 +73,14 @@ def adopt(options: Namespace) -> int:
             return loaded.origin(name) != "default"
 
         tls = world(settings).tls.to_connect()
-        for change in adoptable.check(settings, options.through, given, loaded.file, tls):
+        for change in adoption_checks.require_adoptable(settings, options.through, given, loaded.file, tls):
             speaker(options)(f"this server changes: {change}")
         confirm(options, settings, "puts this node's data and server under zkboot's control, and starts the server")
-        adoptable.expect_stopped(settings)  # the operator may have taken long to confirm
-        return loop(options, lambda w, s, tell: adoptions.adopt_live(w, s, tell, options.through))
+        adoption_checks.require_former_server_stopped(settings)  # the operator may have taken long to confirm
+        return loop(options, lambda w, s, tell: adoptions.adopt_live_member(w, s, tell, options.through))
     confirm(options, settings, "moves the cluster to this node's Auto Scaling group")
     with node_lock(settings.node.state_dir, patience_of(settings), speaker(options), NodeClock()):
-        speaker(options)(adoptions.follow_group(world(settings), settings))
+        speaker(options)(adoptions.move_cluster_to_this_group(world(settings), settings))
     return DONE
 
 
@@ -90,7 +90,7 @@ def _check(options: Namespace) -> int:
     The check works before there are settings or a stack. It calls AWS only when no other obstacle is left.
     """
     from zkboot.migrate import adopt as adoptions
-    from zkboot.migrate import adoptable, former_server, former_settings
+    from zkboot.migrate import adoption_checks, former_server, former_settings
 
     unnamed = dict.fromkeys(missing(options.config, options.set), "unnamed")
     loaded = load_with_origins(options.config, {**options.set, **unnamed})
@@ -101,17 +101,17 @@ def _check(options: Namespace) -> int:
     def having(more: dict[str, str]) -> Settings:
         return load_with_origins(options.config, {**options.set, **unnamed, **more}).settings
 
-    former = former_server.find(loaded.settings.node)
+    former = former_server.find_former_server(loaded.settings.node)
     place = {
         name: value
-        for name, value in former_server.place(former).items()
+        for name, value in former_server.derive_path_and_port_settings(former).items()
         if not given(name) and value != str(attrgetter(name)(loaded.settings))
     }
-    found, through = adoptable.while_it_runs(having(place), former, options.through or "", given)
+    found, through = adoption_checks.check_running_server(having(place), former, options.through or "", given)
     # Without a settings file yet, the `node.` settings that were given with --set belong into the first file.
     typed = {name: value for name, value in options.set.items() if name.startswith("node.") and unnamed}
-    lacking = {**typed, **place, **found.missing}
-    obstacles = found.impossible
+    lacking = {**typed, **place, **found.settings_to_add}
+    obstacles = found.obstacles
     if unnamed:
         obstacles.append(
             f"AWS was not checked: when the stack exists, write {', '.join(unnamed)} and aws.group into {loaded.file}"
@@ -119,24 +119,28 @@ def _check(options: Namespace) -> int:
     try:
         settings = having(lacking)
         if not obstacles:
-            adoptions.rehearse(world(settings), settings, through)
+            adoptions.dry_run_adoption(world(settings), settings, through)
     except ZkbootError as error:
         obstacles.append(str(error))
     if options.json:
-        print(json.dumps({"obstacles": obstacles, "changes": found.changed, "settings": former_settings.as_toml(lacking)}))
+        print(
+            json.dumps(
+                {"obstacles": obstacles, "changes": found.change_notices, "settings": former_settings.format_as_toml(lacking)}
+            )
+        )
         return FAILED if obstacles or lacking else DONE
-    print(f"The server is process {former.pid}, with {former.file}.")
-    for title, lines in (("With zkboot", found.changed), ("Do this first", obstacles)):
+    print(f"The server is process {former.pid}, with {former.config_path}.")
+    for title, lines in (("With zkboot", found.change_notices), ("Do this first", obstacles)):
         if lines:
             print(f"\n{title}:", *lines, sep="\n- ")
     if lacking:
-        print(f"\n{adoptable.to_write(lacking, loaded.file)}")
+        print(f"\n{adoption_checks.describe_settings_to_add(lacking, loaded.file)}")
     if obstacles or lacking:
         print("\nNot ready: leave the server running, and check again afterwards.")
         return FAILED
-    stop = "; ".join(f"sudo systemctl disable --now {unit}" for unit in former_server.units_that_start_it())
+    stop = "; ".join(f"sudo systemctl disable --now {unit}" for unit in former_server.find_autostart_units())
     print("\nReady. Switch off what manages this server or its files, such as Puppet, Ansible or Exhibitor.")
-    print(f"Stop the server ({stop or former.how_to_stop}), and run: sudo zkboot adopt --through {through}")
+    print(f"Stop the server ({stop or former.stop_hint}), and run: sudo zkboot adopt --through {through}")
     return DONE
 
 
@@ -156,7 +160,7 @@ def import_(options: Namespace) -> int:
     read, and this cluster stays as it is. The last line of the output has the command that restores the backup, so that this
     cluster continues from the data.
     """
-    from zkboot.migrate import importing, loading
+    from zkboot.migrate import backup_import, snapshot_conversion
 
     settings = settings_of(options)
     speak = speaker(options)
@@ -165,9 +169,9 @@ def import_(options: Namespace) -> int:
         place = f"s3://{settings.backup.bucket}/{settings.backup.prefix}import/"
         raise UsageError("with --cluster, the data must be in S3", f"copy a tar.gz of it to {place}, and name that object")
     os.nice(BESIDE_A_SERVER)
-    asked = loading.Asked(options.path, options.data_log_dir)
+    asked = snapshot_conversion.ImportRequest(options.path, options.data_log_dir)
     with backup_lock(options, settings), nothing_done():
-        made = importing.bring(world(settings), buckets_of(settings).first, settings, asked, speak)
+        made = backup_import.import_as_backup(world(settings), buckets_of(settings).first, settings, asked, speak)
     restore_line = f"zkboot restore {made.name} --adopt-cluster-id"
     hint = f"{restore_line} --cluster {settings.cluster}" if remote else f"sudo {restore_line}"
     speak(f"imported {options.path} as backup {made.name}; to continue from it, type: {hint}", backup=made.name)

@@ -3,7 +3,7 @@
 from argparse import Namespace
 from collections.abc import Callable
 
-from zkboot.backup.source import source_of
+from zkboot.backup.restore_source import parse_restore_source
 from zkboot.cli.places import meant
 from zkboot.cli.shared import buckets_of, confirm, nothing_done, speaker, world
 from zkboot.errors import DONE, UnknownFact, if_ended
@@ -96,7 +96,9 @@ def settle_after_restore(options: Namespace, here: World, settings: Settings, ch
         record, _ = records.read(here.store, settings.cluster) or (None, "")
         if record is None:
             raise UnknownFact("the record is missing")
-        source_id = succession.source_cluster_id(source_of(chosen.source), chosen.manifest, record.cluster_id, settings)
+        source_id = succession.source_cluster_id(
+            parse_restore_source(chosen.source), chosen.manifest, record.cluster_id, settings
+        )
         with if_ended(unfinished):
             if source_id and (options.clients_stay_here or options.planned_move):
                 _keep_clients_here(here, buckets, record, {source_id: chosen.last}, speak)
@@ -116,7 +118,7 @@ def _keep_clients_here(
 ) -> None:
     succession.keep_clients_here(buckets, record.cluster_id, competitors)
     here.backups.moved(record.cluster_id)  # this node's alarm ends at once
-    where = " and ".join(str(repository.place) for repository in buckets.both)
+    where = " and ".join(str(repository.location) for repository in buckets.both)
     speak(f"the clients stay here: cluster {' and '.join(sorted(competitors))} is marked as moved in {where}")
 
 
@@ -130,7 +132,7 @@ def _announce_when_known(
     deadline = here.clock.monotonic() + succession.longest_silence(settings) + 2 * settings.timing.turn_pause
     while True:
         try:
-            here.backups.announce(record, buckets.first.listing().date, speak)
+            here.backups.announce(record, buckets.first.list_objects().listed_at, speak)
             return
         except UnknownFact as error:
             if isinstance(error, succession.NoEvidence) or here.clock.monotonic() >= deadline:

@@ -5,24 +5,24 @@ from argparse import Namespace
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
-from zkboot.backup.place import Place, parse_place
+from zkboot.backup.backup_location import BackupLocation, parse_location
 from zkboot.cli.shared import buckets_of, expect_node, settings_of, show_progress, world
 from zkboot.errors import SettingsError, UsageError
 from zkboot.settings import forms
 from zkboot.settings.keys import Settings
 
 if TYPE_CHECKING:
-    from zkboot.backup.repository import Repository
+    from zkboot.backup.repository import BackupRepository
 
 
-def opened(options: Namespace) -> tuple[Settings, "Repository"]:
+def opened(options: Namespace) -> tuple[Settings, "BackupRepository"]:
     """Return the command's own settings, and the repository that the flags name. Raises UsageError."""
     from zkboot.aws import places
 
     as_of = _second_of(options.as_of)
     if options.place is not None:
         url = f"{options.place}/" if options.place[-1:].isalnum() else options.place
-        place = parse_place(url)
+        place = parse_location(url)
         if as_of is not None:
             if place.as_of not in (None, as_of):
                 raise UsageError(f"--from names the time @{place.as_of}, and --as-of another one:", "remove one of them")
@@ -31,10 +31,10 @@ def opened(options: Namespace) -> tuple[Settings, "Repository"]:
         return settings, places.read_only(settings, place)
     settings = settings_of(options)
     own = _own_repository(options, settings)
-    return settings, own if as_of is None else places.read_only(settings, own.place._replace(as_of=as_of))
+    return settings, own if as_of is None else places.read_only(settings, own.location._replace(as_of=as_of))
 
 
-def open_cluster_backups(options: Namespace) -> tuple[Settings, "Repository", str]:
+def open_cluster_backups(options: Namespace) -> tuple[Settings, "BackupRepository", str]:
     """Return the settings, the selected repository, and the id of the cluster whose backups the command reads.
 
     If the command has a znode path, this also normalizes that path in `options`.
@@ -49,7 +49,7 @@ def open_cluster_backups(options: Namespace) -> tuple[Settings, "Repository", st
     return settings, repository, meant(options, repository) or whose(world(settings), repository, settings)
 
 
-def meant(options: Namespace, repository: "Repository") -> str | None:
+def meant(options: Namespace, repository: "BackupRepository") -> str | None:
     """Return the id of the cluster whose data the operator asks for, or None for the command's own cluster.
 
     Raises CommandRefused.
@@ -63,11 +63,11 @@ def meant(options: Namespace, repository: "Repository") -> str | None:
     if options.place is None:
         return None
     if name := getattr(options, "name", None):
-        return repository.named_or_latest(name, os.uname().nodename).cluster_id
+        return repository.read_named_or_latest_manifest(name, os.uname().nodename).cluster_id
     return only_writer(repository)
 
 
-def of_several(options: Namespace, settings: Settings, repository: "Repository", writers: Collection[str]) -> str | None:
+def of_several(options: Namespace, settings: Settings, repository: "BackupRepository", writers: Collection[str]) -> str | None:
     """Return the cluster that `backups` and `verify` select among the `writers`, the clusters with backups in the repository.
 
     That is the cluster in --of, or else the own cluster if there are several writers. The result is None if no choice is known.
@@ -101,7 +101,7 @@ def needs_no_cluster(options: Namespace) -> bool:
     return False
 
 
-def _settings_for(options: Namespace, place: Place) -> Settings:
+def _settings_for(options: Namespace, place: BackupLocation) -> Settings:
     from zkboot.remote import discovery
 
     if needs_no_cluster(options):
@@ -109,7 +109,7 @@ def _settings_for(options: Namespace, place: Place) -> Settings:
     return settings_of(options)
 
 
-def _own_repository(options: Namespace, settings: Settings) -> "Repository":
+def _own_repository(options: Namespace, settings: Settings) -> "BackupRepository":
     first, copy = buckets_of(settings)
     if not getattr(options, "copies", False):
         return first

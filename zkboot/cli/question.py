@@ -2,8 +2,8 @@
 
 from argparse import Namespace
 
-from zkboot.backup.repository import Repository
-from zkboot.backup.source import source_of
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.restore_source import parse_restore_source
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.loop.turn import plan
 from zkboot.model import ClusterRecord, GenerationState, Observation
@@ -54,7 +54,7 @@ def _expect_possible(world: World, settings: Settings, seen: Observation | None,
         raise preconditions.Refused(f"{serving}: nothing was done. To replace it anyway, add --replace-live")
 
 
-def of_restore(options: Namespace, world: World, repository: Repository, settings: Settings, chosen: Chosen) -> str:
+def of_restore(options: Namespace, world: World, repository: BackupRepository, settings: Settings, chosen: Chosen) -> str:
     """Describe the effect of a restore, and which data is lost by it. Raises CommandRefused."""
     if not chosen.recorded or (_is_answered(options, settings) and not options.dry_run):
         return chosen.effect
@@ -63,7 +63,7 @@ def of_restore(options: Namespace, world: World, repository: Repository, setting
         _expect_possible(world, settings, seen, options.replace_live)
     if seen is None or not isinstance(seen.record, ClusterRecord):
         return f"{chosen.effect}. It is unknown how many later transactions are lost; {SESSIONS}"
-    if (source_of(chosen.source).cluster_id or chosen.manifest.cluster_id) != seen.record.cluster_id:
+    if (parse_restore_source(chosen.source).stream_cluster_id or chosen.manifest.cluster_id) != seen.record.cluster_id:
         return f"{chosen.effect}. All present data leaves the ensemble, and {SESSIONS}"
     if _is_proved_whole(world, seen, chosen):
         return f"{chosen.effect}. No write is lost"
@@ -77,7 +77,7 @@ def _is_proved_whole(world: World, seen: Observation, chosen: Chosen) -> bool:
         return False
 
 
-def _later(repository: Repository, cluster_id: str, last: int) -> str:
+def _later(repository: BackupRepository, cluster_id: str, last: int) -> str:
     """Describe the transactions after `last_zxid`. Their count is a lower bound, because the bucket may lack the newest ones."""
     try:
         end = search.find(repository, point_in_time.END, cluster_id, differed=True)

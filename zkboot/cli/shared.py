@@ -50,7 +50,7 @@ def world(settings: Settings) -> "World":
     def back_up(tell: Callable[[str], None]) -> None:
         from zkboot.upkeep import tasks
 
-        tasks.make_now(world(settings), buckets_of(settings), settings, tell)
+        tasks.run_manual_backup(world(settings), buckets_of(settings), settings, tell)
 
     return World(
         store=store,
@@ -215,7 +215,7 @@ def show_progress(options: argparse.Namespace) -> None:
     """Show a progress bar if the output is a terminal."""
     from zkboot.backup import progress
 
-    progress.screen = sys.stdout if sys.stdout.isatty() and not options.json else None
+    progress.output_terminal = sys.stdout if sys.stdout.isatty() and not options.json else None
 
 
 def print_as(options: argparse.Namespace, result: T, as_text: Callable[[T], str], as_json: Callable[[T], str]) -> None:

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from zkboot import files, parallel
 from zkboot.backup import age_file
-from zkboot.backup.repository import Repository
+from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ObjectStore
 from zkboot.errors import DONE, HALTED, WAITING
 from zkboot.host.clock import NodeClock
@@ -119,7 +119,7 @@ def gather(world: World, settings: Settings, store: ObjectStore) -> Status:
     with files.unknown_on_error():
         days = tls_files.days_until_expiry(settings.node.conf_dir, NodeClock().now())
         stream = streamed(settings)
-        backup = age_file.read(settings.node.state_dir)
+        backup = age_file.read_newest_backup(settings.node.state_dir)
         unwatched = tcp_timeouts.read_last_failure(settings)
         auth_problem = find_auth_problem(settings)
     levels = {server.id: claims[server.id].tls for server in servers if server.id in claims}
@@ -162,7 +162,7 @@ def streamed(settings: Settings) -> Stream | None:
     """Return the state of the stream, or None if the stream is off. Raises OSError."""
     if settings.backup.stream == "off":
         return None
-    known = age_file.read(settings.node.state_dir)
+    known = age_file.read_newest_backup(settings.node.state_dir)
     return Stream(sent.age(settings.node.run_dir), known.gap if known else None)
 
 
@@ -199,12 +199,12 @@ def coming(world: World, settings: Settings, store: ObjectStore, mode: Mode) -> 
     backup: Due = None
     drill: Due = None
     if settings.backup.interval or settings.backup.drill_interval:
-        listed = learn(Repository.of(store, settings).catalogue)
+        listed = learn(BackupRepository.from_settings(store, settings).list_backups)
         if isinstance(listed, Unknown):
             backup = drill = listed
         else:
-            backup = max(0.0, -schedule.due(listed, settings.backup.interval))
-            drill = max(0.0, -schedule.drill_due(listed, settings.backup.drill_interval))
+            backup = max(0.0, -schedule.seconds_backup_overdue(listed, settings.backup.interval))
+            drill = max(0.0, -schedule.seconds_drill_overdue(listed, settings.backup.drill_interval))
     return Next(
         backup=backup if settings.backup.interval else None,
         drill=drill if settings.backup.drill_interval else None,

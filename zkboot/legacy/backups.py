@@ -6,14 +6,14 @@ from typing import Any
 
 from zkboot.aws.backups import S3Backups
 from zkboot.backup import verify as verifying
-from zkboot.backup.manifest import MANIFEST, NAME_LENGTH, Manifest
-from zkboot.backup.place import Place
-from zkboot.backup.repository import Repository, Usable
-from zkboot.backup.store import ObjectStore, ReadOnly
+from zkboot.backup.backup_location import BackupLocation
+from zkboot.backup.manifest import MANIFEST_SUFFIX, NAME_LENGTH, Manifest
+from zkboot.backup.repository import BackupRepository, BackupWithManifest
+from zkboot.backup.store import ObjectStore, ReadOnlyStore
 from zkboot.cli import past
 from zkboot.cli.hints import Hints
 from zkboot.legacy.arguments import extend_constructor, overloaded, renamed
-from zkboot.migrate import importing
+from zkboot.migrate import backup_import
 from zkboot.model import ClusterIdentity
 from zkboot.restore import coverage, history, moment, node_backups, reach, restore_path, source_selection, whole
 from zkboot.restore import drill as drills
@@ -22,8 +22,8 @@ from zkboot.settings.keys import Settings
 from zkboot.stream import keep, replay, search
 from zkboot.stream.buckets import Buckets
 from zkboot.stream.point_in_time import END, Point
-from zkboot.upkeep import copies, inventory, making, old_archives, table, tasks
-from zkboot.upkeep import due as dues
+from zkboot.upkeep import backup_copies, backup_creation, backup_listing, inventory, quarantine_cleanup, tasks
+from zkboot.upkeep import due_checks as dues
 from zkboot.upkeep import prune as pruning
 from zkboot.world import World
 
@@ -54,50 +54,50 @@ def _repositories(given: dict[str, Any], wanted: Container[str]) -> dict[str, An
     return names if "repository" in wanted else names | {"first": buckets.first}
 
 
-def _under(store: ObjectStore, prefix: str) -> Repository:
-    return Repository(store, Place("", prefix))
+def _under(store: ObjectStore, prefix: str) -> BackupRepository:
+    return BackupRepository(store, BackupLocation("", prefix))
 
 
-def _of_stream(store: ObjectStore, prefix: str) -> Repository:
+def _of_stream(store: ObjectStore, prefix: str) -> BackupRepository:
     return _under(store, f"backups/{prefix.removeprefix('streams/')}")
 
 
-chosen = _former(Repository.named_or_latest, "store settings name by")
-load = _former(Repository.manifest_or_mark, "store settings name by")
-mark_damaged = _former(Repository.mark_damaged, "store settings name by damage")
-verify = _former(verifying.read_back, "store settings manifest by tell known=")
-copy_missing = _former(copies.copy_missing, "first second settings by confirm tell")
-copy_backup = _former(copies.copy, "first second settings manifest confirm")
-copy_over = _former(copies.copy_over, "first second settings node held tell")
-copies_of = _former(copies.copies_of, "listed second settings tell")
-gap_in_any = _former(copies.gap_in_any, "store second settings listed copied tell")
+chosen = _former(BackupRepository.read_named_or_latest_manifest, "store settings name by")
+load = _former(BackupRepository.read_manifest_or_mark_damaged, "store settings name by")
+mark_damaged = _former(BackupRepository.mark_damaged, "store settings name by damage")
+verify = _former(verifying.verify_and_mark_backup, "store settings manifest by tell known=")
+copy_missing = _former(backup_copies.copy_missing_backups, "first second settings by confirm tell")
+copy_backup = _former(backup_copies.copy_backup, "first second settings manifest confirm")
+copy_over = _former(backup_copies.try_copy_missing_backups, "first second settings node held tell")
+copies_of = _former(backup_copies.list_own_copies, "listed second settings tell")
+gap_in_any = _former(backup_copies.find_stream_gap_in_either_bucket, "store second settings listed copied tell")
 drill = _former(drills.drill, "store settings manifest by tell")
 unpack = _former(drills.unpack, "store settings manifest data_dir")
-already_backed_up = _former(making.already_backed_up, "store settings node begun found tell")
-begin = _former(making.begin, "store settings")
-copy = _former(making.copy, "store settings node found begun held tell")
-finish = _former(making.finish, "store settings made held check")
-hot = _former(making.hot, "store settings node held tell")
-make = _former(making.make, "world store settings node held tell")
-still_current = _former(making.still_current, "store settings node newest tell")
-stopped = _former(making.stopped, "world store settings node held tell")
-upload = _former(making.upload, "store settings found listed held tell")
-delete_outdated = _former(old_archives.delete_outdated, "world store settings listed tell")
-plan = _former(pruning.plan, "world store settings first=")
-prune = _former(pruning.prune, "store settings planned confirm tell")
-delete_old = _former(pruning.delete_old, "world store settings held tell first=")
-merge_stream = _former(pruning.merge_stream, "store settings held tell")
-of_catalogue = _former(table.of_catalogue, "store prefix listed")
-read_table = _former(table.read, "store prefix")
-due = _former(dues.by_time, "store settings listed interval")
-superseded = _former(dues.superseded, "store settings listed")
-gap_after = _former(inventory.gap_after, "store settings listed tell")
-own_backups = _former(inventory.own_backups, "store settings counts= enough=")
-drill_scheduled = _former(tasks.drill_scheduled, "world store settings tell")
-make_now = _former(tasks.make_now, "world store settings tell second=")
-prune_now = _former(tasks.prune_now, "world store settings tell")
-scheduled = _former(tasks.scheduled, "world store settings tell second= locked=")
-bring = _former(importing.bring, "world store settings asked tell")
+already_backed_up = _former(backup_creation.confirm_existing_backup_suffices, "store settings node begun found tell")
+begin = _former(backup_creation.capture_backup_start, "store settings")
+copy = _former(backup_creation.upload_backup, "store settings node found begun held tell")
+finish = _former(backup_creation.commit_manifest, "store settings made held check")
+hot = _former(backup_creation.create_hot_backup, "store settings node held tell")
+make = _former(backup_creation.create_and_verify_backup, "world store settings node held tell")
+still_current = _former(backup_creation.mark_current_if_proven, "store settings node newest tell")
+stopped = _former(backup_creation.create_cold_backup, "world store settings node held tell")
+upload = _former(backup_creation.upload_tarball, "store settings found listed held tell")
+delete_outdated = _former(quarantine_cleanup.delete_superseded_data, "world store settings listed tell")
+plan = _former(pruning.plan_prune, "world store settings first=")
+prune = _former(pruning.execute_prune_plan, "store settings planned confirm tell")
+delete_old = _former(pruning.prune_and_merge, "world store settings held tell first=")
+merge_stream = _former(pruning.merge_small_segments, "store settings held tell")
+of_catalogue = _former(backup_listing.load_manifests, "store prefix listed")
+read_table = _former(backup_listing.read_listing, "store prefix")
+due = _former(dues.seconds_overdue_by_age, "store settings listed interval")
+superseded = _former(dues.is_backup_of_older_generation, "store settings listed")
+gap_after = _former(inventory.find_stream_gap, "store settings listed tell")
+own_backups = _former(inventory.list_own_backups, "store settings counts= enough=")
+drill_scheduled = _former(tasks.run_scheduled_drill, "world store settings tell")
+make_now = _former(tasks.run_manual_backup, "world store settings tell second=")
+prune_now = _former(tasks.run_manual_prune, "world store settings tell")
+scheduled = _former(tasks.run_scheduled_backup, "world store settings tell second= locked=")
+bring = _former(backup_import.import_as_backup, "world store settings asked tell")
 whose = _former(source_selection.whose, "world store settings")
 past_of = _former(restore_path.past_of, "world store settings before")
 read_history = _former(history.read, "store settings cluster_id path below since=")
@@ -110,22 +110,22 @@ read_stream = _former(replay.stream_of, "store backups cluster_id since= rests="
 
 
 def mark(store: ObjectStore, settings: Settings, name: str, kind: str, **facts: object) -> None:
-    Repository.of(store, settings).mark(name, kind, **facts)
+    BackupRepository.from_settings(store, settings).write_marker(name, kind, **facts)
 
 
 def is_another_backup(second: ObjectStore, key: str, manifest: Manifest) -> bool:
-    return copies.is_another_backup(_under(second, key.removesuffix(manifest.name + MANIFEST)), manifest)
+    return backup_copies.has_name_conflict(_under(second, key.removesuffix(manifest.name + MANIFEST_SUFFIX)), manifest)
 
 
 def delete(store: ObjectStore, stem: str) -> None:
-    pruning.delete(_under(store, stem[:-NAME_LENGTH]), stem[-NAME_LENGTH:])
+    pruning.delete_backup(_under(store, stem[:-NAME_LENGTH]), stem[-NAME_LENGTH:])
 
 
 def look(store: ObjectStore, prefix: str, ensemble: ClusterIdentity, begin: int) -> reach.Reach:
     return reach.look(_of_stream(store, prefix), ensemble, begin)
 
 
-def merge(store: ObjectStore, prefix: str, cluster_id: str, confirm: Callable[[], None], tell: verifying.Tell) -> None:
+def merge(store: ObjectStore, prefix: str, cluster_id: str, confirm: Callable[[], None], tell: verifying.LogCallback) -> None:
     keep.merge_small(_of_stream(store, prefix), cluster_id, confirm, tell)
 
 
@@ -133,8 +133,8 @@ def mark_segments(store: ObjectStore, damage: replay.DamagedStream) -> None:
     damage.mark(_under(store, ""))
 
 
-def _pick_of_0_9(backups: Repository, settings: Settings, asked: Asked, own: str | None, by: str) -> Usable:
-    return source_selection.pick(backups, backups.catalogue(), asked, own, by)
+def _pick_of_0_9(backups: BackupRepository, settings: Settings, asked: Asked, own: str | None, by: str) -> BackupWithManifest:
+    return source_selection.pick(backups, backups.list_backups(), asked, own, by)
 
 
 pick = overloaded(_former(source_selection.pick, "store settings listed asked own by"), _pick_of_0_9)
@@ -143,7 +143,7 @@ pick = overloaded(_former(source_selection.pick, "store settings listed asked ow
 class AskedAtPlace(Asked):
     """A request of 0.9.0 that names the place of its backups. Today the repository knows its place."""
 
-    place: Place | None = None
+    place: BackupLocation | None = None
 
 
 def _asked_of_0_9(
@@ -153,17 +153,19 @@ def _asked_of_0_9(
     adopt: bool,
     end: Point = END,
     of: str | None = None,
-    place: Place | None = None,
+    place: BackupLocation | None = None,
 ) -> Asked:
     asked = AskedAtPlace(name, before, adopt, end, of)
     asked.place = place
     return asked
 
 
-def choose(world: World, store: ObjectStore, settings: Settings, asked: Asked, tell: verifying.Tell) -> Chosen:
-    repository = Repository.of(store, settings)
+def choose(world: World, store: ObjectStore, settings: Settings, asked: Asked, tell: verifying.LogCallback) -> Chosen:
+    repository = BackupRepository.from_settings(store, settings)
     if isinstance(asked, AskedAtPlace) and asked.place is not None:
-        repository = Repository(store if repository.read_only else ReadOnly(store), asked.place, repository.streamed)
+        repository = BackupRepository(
+            store if repository.read_only else ReadOnlyStore(store), asked.place, repository.stream_enabled
+        )
     return whole.choose(world, repository, settings, asked, tell)
 
 
@@ -202,5 +204,5 @@ format_history = overloaded(past.format_history, _history_of_0_8)
 
 
 class NodeBackups(node_backups.NodeBackups):
-    def __init__(self, store: ObjectStore, settings: Settings, copy: Callable[[verifying.Tell], None]) -> None:
+    def __init__(self, store: ObjectStore, settings: Settings, copy: Callable[[verifying.LogCallback], None]) -> None:
         super().__init__(Buckets.of(settings, store, S3Backups.of_copies(settings, quick=True)), settings, copy)

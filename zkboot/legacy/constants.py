@@ -5,7 +5,7 @@ from collections import namedtuple
 from collections.abc import Iterable, Iterator
 from keyword import iskeyword
 
-from zkboot.backup.source import source_of
+from zkboot.backup.restore_source import parse_restore_source
 from zkboot.restore import difference, subtree
 from zkboot.restore.restore_point_parser import point_of
 from zkboot.settings.properties import REFUSED
@@ -44,8 +44,8 @@ def refused(endpoints: Iterable[four_letter_words.Endpoint], timeout: float) -> 
 
 def split(source: str) -> tuple[str, str]:
     """The prefix and the name of the backup that a restore takes."""
-    found = source_of(source)
-    return found.prefix, found.name
+    found = parse_restore_source(source)
+    return found.prefix, found.backup_name
 
 
 def instant_of(text: str | None) -> float | None:

@@ -5,7 +5,7 @@ from typing import Any
 
 from zkboot.actions import old_reports
 from zkboot.actions.context import ActionContext
-from zkboot.backup.catalogue import Catalogue, Entry
+from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.store import ObjectStore
 from zkboot.cli import output
@@ -80,9 +80,9 @@ def due(store: ObjectStore, settings: Settings, listed: Catalogue) -> Any:
     return backups.due(store, settings, listed, settings.backup.interval)
 
 
-@_also(inventory.remember)
+@_also(inventory.update_age_file)
 def remember(settings: Settings, listed: Catalogue | None) -> None:
-    inventory.remember(settings, listed, None)
+    inventory.update_age_file(settings, listed, None)
 
 
 @_also(commands.carry_out)
@@ -116,7 +116,7 @@ def status_json(turn: Turn) -> str:
 
 
 @_also(whole.passed_over)
-def passed_over(listed: Catalogue, chosen: Entry, before: float | int | None) -> list[str]:
+def passed_over(listed: Catalogue, chosen: BackupEntry, before: float | int | None) -> list[str]:
     return whole.passed_over(listed, chosen, Point(instant=before))
 
 

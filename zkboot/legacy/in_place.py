@@ -8,8 +8,8 @@ from typing import Any
 from zkboot import CHANGED_IN_PLACE
 from zkboot.actions import writing
 from zkboot.actions.context import ActionContext
-from zkboot.backup.archive import Written
-from zkboot.backup.manifest import File
+from zkboot.backup.manifest import TarballFile
+from zkboot.backup.tarball import WrittenTarball
 from zkboot.legacy.arguments import Function, ignoring, renamed
 from zkboot.model import Claim, Decision, Disk, Observation
 from zkboot.policy.cluster_view import ClusterView
@@ -23,9 +23,9 @@ def _own_claim(a: ActionContext) -> Claim:
 
 
 def _written(
-    cls: type, files: tuple[File, ...], first: int, last: int, size: int, sha256: str, pieces: tuple[str, ...]
-) -> Written:
-    return Written(
+    cls: type, files: tuple[TarballFile, ...], first: int, last: int, size: int, sha256: str, pieces: tuple[str, ...]
+) -> WrittenTarball:
+    return WrittenTarball(
         files=files, first=first, last=last, largest=data_files.MAX_LENGTH_BYTES, size=size, sha256=sha256, pieces=pieces
     )
 

@@ -26,7 +26,7 @@ from zkboot.world import World
 from zkboot.zookeeper.config.zoo_cfg import compute_super_digest
 
 
-def adopt_live(world: World, settings: Settings, say: Say, through: str) -> int:
+def adopt_live_member(world: World, settings: Settings, log: Say, member_address: str) -> int:
     """Take over this member of an ensemble that was built without zkboot, with its data and id, and start its server.
 
     The operator goes from member to member and stops one server while the others serve. The first member writes the cluster
@@ -34,15 +34,15 @@ def adopt_live(world: World, settings: Settings, say: Say, through: str) -> int:
     """
     me = world.metadata.me()
     disk = world.disk.read()
-    found = records.read(world.store, settings.cluster)
-    existing_record = found[0] if found else None
+    stored = records.read(world.store, settings.cluster)
+    existing_record = stored[0] if stored else None
     if existing_record is None or disk.identity != ClusterIdentity(existing_record.cluster_id, existing_record.generation):
-        record = adopt_server(world, settings, me, disk, existing_record, through)
-    elif is_of_record(existing_record, me, disk.server_id) and world.server.view(through).identity is None:
+        record = adopt_data_and_server_id(world, settings, me, disk, existing_record, member_address)
+    elif is_record_for_this_member(existing_record, me, disk.server_id) and world.server.view(member_address).identity is None:
         record = existing_record  # an earlier run was interrupted before it wrote the identity znode
     else:
-        return bootstrap(world, settings, say)
-    end_promise(world, settings)
+        return bootstrap(world, settings, log)
+    withdraw_empty_disk_promise(world, settings)
     secret = world.store.secret(settings.aws.secret)
     assert secret is not None
     if not world.server.process().running:
@@ -50,44 +50,46 @@ def adopt_live(world: World, settings: Settings, say: Say, through: str) -> int:
             world.disk.prepare_start(compute_super_digest(secret), False)
         with step("start"):
             world.server.start()
-    await_service(world, settings)
+    wait_until_serving(world, settings)
     with step("prove"):
         world.server.prove(me.address, secret, ClusterIdentity(record.cluster_id, record.generation))
-    return bootstrap(world, settings, say)
+    return bootstrap(world, settings, log)
 
 
-def end_promise(world: World, settings: Settings) -> None:
+def withdraw_empty_disk_promise(world: World, settings: Settings) -> None:
     """Withdraw the promise that this disk is empty. The node made it before its server was set up, and the server now starts."""
-    found = observe(world, settings, Notes(world))
-    if ClusterView(found.observation).promised_to_stay_stopped:
-        withdraw(context_for_command(world, settings, found))
+    observed = observe(world, settings, Notes(world))
+    if ClusterView(observed.observation).promised_to_stay_stopped:
+        withdraw(context_for_command(world, settings, observed))
 
 
-def adopt_server(
-    world: World, settings: Settings, me: LocalNode, disk: Disk, known: ClusterRecord | None, through: str
+def adopt_data_and_server_id(
+    world: World, settings: Settings, me: LocalNode, disk: Disk, existing_record: ClusterRecord | None, member_address: str
 ) -> ClusterRecord:
     """Take over this node's data and id. The first member also writes the cluster record. Raises Refused before any change."""
     if world.server.process().running:
         raise Refused("this node's server runs: stop it first (the others keep running), then run this command again")
-    view, server_id = _expect_member(world, settings, me, disk, known, through)
-    record = known if known is not None else adopted_record(world, settings, me, view, disk)
+    view, server_id = _require_adoptable_member(world, settings, me, disk, existing_record, member_address)
+    record = existing_record if existing_record is not None else create_adoption_record(world, settings, me, view, disk)
     put_secrets(world, settings, record)
     if server_id_of(me.instance_id, record) is None:
-        claim_adopted(world, settings, me, server_id)
+        claim_existing_server_id(world, settings, me, server_id)
     with step("take in"):
         world.disk.adopt(ClusterIdentity(record.cluster_id, record.generation), server_id, view.configuration)
     return record
 
 
-def rehearse(world: World, settings: Settings, through: str) -> None:
+def dry_run_adoption(world: World, settings: Settings, member_address: str) -> None:
     """Raise what `adopt_live_member` would raise before its first change. Nothing is written."""
-    found = records.read(world.store, settings.cluster)
+    stored = records.read(world.store, settings.cluster)
     world.store.secret(settings.aws.secret)
-    _expect_member(world, settings, world.metadata.me(), world.disk.read(), found[0] if found else None, through)
+    _require_adoptable_member(
+        world, settings, world.metadata.me(), world.disk.read(), stored[0] if stored else None, member_address
+    )
 
 
-def _expect_member(
-    world: World, settings: Settings, me: LocalNode, disk: Disk, record: ClusterRecord | None, through: str
+def _require_adoptable_member(
+    world: World, settings: Settings, me: LocalNode, disk: Disk, record: ClusterRecord | None, member_address: str
 ) -> tuple[View, int]:
     """Return the ensemble's view, and this node's server id in it.
 
@@ -97,10 +99,10 @@ def _expect_member(
         raise Refused(
             f"{settings.node.data_dir} has no data to adopt ({disk.why or disk.state}); set node.data_dir to its dataDir"
         )
-    view = world.server.view(through)
-    own = next((s for s in view.configuration.servers if s.address == me.address), None)
-    if own is None:
-        raise Refused(f"the ensemble at {through} has no server at {me.address}: this node is not one of its members")
+    view = world.server.view(member_address)
+    own_server = next((s for s in view.configuration.servers if s.address == me.address), None)
+    if own_server is None:
+        raise Refused(f"the ensemble at {member_address} has no server at {me.address}: this node is not one of its members")
     group = world.group.describe(frozenset({me.instance_id}))
     voters = len(view.configuration.voters)
     if group.desired < voters:
@@ -111,32 +113,32 @@ def _expect_member(
         )
     if record is None and view.identity is not None:
         raise Refused(
-            f"the ensemble at {through} belongs to cluster {view.identity.cluster_id}, whose record is missing: restore it first"
+            f"the ensemble at {member_address} belongs to cluster {view.identity.cluster_id}, whose record is missing: restore it first"
         )
     if record is None:
-        return view, own.id
+        return view, own_server.id
     identity = ClusterIdentity(record.cluster_id, record.generation)
-    first = view.identity is None and is_of_record(record, me, own.id)
+    is_early_member = view.identity is None and is_record_for_this_member(record, me, own_server.id)
     if record.scope != me.scope:
         raise Refused(
             f"the record of cluster {settings.cluster} belongs to {'/'.join(record.scope)}, but this node to "
             f"{'/'.join(me.scope)}: nothing was done. Give this group another cluster name"
         )
-    if view.identity is None and not first and record.source == SOURCE_ADOPTED:
-        others = ", ".join(sorted(claim.instance_id for claim in record.members.values()))
+    if view.identity is None and not is_early_member and record.source == SOURCE_ADOPTED:
+        claimed_instances = ", ".join(sorted(claim.instance_id for claim in record.members.values()))
         raise Refused(
-            f"the ensemble at {through} belongs to no cluster yet, and the record of {settings.cluster}, written by "
-            f"{record.seed}, does not contain this node: nothing was done. First adopt a member that it contains: {others}"
+            f"the ensemble at {member_address} belongs to no cluster yet, and the record of {settings.cluster}, written by "
+            f"{record.seed}, does not contain this node: nothing was done. First adopt a member that it contains: {claimed_instances}"
         )
-    if view.identity != identity and not first:
+    if view.identity != identity and not is_early_member:
         raise Refused(
-            f"the ensemble at {through} belongs to {view.identity or 'no cluster yet'}, but the record of {settings.cluster} to "
+            f"the ensemble at {member_address} belongs to {view.identity or 'no cluster yet'}, but the record of {settings.cluster} to "
             f"{identity}: nothing was done. Name a member of the latter with --through, or give this group another cluster name"
         )
-    return view, own.id
+    return view, own_server.id
 
 
-def is_of_record(record: ClusterRecord, me: LocalNode, server_id: int | None) -> bool:
+def is_record_for_this_member(record: ClusterRecord, me: LocalNode, server_id: int | None) -> bool:
     """Whether the cluster record was written for this member's ensemble, although the ensemble has no identity znode yet.
 
     That is so if this node wrote the record, or if an adoption wrote the record and it has this node with the same server id.
@@ -146,11 +148,11 @@ def is_of_record(record: ClusterRecord, me: LocalNode, server_id: int | None) ->
     )
 
 
-def adopted_record(world: World, settings: Settings, me: LocalNode, view: View, disk: Disk) -> ClusterRecord:
+def create_adoption_record(world: World, settings: Settings, me: LocalNode, view: View, disk: Disk) -> ClusterRecord:
     """Write the first cluster record of an ensemble that was built without zkboot."""
     group = world.group.describe(frozenset({me.instance_id}))
-    living = {i.address: i for i in group.instances.values() if i.address and i.state in ("pending", "running")}
-    new = ClusterRecord(
+    live_instances = {i.address: i for i in group.instances.values() if i.address and i.state in ("pending", "running")}
+    record = ClusterRecord(
         revision=0,
         nonce="",
         cluster_id=uuid.uuid4().hex,
@@ -162,66 +164,66 @@ def adopted_record(world: World, settings: Settings, me: LocalNode, view: View, 
         created=(1,),
         zk_epoch=max(disk.data.current_epoch, disk.data.accepted_epoch) if disk.data else 0,
         members={
-            s.id: Claim(living[s.address].id, s.address, living[s.address].zone, group.date, world.tls.level())
+            s.id: Claim(live_instances[s.address].id, s.address, live_instances[s.address].zone, group.date, world.tls.level())
             for s in view.configuration.servers
-            if s.address in living
+            if s.address in live_instances
         },
         source=SOURCE_ADOPTED,
     )
     with step("adopt"):
-        return records.create(world.store, settings.cluster, new)[0]
+        return records.create(world.store, settings.cluster, record)[0]
 
 
-def claim_adopted(world: World, settings: Settings, me: LocalNode, server_id: int) -> None:
+def claim_existing_server_id(world: World, settings: Settings, me: LocalNode, server_id: int) -> None:
     """Write this node's existing server id into the cluster record.
 
     Raises Stale if another node wrote the record meanwhile. The operator must then run the command again.
     """
-    found = records.read(world.store, settings.cluster)
-    if found is None:
+    stored = records.read(world.store, settings.cluster)
+    if stored is None:
         raise Refused("the cluster's record has disappeared; run the command again")
-    record, etag = found
-    mine = Claim(me.instance_id, me.address, me.zone, world.group.describe(frozenset({me.instance_id})).date, world.tls.level())
+    record, etag = stored
+    claim = Claim(me.instance_id, me.address, me.zone, world.group.describe(frozenset({me.instance_id})).date, world.tls.level())
     with step("claim adopted"):
-        records.replace(world.store, settings.cluster, record._replace(members={**record.members, server_id: mine}), etag)
+        records.replace(world.store, settings.cluster, record._replace(members={**record.members, server_id: claim}), etag)
 
 
-def await_service(world: World, settings: Settings) -> None:
-    end = world.clock.monotonic() + settings.timing.start_limit
+def wait_until_serving(world: World, settings: Settings) -> None:
+    deadline = world.clock.monotonic() + settings.timing.start_limit
     while world.server.process().mode is Mode.NONE:
-        if world.clock.monotonic() >= end:
+        if world.clock.monotonic() >= deadline:
             raise Halted(
                 f"the server was started with the ensemble's configuration, but it does not serve: {where_to_look(settings)}"
             )
         world.clock.sleep(settings.timing.turn_pause / 10)
 
 
-def adopt_last_copy(world: World, settings: Settings, found: Seen) -> str:
+def adopt_sole_survivor(world: World, settings: Settings, observed: Seen) -> str:
     """Adopt this disk's data if all other members of a partly adopted ensemble are gone."""
-    seen = found.observation
-    record = known_record(found)
-    view = ClusterView(seen)
-    if serving := may_serve(seen, record):
+    observation = observed.observation
+    record = known_record(observed)
+    view = ClusterView(observation)
+    if serving := may_serve(observation, record):
         raise Refused(f"{serving}: nothing was done. Name a member of it with --through")
-    if seen.server.running:
+    if observation.server.running:
         raise Refused("this node's server runs: stop it first, then run this command again")
-    assert seen.disk.myid is not None and view.newest_committed_configuration is not None
-    if server_id_of(seen.me.instance_id, record) is None:
-        claim_adopted(world, settings, seen.me, seen.disk.myid)
+    assert observation.disk.myid is not None and view.newest_committed_configuration is not None
+    if server_id_of(observation.me.instance_id, record) is None:
+        claim_existing_server_id(world, settings, observation.me, observation.disk.myid)
     with step("take in"):
         world.disk.adopt(
-            ClusterIdentity(record.cluster_id, record.generation), seen.disk.myid, view.newest_committed_configuration
+            ClusterIdentity(record.cluster_id, record.generation), observation.disk.myid, view.newest_committed_configuration
         )
     return f"this disk's data belongs to cluster {settings.cluster} from now on; recovery continues from it"
 
 
-def follow_group(world: World, settings: Settings) -> str:
+def move_cluster_to_this_group(world: World, settings: Settings) -> str:
     """Move the cluster record to this node's Auto Scaling group, after the cluster's former group was replaced."""
-    found = observe(world, settings, Notes(world))
-    record = known_record(found)
-    me = found.observation.me
-    if record.scope == me.scope and ClusterView(found.observation).is_unadopted_voter:
-        return adopt_last_copy(world, settings, found)
+    observed = observe(world, settings, Notes(world))
+    record = known_record(observed)
+    me = observed.observation.me
+    if record.scope == me.scope and ClusterView(observed.observation).is_unadopted_voter:
+        return adopt_sole_survivor(world, settings, observed)
     if record.scope == me.scope:
         raise Refused(f"the cluster already belongs to this node's group {me.scope.group}: there is nothing to adopt")
     if record.scope.account_and_region != me.scope.account_and_region:
@@ -230,7 +232,7 @@ def follow_group(world: World, settings: Settings) -> str:
             f"still serve, which cannot be seen from {me.scope.region} of {me.scope.account}: nothing was done. Give this "
             "ensemble its own bucket; `zkboot restore --adopt-cluster-id` then copies the data into it"
         )
-    left_behind = living_elsewhere(world, record, me)
+    left_behind = find_live_members_outside_group(world, record, me)
     names = ", ".join(sorted(left_behind))
     if left_behind and set(left_behind.values()) == {"shutting-down"}:
         raise Refused(
@@ -244,20 +246,24 @@ def follow_group(world: World, settings: Settings) -> str:
             "command again, and continue with `zkboot restore`"
         )
     with step("follow group"):
-        records.replace(world.store, settings.cluster, record._replace(scope=me.scope), found.etag)
-    move = describe_move(record.scope, me.scope)
+        records.replace(world.store, settings.cluster, record._replace(scope=me.scope), observed.etag)
+    move = describe_group_move(record.scope, me.scope)
     return f"cluster {settings.cluster} has moved {move}; instances of the new group join from now on"
 
 
-def describe_move(before: ClusterScope, after: ClusterScope) -> str:
+def describe_group_move(before: ClusterScope, after: ClusterScope) -> str:
     """Name both groups. A stack that is installed again keeps its group's name, so the VPCs are named if they differ."""
     if before.vpc == after.vpc:
         return f"from group {before.group} to {after.group}"
     return f"from group {before.group} in {before.vpc} to group {after.group} in {after.vpc}"
 
 
-def living_elsewhere(world: World, record: ClusterRecord, me: LocalNode) -> dict[str, str]:
+def find_live_members_outside_group(world: World, record: ClusterRecord, me: LocalNode) -> dict[str, str]:
     """Return the EC2 state of each member that is not terminated and not in this node's group, as far as EC2 knows it here."""
     claimed = frozenset(claim.instance_id for claim in record.members.values())
-    found = world.group.describe(claimed | {me.instance_id}).instances
-    return {i: found[i].state for i in claimed & found.keys() if found[i].state != "terminated" and not found[i].lifecycle}
+    instances = world.group.describe(claimed | {me.instance_id}).instances
+    return {
+        i: instances[i].state
+        for i in claimed & instances.keys()
+        if instances[i].state != "terminated" and not instances[i].lifecycle
+    }

@@ -18,137 +18,146 @@ from zkboot.settings.keys import Node
 from zkboot.zookeeper.config import dynamic_config
 from zkboot.zookeeper.process import jvm, systemd_service
 
-FILES = ("zoo.cfg", "zookeeper.properties")  # Kafka and Confluent use the second name
-UNITS = ("zookeeper", "zookeeper-server", "confluent-zookeeper", "kafka-zookeeper")  # of the usual packages and modules
-MAINS = (jvm.MAIN_CLASS, "org.apache.zookeeper.server.ZooKeeperServerMain")
-IN_ENVIRONMENT = ("JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS")  # a JVM reads options from these too
+CONFIG_FILE_NAMES = ("zoo.cfg", "zookeeper.properties")  # Kafka and Confluent use the second name
+KNOWN_SYSTEMD_UNITS = (
+    "zookeeper",
+    "zookeeper-server",
+    "confluent-zookeeper",
+    "kafka-zookeeper",
+)  # of the usual packages and modules
+SERVER_MAIN_CLASSES = (jvm.MAIN_CLASS, "org.apache.zookeeper.server.ZooKeeperServerMain")
+JVM_OPTION_VARIABLES = ("JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS")  # a JVM reads options from these too
 
 
-class Former(NamedTuple):
+class FormerServer(NamedTuple):
     """A running server that zkboot did not start."""
 
     pid: int
-    user: int
-    flags: tuple[str, ...]
-    file: str
+    uid: int
+    jvm_flags: tuple[str, ...]
+    config_path: str
     properties: Mapping[str, str]  # the content of the configuration file
-    home: str  # the folder of Apache's distribution; "" if the jars are from a package
-    unit: str  # "" if the server has no unit of its own
+    zookeeper_home: str  # the folder of Apache's distribution; "" if the jars are from a package
+    systemd_unit: str  # "" if the server has no unit of its own
 
-    def uses(self, node: Node) -> bool:
+    def uses_data_dir_of(self, node: Node) -> bool:
         return os.path.realpath(self.properties.get("dataDir", "")) == os.path.realpath(node.data_dir)
 
     @property
-    def how_to_stop(self) -> str:
-        return f"sudo systemctl disable --now {self.unit}" if self.unit else f"process {self.pid}"
+    def stop_hint(self) -> str:
+        return f"sudo systemctl disable --now {self.systemd_unit}" if self.systemd_unit else f"process {self.pid}"
 
 
-def find(node: Node) -> Former:
+def find_former_server(node: Node) -> FormerServer:
     """Return the server that uses the node's data folder, or else the only server on this machine. Raises ZkbootError."""
-    servers = list(running())
-    chosen = [server for server in servers if server.uses(node)] or servers
+    servers = list(iter_running_servers())
+    chosen = [server for server in servers if server.uses_data_dir_of(node)] or servers
     if not chosen:
         raise ZkbootError(
             "no ZooKeeper server was found that runs on this machine without zkboot",
             "run this as root while the old server runs. If it runs in a container, move its data with `zkboot import`",
         )
     if len(chosen) > 1:
-        folders = ", ".join(server.properties.get("dataDir", server.file) for server in chosen)
+        folders = ", ".join(server.properties.get("dataDir", server.config_path) for server in chosen)
         raise ZkbootError(f"several servers run on this machine, in {folders}", "choose one with --set node.data_dir=FOLDER")
-    if os.geteuid() not in (0, chosen[0].user):
+    if os.geteuid() not in (0, chosen[0].uid):
         raise ZkbootError(f"the server (process {chosen[0].pid}) belongs to another user", "run this with sudo")
     return chosen[0]
 
 
-def running() -> Iterator[Former]:
+def iter_running_servers() -> Iterator[FormerServer]:
     for pid in filter(str.isdecimal, os.listdir("/proc")):
         with suppress(OSError, ValueError):  # the process has ended, or its files are in a container
-            found = _of_process(Path("/proc", pid))
-            if found and found.properties:
-                yield found
+            server = _inspect_process(Path("/proc", pid))
+            if server and server.properties:
+                yield server
 
 
-def _of_process(process: Path) -> Former | None:
-    command, *words = _text(process / "cmdline").rstrip("\0").split("\0")
-    if os.path.basename(command) != "java" or len(words) < 2 or words[-2] not in MAINS:
+def _inspect_process(proc_dir: Path) -> FormerServer | None:
+    command, *arguments = _read_text_or_empty(proc_dir / "cmdline").rstrip("\0").split("\0")
+    if os.path.basename(command) != "java" or len(arguments) < 2 or arguments[-2] not in SERVER_MAIN_CLASSES:
         return None
     environment = {}
     with suppress(PermissionError):
-        environment = dict(line.partition("=")[::2] for line in _text(process / "environ").split("\0"))
-    flags = [*(flag for name in IN_ENVIRONMENT for flag in shlex.split(environment.get(name, ""))), *words[:-2]]
-    path = process / "cwd" / words[-1]
-    file = path.parent.resolve() / path.name
+        environment = dict(line.partition("=")[::2] for line in _read_text_or_empty(proc_dir / "environ").split("\0"))
+    flags = [*(flag for name in JVM_OPTION_VARIABLES for flag in shlex.split(environment.get(name, ""))), *arguments[:-2]]
+    path = proc_dir / "cwd" / arguments[-1]
+    config_path = path.parent.resolve() / path.name
     homes = re.findall(
         r"(/[^:]*)/lib/(?:\*|zookeeper-[0-9][^:/]*)(?=:)", ":".join([*flags, environment.get("CLASSPATH", ""), ""])
     )
     # A server that was started by hand or by cron is in a unit too, which must not be stopped.
-    unit = re.search(r"/([^/\n]*(?:zoo|zk|exhibitor)[^/\n]*\.service)$", _text(process / "cgroup"), re.MULTILINE)
-    return Former(
-        pid=int(process.name),
-        user=int(_text(process / "status").partition("\nUid:")[2].split()[0]),
-        flags=tuple(flag for flag in flags if flag.startswith("-")),
-        file=str(file),
-        properties=dynamic_config.parse_java_properties(_text(file)),
-        home=next((os.path.realpath(home) for home in homes if any(Path(home).glob("lib/zookeeper-[0-9]*.jar"))), ""),
-        unit=unit[1] if unit else "",
+    unit = re.search(r"/([^/\n]*(?:zoo|zk|exhibitor)[^/\n]*\.service)$", _read_text_or_empty(proc_dir / "cgroup"), re.MULTILINE)
+    return FormerServer(
+        pid=int(proc_dir.name),
+        uid=int(_read_text_or_empty(proc_dir / "status").partition("\nUid:")[2].split()[0]),
+        jvm_flags=tuple(flag for flag in flags if flag.startswith("-")),
+        config_path=str(config_path),
+        properties=dynamic_config.parse_java_properties(_read_text_or_empty(config_path)),
+        zookeeper_home=next((os.path.realpath(home) for home in homes if any(Path(home).glob("lib/zookeeper-[0-9]*.jar"))), ""),
+        systemd_unit=unit[1] if unit else "",
     )
 
 
-def _text(path: Path) -> str:
+def _read_text_or_empty(path: Path) -> str:
     return path.read_text(errors="replace") if path.is_file() else ""
 
 
-def file_in(conf_dir: str) -> str:
+def find_config_file(conf_dir: str) -> str:
     """Return the path of the server's configuration file, for use when no running process names the file."""
-    paths = [f"{conf_dir}/{name}" for name in FILES]
+    paths = [f"{conf_dir}/{name}" for name in CONFIG_FILE_NAMES]
     return next(filter(os.path.lexists, paths), paths[0])
 
 
-def properties_in(conf_dir: str) -> dict[str, str]:
-    return dynamic_config.parse_java_properties(_text(Path(file_in(conf_dir))))
+def read_config_properties(conf_dir: str) -> dict[str, str]:
+    return dynamic_config.parse_java_properties(_read_text_or_empty(Path(find_config_file(conf_dir))))
 
 
-def members(properties: Mapping[str, str]) -> Configuration | None:
+def parse_members(properties: Mapping[str, str]) -> Configuration | None:
     """Return the members that the server's files name, or None if zkboot understands none of them. Raises Unsupported."""
     lines = "".join(f"{name}={value}\n" for name, value in properties.items())
     try:
-        lines += _text(Path(properties.get(dynamic_config.DYNAMIC_CONFIG_FILE_KEY, "")))
+        lines += _read_text_or_empty(Path(properties.get(dynamic_config.DYNAMIC_CONFIG_FILE_KEY, "")))
         return dynamic_config.parse_configuration(lines, client_port=int(properties.get("clientPort", 0)))
     except ValueError:
         return None
 
 
-def place(former: Former) -> dict[str, str]:
+def derive_path_and_port_settings(former: FormerServer) -> dict[str, str]:
     """Return the zkboot settings that say where the former server's files and ports are."""
-    data = former.properties.get("dataDir", "")
-    logs = former.properties.get("dataLogDir", "")
-    found = {
-        "node.service": "" if has_own_unit() else "process",
-        "node.zookeeper_home": former.home,
-        "node.conf_dir": os.path.dirname(former.file),
-        "node.data_dir": os.path.realpath(data) if os.path.isabs(data) else "",
-        "node.data_log_dir": os.path.realpath(logs) if os.path.isabs(logs) and logs != data else "",
+    data_dir = former.properties.get("dataDir", "")
+    log_dir = former.properties.get("dataLogDir", "")
+    values = {
+        "node.service": "" if has_zkboot_systemd_unit() else "process",
+        "node.zookeeper_home": former.zookeeper_home,
+        "node.conf_dir": os.path.dirname(former.config_path),
+        "node.data_dir": os.path.realpath(data_dir) if os.path.isabs(data_dir) else "",
+        "node.data_log_dir": os.path.realpath(log_dir) if os.path.isabs(log_dir) and log_dir != data_dir else "",
     }
-    listed = members(former.properties)
-    own = listed.find_server(dynamic_config.read_myid(data) or 0) if listed else None
-    if own:
-        found |= {f"zookeeper.{name}": str(getattr(own, name) or "") for name in ("client_port", "quorum_port", "election_port")}
-    return {name: value for name, value in found.items() if value}
+    file_members = parse_members(former.properties)
+    own_server = file_members.find_server(dynamic_config.read_myid(data_dir) or 0) if file_members else None
+    if own_server:
+        values |= {
+            f"zookeeper.{name}": str(getattr(own_server, name) or "") for name in ("client_port", "quorum_port", "election_port")
+        }
+    return {name: value for name, value in values.items() if value}
 
 
-def has_own_unit() -> bool:
+def has_zkboot_systemd_unit() -> bool:
     """Whether zookeeper.service comes from zkboot's image. Packages have a unit of the same name, which ignores the settings."""
-    return "/java.arguments" in _systemctl("cat", systemd_service.ZOOKEEPER_UNIT)
+    return "/java.arguments" in _run_systemctl("cat", systemd_service.ZOOKEEPER_UNIT)
 
 
-def units_that_start_it() -> list[str]:
+def find_autostart_units() -> list[str]:
     """Return the systemd units that would start the former server again, at a reboot or in a moment."""
     return [
-        unit for unit in UNITS if _systemctl("is-enabled", unit) == "enabled" or _systemctl("is-active", unit) == "activating"
+        unit
+        for unit in KNOWN_SYSTEMD_UNITS
+        if _run_systemctl("is-enabled", unit) == "enabled" or _run_systemctl("is-active", unit) == "activating"
     ]
 
 
-def _systemctl(*arguments: str) -> str:
+def _run_systemctl(*arguments: str) -> str:
     command = ["systemctl", *arguments]
     try:
         return subprocess.run(

@@ -2,7 +2,7 @@
 
 A fact that may be unknown has the type `T | Unknown`. A fact that may be absent has the type `T | None`. Unknown never means
 absent. Server addresses are IP addresses as text. Times (`modified`, `date`) are seconds since 1970 by the clock of S3 or EC2,
-not by the node's own clock. Only the age of data in a bucket has an exception: see `zkboot.backup.store.made_at`.
+not by the node's own clock. Only the age of data in a bucket has an exception: see `zkboot.backup.store.original_write_time`.
 """
 
 from importlib import import_module

@@ -198,7 +198,7 @@ class BackupSummary(NamedTuple):
 
     @property
     def source_name(self) -> str:
-        """The name of this backup in the cluster record, after the prefix. See `zkboot.backup.source`."""
+        """The name of this backup in the cluster record, after the prefix. See `zkboot.backup.restore_source`."""
         adopter = f"+{self.identity.cluster_id}" if self.adopted else ""
         return f"{self.name}@{self.zxid:#x}{adopter}" if self.streamed else self.name
 

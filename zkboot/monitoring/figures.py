@@ -17,7 +17,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 from zkboot import __version__, files
-from zkboot.backup import age_file, moved
+from zkboot.backup import age_file, moved_marker
 from zkboot.errors import UnknownFact
 from zkboot.host import clock, image
 from zkboot.model import SERVING_MODES, Mode
@@ -249,8 +249,8 @@ def _backups(settings: Settings) -> Iterator[tuple[str, float | None]]:
     has known that there is none.
     """
     try:
-        known = age_file.read(settings.node.state_dir)
-        elsewhere = moved.remembered(settings.node.state_dir)
+        known = age_file.read_newest_backup(settings.node.state_dir)
+        elsewhere = moved_marker.read_cached_warning(settings.node.state_dir)
     except OSError:
         return
     yield "Moved", int(bool(elsewhere)) if settings.backup.copy_bucket else None
@@ -264,7 +264,7 @@ def _stream(settings: Settings, server: Mapping[str, str]) -> Iterator[tuple[str
     if settings.backup.stream == "off":
         return
     try:
-        known = age_file.read(settings.node.state_dir)
+        known = age_file.read_newest_backup(settings.node.state_dir)
         age = sent.age(settings.node.run_dir)
     except OSError:
         return

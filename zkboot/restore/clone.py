@@ -5,7 +5,7 @@ from itertools import chain
 from typing import BinaryIO
 
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.repository import Repository
+from zkboot.backup.repository import BackupRepository
 from zkboot.restore import moment
 from zkboot.settings.keys import Settings
 from zkboot.stream.point_in_time import Moment
@@ -16,7 +16,7 @@ from zkboot.zookeeper.file_formats.znode_tree import read_snapshot_znodes
 USE = 15  # in the permissions of an ACL: read, write, create and delete
 
 
-def warning(repository: Repository, settings: Settings, state: Moment) -> str:
+def warning(repository: BackupRepository, settings: Settings, state: Moment) -> str:
     """Return the warning about the other cluster's secrets, addresses and ACLs. Raises Damaged, UnknownFact."""
     theirs = state.manifest.cluster
     text = f"The znodes may hold secrets and addresses of {theirs}: applications of {settings.cluster} may then connect there"
@@ -27,7 +27,7 @@ def warning(repository: Repository, settings: Settings, state: Moment) -> str:
     return text
 
 
-def closed_znodes(repository: Repository, cluster: str, manifest: Manifest, stream: Iterable[LogBlock]) -> set[str]:
+def closed_znodes(repository: BackupRepository, cluster: str, manifest: Manifest, stream: Iterable[LogBlock]) -> set[str]:
     """Return the znodes on which some permission belongs only to certificates that `cluster` has not issued.
 
     The ACLs are those after the backup and `stream_blocks`.

@@ -10,7 +10,7 @@ from math import inf
 from typing import NamedTuple
 
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.repository import Repository, Usable
+from zkboot.backup.repository import BackupRepository, BackupWithManifest
 from zkboot.stream import cutoff_search, replay, search
 from zkboot.stream.point_in_time import END, Moment, Point
 from zkboot.stream.replay import Span, Stream
@@ -34,17 +34,19 @@ class Coverage(NamedTuple):
     unread_backups: int = 0  # the backups before the chain's backup; 0 if that backup is from before `since`
 
 
-def find(repository: Repository, cluster_id: str, since: Point = END) -> Coverage:
+def find(repository: BackupRepository, cluster_id: str, since: Point = END) -> Coverage:
     """Return the readable past from `since` on, or else as far back as the stream reaches.
 
     Raises NoBackupBeforeRestorePoint, UsageError, UnknownFact.
     """
     restorable = search.find(repository, END, cluster_id)
-    listed = repository.catalogue()
+    listed = repository.list_backups()
     stream = replay.stream_of(repository, cluster_id)
     history = stream.history_of(restorable.generation)
-    end = _beyond_gap(restorable, stream, listed.date)
-    usable = repository.usable(listed, cluster_id, lambda e: e.name <= end.entry.name and not e.differs, stream.adopted)
+    end = _beyond_gap(restorable, stream, listed.listed_at)
+    usable = repository.iter_undamaged_backups(
+        listed, cluster_id, lambda e: e.name <= end.entry.name and not e.drill_differed_at, stream.adopted
+    )
     backups = [backup for backup in reversed(list(usable)) if _is_in_history(stream, backup[1], history)]
     if backups:
         stream = stream.histories(backups[0][1])[history]
@@ -66,7 +68,7 @@ def find(repository: Repository, cluster_id: str, since: Point = END) -> Coverag
     )
 
 
-def earliest(repository: Repository, cluster_id: str, since: Point = END) -> Moment:
+def earliest(repository: BackupRepository, cluster_id: str, since: Point = END) -> Moment:
     """Return the chain to the latest transaction from the oldest backup that the stream continues without a gap.
 
     With `since`, the backup is no older than that point needs. Raises NoBackupBeforeRestorePoint, UsageError, UnknownFact.
@@ -78,8 +80,11 @@ def earliest(repository: Repository, cluster_id: str, since: Point = END) -> Mom
             chain_to_since = search.find(repository, since, cluster_id)
     oldest_name = chain_to_since.entry.name if chain_to_since else ""
     stream = chain_to_since.stream if chain_to_since else replay.stream_of(repository, cluster_id)
-    usable = repository.usable(
-        repository.catalogue(), cluster_id, lambda e: oldest_name <= e.name < latest.entry.name and not e.differs, stream.adopted
+    usable = repository.iter_undamaged_backups(
+        repository.list_backups(),
+        cluster_id,
+        lambda e: oldest_name <= e.name < latest.entry.name and not e.drill_differed_at,
+        stream.adopted,
     )
     older_backups = list(usable)
     for entry, manifest in reversed(older_backups):
@@ -141,7 +146,9 @@ def _way(stream: Stream, begin: int, end: Moment) -> Iterator[Span]:
             yield Span(span.after, last)
 
 
-def _backup_before(repository: Repository, cluster_id: str, since: Point, backups: Sequence[Usable]) -> Usable | None:
+def _backup_before(
+    repository: BackupRepository, cluster_id: str, since: Point, backups: Sequence[BackupWithManifest]
+) -> BackupWithManifest | None:
     """Return the newest of these backups from before `since`; None if `since` is `LATEST`, or if all backups are later."""
     if since != END:
         with suppress(search.TooEarly):
@@ -150,7 +157,7 @@ def _backup_before(repository: Repository, cluster_id: str, since: Point, backup
     return None
 
 
-def _oldest_with_stream(stream: Stream, backups: Sequence[Usable]) -> Usable:
+def _oldest_with_stream(stream: Stream, backups: Sequence[BackupWithManifest]) -> BackupWithManifest:
     """Return the oldest backup with a part of the stream between it and the next backup. Older backups outlive their stream."""
     for backup, (_, following) in pairwise(backups):
         last = backup[1].last

@@ -14,10 +14,10 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from zkboot import files
-from zkboot.backup.manifest import DIFFERS, DRILLED, VERIFIED, Manifest
-from zkboot.backup.repository import Repository
-from zkboot.backup.sequence import expect_fit
-from zkboot.backup.verify import Tell, figures
+from zkboot.backup.manifest import DIFFERS_SUFFIX, DRILLED_SUFFIX, VERIFIED_SUFFIX, Manifest
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.sequence_verifier import require_compatible_settings
+from zkboot.backup.verify import LogCallback, format_size_and_rate
 from zkboot.errors import Damaged, UnknownFact, ZkbootError
 from zkboot.restore.scratch import Scratch, TooSmall, scratch
 from zkboot.restore.unpacked import Files, Folders
@@ -55,7 +55,7 @@ class Took(NamedTuple):
         return self.unpacking + self.start
 
 
-def drill(repository: Repository, settings: Settings, manifest: Manifest, by: str, tell: Tell) -> None:
+def drill(repository: BackupRepository, settings: Settings, manifest: Manifest, by: str, tell: LogCallback) -> None:
     """Extract and verify a backup, start a server from it, and compare the data. The results are stored as the backup's markers.
 
     If the stream continues the backup, the server also gets all transactions of the stream, as in a restore.
@@ -71,7 +71,7 @@ def drill(repository: Repository, settings: Settings, manifest: Manifest, by: st
         raise
     except ZkbootError as error:
         with suppress(OSError, UnknownFact):
-            files.write(note, f"{repository.catalogue().date} {error}")
+            files.write(note, f"{repository.list_backups().listed_at} {error}")
         raise
     with suppress(OSError):
         files.remove(note)
@@ -86,9 +86,9 @@ def failure(settings: Settings, passed: float) -> str:
     return why if float(when) >= passed else ""
 
 
-def _with_stream(repository: Repository, settings: Settings, manifest: Manifest, by: str, tell: Tell) -> None:
+def _with_stream(repository: BackupRepository, settings: Settings, manifest: Manifest, by: str, tell: LogCallback) -> None:
     """Drill the backup with its stream. If the stream does not fit or gives other data, drill the backup alone."""
-    expect_fit(manifest, settings)
+    require_compatible_settings(manifest, settings)
     stream = _after(repository, manifest)
     if stream is None:
         return _drill(repository, settings, manifest, by, tell)
@@ -106,7 +106,7 @@ def _with_stream(repository: Repository, settings: Settings, manifest: Manifest,
         ) from difference
 
 
-def _after(repository: Repository, manifest: Manifest) -> Moment | None:
+def _after(repository: BackupRepository, manifest: Manifest) -> Moment | None:
     """Return the chain to the latest transaction, if it begins with this backup and has transactions of the stream; else None."""
     with suppress(search.TooEarly):
         end = search.find(repository, END, manifest.cluster_id)
@@ -120,10 +120,10 @@ class OtherData(Exception):
 
 
 def _drill(
-    repository: Repository, settings: Settings, manifest: Manifest, by: str, tell: Tell, stream: Moment | None = None
+    repository: BackupRepository, settings: Settings, manifest: Manifest, by: str, tell: LogCallback, stream: Moment | None = None
 ) -> None:
-    listed = repository.catalogue()
-    age = listed.date - listed.named(manifest.name).as_of
+    listed = repository.list_backups()
+    age = listed.listed_at - listed.require_backup(manifest.name).complete_as_of
     last = manifest.last
     needed = NO_STREAM
     if stream is not None:
@@ -138,7 +138,7 @@ def _drill(
             repository.mark_damaged(manifest.name, by, damage)
             raise
         with step("mark verified"):
-            repository.mark(manifest.name, VERIFIED, by=by, sha256=manifest.sha256, seconds=round(unpacking, 3))
+            repository.write_marker(manifest.name, VERIFIED_SUFFIX, by=by, sha256=manifest.sha256, seconds=round(unpacking, 3))
         if stream is not None:
             unpacking += add(stream, server.data)
         try:
@@ -147,7 +147,7 @@ def _drill(
             if stream is not None:
                 raise OtherData(difference) from difference
             with step("mark drilled"):
-                repository.mark(manifest.name, DIFFERS, by=by, difference=str(difference))
+                repository.write_marker(manifest.name, DIFFERS_SUFFIX, by=by, difference=str(difference))
             raise ZkbootError(
                 f"{difference}. The backup's files are intact. Check that this node has the ensemble's ZooKeeper version and"
                 f" settings, then repeat the drill on another node: zkboot verify {manifest.name} --drill"
@@ -167,7 +167,7 @@ def _drill(
     }
     seconds = {"unpacking": round(took.unpacking, 3), "start": round(took.start, 3), "seconds": round(took.restore, 3)}
     with step("mark drilled"):
-        repository.mark(manifest.name, DRILLED, by=by, **facts, **seconds)
+        repository.write_marker(manifest.name, DRILLED_SUFFIX, by=by, **facts, **seconds)
     tell(sentence(manifest, stream, wanted, found, took, age))
     if mismatch:
         raise DigestMismatch(
@@ -238,11 +238,11 @@ def _some_of(paths: list[str]) -> str:
     return ", ".join(map(readable, sorted(paths)[:SHOWN])) + (" and others" if len(paths) > SHOWN else "")
 
 
-def unpack(repository: Repository, manifest: Manifest, data_dir: str) -> float:
+def unpack(repository: BackupRepository, manifest: Manifest, data_dir: str) -> float:
     """Extract the tarball's files below `data_dir`, and verify every byte. Return how many seconds that took."""
     began = time.monotonic()
     with files.unknown_on_error(), Files(Folders(data_dir, data_dir)) as written, step("unpack"):
-        written.unpack(manifest, repository.archive(manifest.name), "unpacking", zlib)  # as gzip would
+        written.unpack(manifest, repository.read_tarball(manifest.name), "unpacking", zlib)  # as gzip would
     return time.monotonic() - began
 
 
@@ -308,5 +308,5 @@ def sentence(
     digest = f"digest {found.digest.value:x} as the ensemble's was" if found.digest and wanted.digest else "no digest confirmed"
     return (
         f"drilled {manifest.name}: a server started from it{more} holds {found.znode_count} znodes, {digest}; restoring took"
-        f" {span(took.restore)} ({span(took.start)} to start; {figures(manifest, took.unpacking)}), the data is {span(age)} old"
+        f" {span(took.restore)} ({span(took.start)} to start; {format_size_and_rate(manifest, took.unpacking)}), the data is {span(age)} old"
     )

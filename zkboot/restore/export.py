@@ -9,8 +9,8 @@ import shutil
 from collections.abc import Iterable, Iterator
 
 from zkboot import files
-from zkboot.backup.repository import Repository
-from zkboot.backup.verify import Tell
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.verify import LogCallback
 from zkboot.errors import UsageError, ZkbootError
 from zkboot.restore.unpacked import Files, Folders
 from zkboot.settings.sizing import MIB
@@ -24,11 +24,13 @@ EXPORTED = "zkboot-export"  # lists the other files with their sizes, so that `z
 BUFFER = 0xFFFFF  # ZooKeeper's own default
 
 
-def write(repository: Repository, cluster_id: str, name: str | None, point: Point | None, folder: str, tell: Tell) -> int:
+def write(
+    repository: BackupRepository, cluster_id: str, name: str | None, point: Point | None, folder: str, tell: LogCallback
+) -> int:
     """Export the named backup, or else the data at the restore point. Return the last zxid. An error leaves the folder empty."""
     folder = os.path.abspath(folder)
     state = None if name else search.find(repository, point or END, cluster_id)
-    manifest = state.manifest if state else repository.manifest(repository.catalogue().named(name or "").name)
+    manifest = state.manifest if state else repository.read_manifest(repository.list_backups().require_backup(name or "").name)
     new = f"{folder}/unfinished"  # a server must not start from half of the files
     largest = manifest.largest
 
@@ -43,7 +45,7 @@ def write(repository: Repository, cluster_id: str, name: str | None, point: Poin
             raise UsageError(f"{folder} is not empty: nothing was done", "name a new folder")
         try:
             with Files(Folders(new, new)) as written:
-                snapshot = written.unpack(manifest, repository.archive(manifest.name), "unpacking")
+                snapshot = written.unpack(manifest, repository.read_tarball(manifest.name), "unpacking")
                 written.add(measured(state.stream.blocks(state.parts, "adding") if state else ()))
             if snapshot:
                 acl_repair.add_missing_acl_lists(snapshot, f"{new}/version-2", f"{new}/version-2", largest)

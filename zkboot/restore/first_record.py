@@ -8,7 +8,7 @@ import uuid
 
 from zkboot.actions.seeding import LEAP, restoring
 from zkboot.actions.writing import own_claim, put_report
-from zkboot.backup.source import source_of
+from zkboot.backup.restore_source import parse_restore_source
 from zkboot.errors import Stale
 from zkboot.loop.memory import Notes
 from zkboot.loop.observe import Seen, observe
@@ -54,7 +54,7 @@ def begin(world: World, settings: Settings, source: str, whole: bool = False) ->
     # bucket. Another backup location may lack later generations, or may be read as it was before them. The highest generation
     # includes a margin for a bucket that cannot be read.
     generation, epoch = world.backups.highest(known) if known else (0, 0)
-    unseen = backup.identity.generation + LEAP if known and source_of(source).place else 0
+    unseen = backup.identity.generation + LEAP if known and parse_restore_source(source).location else 0
     former = ClusterRecord(
         revision=max((r.revision for r in reports.values()), default=0),
         nonce="",

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.repository import Repository
+from zkboot.backup.repository import BackupRepository
 from zkboot.restore import coverage, moment
 from zkboot.restore.coverage import Gap
 from zkboot.stream.point_in_time import END, Moment, Point
@@ -49,7 +49,7 @@ class History(NamedTuple):
         return not self.gaps and not self.whole.gap
 
 
-def read(repository: Repository, cluster_id: str, path: str, below: bool, since: Point = END) -> History:
+def read(repository: BackupRepository, cluster_id: str, path: str, below: bool, since: Point = END) -> History:
     """Return the history of the znode `path`, and optionally of its descendants. Raises ZkbootError, Damaged, UnknownFact."""
     covered = coverage.find(repository, cluster_id, since)
     depth = SubtreeDepth.ALL if below else SubtreeDepth.ZNODE_ONLY

@@ -5,10 +5,10 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import BinaryIO, cast
 
-from zkboot.backup import archive, progress
-from zkboot.backup.compressed import FAST
+from zkboot.backup import progress, tarball
+from zkboot.backup.gzip_stream import FAST_ZLIB
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.repository import Repository
+from zkboot.backup.repository import BackupRepository
 from zkboot.errors import Damaged
 from zkboot.stream import point_in_time
 from zkboot.zookeeper.file_formats import data_files, log_blocks
@@ -17,7 +17,7 @@ from zkboot.zookeeper.file_formats.znode_tree import Subtree, SubtreeDepth, Znod
 
 
 def znodes_at(
-    repository: Repository, found: point_in_time.Moment, path: str, depth: SubtreeDepth = SubtreeDepth.ALL
+    repository: BackupRepository, found: point_in_time.Moment, path: str, depth: SubtreeDepth = SubtreeDepth.ALL
 ) -> dict[str, Znode]:
     """Return the subtree at `path` as it was at the chain's end; {} if it did not exist. Raises Damaged, UnknownFact."""
     tree = subtree_of(repository, found.manifest, path, depth)
@@ -48,7 +48,7 @@ def counted_on(state: point_in_time.Moment, tree: dict[str, Znode], path: str) -
     return tree
 
 
-def subtree_of(repository: Repository, manifest: Manifest, path: str, depth: SubtreeDepth = SubtreeDepth.ALL) -> Subtree:
+def subtree_of(repository: BackupRepository, manifest: Manifest, path: str, depth: SubtreeDepth = SubtreeDepth.ALL) -> Subtree:
     """Return the subtree at `path` as it was at the end of a backup. The stream is not read."""
     tree = Subtree(path, depth)
     for block in of_backup(repository, manifest, tree.load_snapshot):
@@ -57,11 +57,13 @@ def subtree_of(repository: Repository, manifest: Manifest, path: str, depth: Sub
     return tree
 
 
-def of_backup(repository: Repository, manifest: Manifest, load: Callable[[BinaryIO, str], None]) -> Iterator[log_blocks.LogBlock]:
+def of_backup(
+    repository: BackupRepository, manifest: Manifest, load: Callable[[BinaryIO, str], None]
+) -> Iterator[log_blocks.LogBlock]:
     """Pass a backup's snapshot and its name to `load_snapshot`, then yield the transactions after it. Raises Damaged."""
-    archived = repository.archive(manifest.name)
-    with progress.shown(f"reading backup {manifest.name}", manifest.bytes) as moved:
-        for file, stream in archive.opened(manifest, archived, lambda path, piece: moved(len(piece)), FAST):
+    archived = repository.read_tarball(manifest.name)
+    with progress.show_progress_bar(f"reading backup {manifest.name}", manifest.uncompressed_bytes) as moved:
+        for file, stream in tarball.iter_files(manifest, archived, lambda path, piece: moved(len(piece)), FAST_ZLIB):
             with io.BufferedReader(stream, data_files.CHUNK_BYTES) as buffered:
                 content = cast(BinaryIO, buffered)
                 if file.path.startswith("version-2/snapshot."):

@@ -8,10 +8,10 @@ from contextlib import suppress
 from zkboot import files
 from zkboot.actions.seeding import LEAP
 from zkboot.aws import places
-from zkboot.backup import catalogue, moved, progress
-from zkboot.backup.repository import Repository
-from zkboot.backup.source import Source, source_of
-from zkboot.backup.verify import Tell
+from zkboot.backup import catalogue, moved_marker, progress
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.restore_source import RestoreSource, parse_restore_source
+from zkboot.backup.verify import LogCallback
 from zkboot.errors import Damaged, UnknownFact, ZkbootError
 from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationOrigin, Report
 from zkboot.restore import succession, traces, unpack
@@ -35,7 +35,7 @@ UNSEEN = 2 * LEAP
 class NodeBackups:
     """The implementation of `BackupsApi` on a cluster's buckets."""
 
-    def __init__(self, buckets: Buckets, settings: Settings, back_up: Callable[[Tell], None]) -> None:
+    def __init__(self, buckets: Buckets, settings: Settings, back_up: Callable[[LogCallback], None]) -> None:
         """`back_up` makes a backup of this node's data."""
         self._buckets = buckets
         self._first = buckets.first
@@ -58,7 +58,7 @@ class NodeBackups:
         copy = self._buckets.copy
         if copy is None:
             return ""
-        command = f"`zkboot restore --from {copy.place} --of {cluster_id}`"
+        command = f"`zkboot restore --from {copy.location} --of {cluster_id}`"
         try:
             newest = newest_in(copy, cluster_id)
         except ZkbootError as error:
@@ -90,13 +90,13 @@ class NodeBackups:
         leap = 0
         for repository in self._buckets.both:
             try:
-                backups = repository.usable(repository.catalogue(), cluster_id)
+                backups = repository.iter_undamaged_backups(repository.list_backups(), cluster_id)
                 used += [(manifest.generation, manifest.epoch) for _, manifest in backups]
                 stream = replay.stream_of(repository, cluster_id, rests=True)
             except UnknownFact:
                 leap = UNSEEN
                 continue
-            if stream.whose.refused and repository.streamed:
+            if stream.whose.refused and repository.stream_enabled:
                 leap = UNSEEN
             used += [(segment.generation, segment.last >> 32) for segment in stream.segments]
             used += [(generation, 0) for generation in stream.whose.began]
@@ -107,31 +107,31 @@ class NodeBackups:
         state_dir = self._settings.node.state_dir
         warning = ""
         with suppress(OSError):
-            warning = moved.remembered(state_dir)
+            warning = moved_marker.read_cached_warning(state_dir)
         with suppress(ZkbootError, OSError):  # the failure of another region must not stop this cluster from healing
             warning = succession.warning(self._buckets, cluster_id)
-            moved.remember(state_dir, warning)
+            moved_marker.cache_warning(state_dir, warning)
         return warning
 
     # A new generation
 
     def begin(self, identity: ClusterIdentity, origin: GenerationOrigin, source: str) -> None:
         if origin.parent is not None:
-            wanted = source_of(source)
-            adopted = wanted.name if not origin.parent and wanted.prefix == self._first.prefix else ""
+            wanted = parse_restore_source(source)
+            adopted = wanted.backup_name if not origin.parent and wanted.prefix == self._first.prefix else ""
             self._buckets.begin(identity.cluster_id, Beginning(identity.generation, origin.zxid, origin.parent, adopted))
 
     def backup(self, source: str) -> BackupSummary:
-        wanted = source_of(source)
+        wanted = parse_restore_source(source)
         return unpack.find(self._repository(wanted), wanted).backup
 
     def unpack(
-        self, source: str, name: str, identity: ClusterIdentity, server_id: int, tell: Tell, keep: Callable[[], None]
+        self, source: str, name: str, identity: ClusterIdentity, server_id: int, tell: LogCallback, keep: Callable[[], None]
     ) -> None:
-        wanted = source_of(source)
+        wanted = parse_restore_source(source)
         own = wanted.prefix == self._first.prefix  # this node must not write under another cluster's prefix
         try:
-            with progress.kept(keep):
+            with progress.call_on_progress(keep):
                 resolved = unpack.find(self._repository(wanted), wanted)
                 unpack.to_archive(resolved, self._settings, name, identity, server_id, tell)
         except DamagedStream as damage:
@@ -140,16 +140,16 @@ class NodeBackups:
             raise
         except Damaged as damage:
             if own:
-                self._first.mark_damaged(wanted.name, os.uname().nodename, damage)
+                self._first.mark_damaged(wanted.backup_name, os.uname().nodename, damage)
             raise
 
-    def announce(self, record: ClusterRecord, now: float, tell: Tell) -> None:
+    def announce(self, record: ClusterRecord, now: float, tell: LogCallback) -> None:
         succession.announce(self._buckets, self._settings, record, now, tell)
 
-    def _repository(self, wanted: Source) -> Repository:
-        if wanted.place:
-            return places.read_only(self._settings, wanted.place)
-        return Repository(self._first.store, self._first.place._replace(prefix=wanted.prefix))
+    def _repository(self, wanted: RestoreSource) -> BackupRepository:
+        if wanted.location:
+            return places.read_only(self._settings, wanted.location)
+        return BackupRepository(self._first.store, self._first.location._replace(prefix=wanted.prefix))
 
     # A shutdown
 
@@ -159,8 +159,8 @@ class NodeBackups:
     def hand_over(self, report: Report) -> None:
         self._buckets.hand_over(self._logs, report)
 
-    def last(self, tell: Tell, keep: Callable[[], None]) -> None:
-        with progress.kept(keep):
+    def last(self, tell: LogCallback, keep: Callable[[], None]) -> None:
+        with progress.call_on_progress(keep):
             self._back_up(tell)
 
     def _logs(self) -> Tail:
@@ -168,7 +168,7 @@ class NodeBackups:
         return ship.logs_of(self._settings)
 
 
-def newest_in(repository: Repository, cluster_id: str) -> BackupSummary | None:
+def newest_in(repository: BackupRepository, cluster_id: str) -> BackupSummary | None:
     """Return a cluster's newest restorable data: a backup and the stream after it, or the newest usable backup alone."""
     try:
         end = search.find(repository, END, cluster_id)
@@ -182,7 +182,7 @@ def newest_in(repository: Repository, cluster_id: str) -> BackupSummary | None:
     return alone
 
 
-def newest_with_writes_after(repository: Repository, cluster_id: str, zxid: int) -> BackupSummary | None:
+def newest_with_writes_after(repository: BackupRepository, cluster_id: str, zxid: int) -> BackupSummary | None:
     """Return a cluster's newest restorable data; None if only sessions and refused writes follow `zxid`. Raises ZkbootError."""
     newest = newest_in(repository, cluster_id)
     if newest is None or newest.zxid <= zxid:
@@ -211,19 +211,21 @@ def _read_note(path: str) -> BackupSummary | None:
         return None
 
 
-def newest_alone(repository: Repository, cluster_id: str) -> BackupSummary | None:
+def newest_alone(repository: BackupRepository, cluster_id: str) -> BackupSummary | None:
     """Return the newest usable backup, even if it was never read back, because `seed_files.unpack` verifies it.
 
     A backup that was made without a quorum counts as old as the last backup that is known to hold all data. A backup that failed
     its drill is the last choice, and has no age, so that only an operator restores it.
     """
-    listed = repository.catalogue()
+    listed = repository.list_backups()
     newest = None
-    for entry, manifest in repository.usable(listed, cluster_id, lambda entry: entry.differs is None):
+    for entry, manifest in repository.iter_undamaged_backups(listed, cluster_id, lambda entry: entry.drill_differed_at is None):
         newest = newest or of_manifest(manifest, None)
-        if catalogue.has_all(entry, manifest):
-            return newest._replace(age=listed.date - entry.as_of)
-    return newest or next((of_manifest(manifest, None) for _, manifest in repository.usable(listed, cluster_id)), None)
+        if catalogue.has_all_acknowledged_writes(entry, manifest):
+            return newest._replace(age=listed.listed_at - entry.complete_as_of)
+    return newest or next(
+        (of_manifest(manifest, None) for _, manifest in repository.iter_undamaged_backups(listed, cluster_id)), None
+    )
 
 
 def of_moment(state: Moment) -> BackupSummary:

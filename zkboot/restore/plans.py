@@ -43,7 +43,7 @@ class Chosen(NamedTuple):
         """The words that name the backup and the stream, with their age."""
         quorum_caveat = "" if self.had_all else ", made without a quorum: other nodes may have had newer data"
         drill_caveat = "; in its drill, the data differed from the ensemble's" if self.differed else ""
-        details = f"{mib(self.manifest.bytes)}, of cluster {self.manifest.cluster_id}{quorum_caveat}{drill_caveat}"
+        details = f"{mib(self.manifest.uncompressed_bytes)}, of cluster {self.manifest.cluster_id}{quorum_caveat}{drill_caveat}"
         if self.last == self.manifest.last:
             return f"backup {self.manifest.name} ({span(self.age)} old, {details})"
         return f"backup {self.manifest.name} ({details}) and the stream after it, as of {span(self.age)} ago"

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from zkboot.backup.catalogue import Catalogue
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.repository import Repository
+from zkboot.backup.repository import BackupRepository
 from zkboot.errors import Damaged
 from zkboot.model import ClusterIdentity
 from zkboot.stream import replay, segments
@@ -40,23 +40,23 @@ class Reach(NamedTuple):
         return f"the stream goes on from the newest verified one to 0x{self.last:x}, {span(self.age or 0.0)} ago"
 
 
-def of_backups(repository: Repository, listed: Catalogue) -> Reach | None:
+def of_backups(repository: BackupRepository, listed: Catalogue) -> Reach | None:
     """Return how far the stream continues the newest verified backup. Raises UnknownFact.
 
     The result is None if there is no such backup, if it was made just now, or if the stream is off.
     """
     newest = listed.newest_verified
-    if not repository.streamed or newest is None or listed.date - newest.as_of < SETTLED:
+    if not repository.stream_enabled or newest is None or listed.listed_at - newest.complete_as_of < SETTLED:
         return None
     try:
-        manifest = repository.manifest(newest.name)
+        manifest = repository.read_manifest(newest.name)
     except Damaged:
         return None
     ensemble = ClusterIdentity(manifest.cluster_id, manifest.generation)
     return look(repository, ensemble, manifest.last)
 
 
-def look(repository: Repository, ensemble: ClusterIdentity, begin: int) -> Reach:
+def look(repository: BackupRepository, ensemble: ClusterIdentity, begin: int) -> Reach:
     """Return how far the stream of this generation goes on from `after_zxid`. Raises UnknownFact."""
     listed, now = _after(repository, ensemble, begin)
     stream = reach(listed, begin, now)
@@ -65,20 +65,20 @@ def look(repository: Repository, ensemble: ClusterIdentity, begin: int) -> Reach
     return stream if still is None else stream._replace(age=max(now - still, 0.0))
 
 
-def _after(repository: Repository, ensemble: ClusterIdentity, begin: int) -> tuple[list[Segment], float]:
+def _after(repository: BackupRepository, ensemble: ClusterIdentity, begin: int) -> tuple[list[Segment], float]:
     """Return the segments of this generation from `after_zxid` on, and the time of S3's clock.
 
     There may be many earlier segments, so the listing begins shortly before that zxid. The whole generation is listed only if no
     segment in the short listing has that zxid.
     """
-    prefix = repository.streams
+    prefix = repository.stream_prefix
     folder = segments.key_of(prefix, ensemble, 0, 0, 0).rpartition("/")[0] + "/"
     for start in (max(begin - segments.MOST, begin >> 32 << 32), 0):
         listing = repository.store.list(folder, segments.key_of(prefix, ensemble, start, 0, 0))
         nearby = list(segments.listed(listing.objects.items(), prefix, ensemble.cluster_id))
         if any(segment.after <= begin <= segment.last for segment in nearby):
             break
-    return nearby, listing.date
+    return nearby, listing.listed_at
 
 
 def reach(found: Sequence[Segment], begin: int, now: float) -> Reach:
@@ -90,7 +90,7 @@ def reach(found: Sequence[Segment], begin: int, now: float) -> Reach:
     return Reach(last, None if still is None else max(now - still, 0.0), min(beyond, default=None))
 
 
-def volume(repository: Repository, backup: Manifest) -> int:
+def volume(repository: BackupRepository, backup: Manifest) -> int:
     """Estimate how many bytes of log a restore makes of the stream after a backup. Raises Damaged, UnknownFact."""
     store = repository.store
     ensemble = ClusterIdentity(backup.cluster_id, backup.generation)

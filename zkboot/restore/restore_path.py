@@ -11,7 +11,7 @@ from itertools import chain
 from typing import NamedTuple
 
 from zkboot.backup import progress
-from zkboot.backup.repository import Repository
+from zkboot.backup.repository import BackupRepository
 from zkboot.errors import Ended, Stale, UnknownFact, UsageError, ZkbootError
 from zkboot.operator.preconditions import Refused
 from zkboot.record import store as records
@@ -78,14 +78,14 @@ class Past(NamedTuple):
     gap: str  # why the znodes are older than the requested restore point; "" if they are not
 
 
-def past_of(world: World, repository: Repository, settings: Settings, before: str) -> Callable[[str], Past]:
+def past_of(world: World, repository: BackupRepository, settings: Settings, before: str) -> Callable[[str], Past]:
     """Return a function that reads a subtree as it was before the typed time or zxid. Raises UsageError, ZkbootError."""
     point = restore_point_parser.point_of(before)
     recorded = records.read(world.store, settings.cluster)
     if recorded is None:
         raise UnknownFact(f"cluster {settings.cluster} has no record: zkboot writes it again as soon as the ensemble serves")
     asked = search.find(repository, point, recorded[0].cluster_id)
-    timestamp = asked.entry.began if asked.instant is None else asked.instant
+    timestamp = asked.entry.started_at if asked.instant is None else asked.instant
     backup_name = asked.manifest.name if asked.instant is None else ""
 
     def past(top: str) -> Past:
@@ -172,7 +172,7 @@ def write(living: Living, plan: Plan, tell: Callable[[str], None]) -> None:
         return f"{done} of {total} znodes are written{shut}"
 
     try:
-        with living.open() as session, progress.shown("writing", total + plan.numbers, "changes") as moved:
+        with living.open() as session, progress.show_progress_bar("writing", total + plan.numbers, "changes") as moved:
             try:
                 for acls in plan.acls:  # ACLs come first, so that no client reads past data that it could not read then
                     subtree.set_acls(session, acls.path, acls.then, acls.version)
@@ -182,7 +182,7 @@ def write(living: Living, plan: Plan, tell: Callable[[str], None]) -> None:
                     done += written
                     begun = True
                     moved(len(part))
-                    if done < total and progress.screen is None:
+                    if done < total and progress.output_terminal is None:
                         tell(f"{done} of {total} znodes are written")
                 for acls in reversed(opening):
                     subtree.set_acls(session, acls.path, acls.then, acls.version)

@@ -146,7 +146,7 @@ def heap_for(settings: Settings, manifest: Manifest, memory: int, created: int =
 
     The ensemble's servers hold the same tree, so their heap is enough. `created_bytes` is what the stream adds to the tree.
     """
-    return heap_of(settings, manifest.bytes + created, [file.path for file in manifest.files], memory)
+    return heap_of(settings, manifest.uncompressed_bytes + created, [file.path for file in manifest.files], memory)
 
 
 def heap_of(settings: Settings, size: int, paths: Iterable[str], memory: int) -> int:
@@ -166,7 +166,7 @@ def expect_room(settings: Settings, manifest: Manifest, heap: int, stream: int =
             f"no drill here: the scratch server needs {mib(heap + BESIDE_THE_HEAP)} of memory, {mib(available)} are available;"
             f" try another node, or zkboot verify {manifest.name} without --drill"
         )
-    needed = 2 * manifest.bytes + stream + BESIDE_THE_FILES
+    needed = 2 * manifest.uncompressed_bytes + stream + BESIDE_THE_FILES
     if free < needed:
         raise TooSmall(
             f"no drill here: it needs {mib(needed)} of disk, {settings.node.state_dir} has {mib(free)} free;"

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator, Mapping
 
-from zkboot.backup import moved
+from zkboot.backup import moved_marker
 from zkboot.backup.catalogue import Catalogue
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.repository import Repository, Usable
+from zkboot.backup.repository import BackupRepository, BackupWithManifest
 from zkboot.operator.preconditions import Refused
 from zkboot.record import store as records
 from zkboot.restore.plans import Asked
@@ -16,18 +16,18 @@ from zkboot.text import readable
 from zkboot.world import World
 
 
-def pick(repository: Repository, listed: Catalogue, asked: Asked, own: str | None, by: str) -> Usable:
+def pick(repository: BackupRepository, listed: Catalogue, asked: Asked, own: str | None, by: str) -> BackupWithManifest:
     """Return the backup that the request names, or else the newest backup before its restore point.
 
     That backup is of the requested cluster, of the preferred cluster, or of the only cluster with backups. If several other
     clusters have backups, only the operator can choose. Raises Refused.
     """
     if asked.name is not None:
-        entry = listed.named(asked.name)
-        return entry, repository.manifest_or_mark(entry.name, by)
+        entry = listed.require_backup(asked.name)
+        return entry, repository.read_manifest_or_mark_damaged(entry.name, by)
     point = asked.before or END
-    others: dict[str, list[Usable]] = {}  # by cluster id, newest first
-    for entry, manifest in repository.usable(listed, asked.of, point.may_follow):
+    others: dict[str, list[BackupWithManifest]] = {}  # by cluster id, newest first
+    for entry, manifest in repository.iter_undamaged_backups(listed, asked.of, point.may_follow):
         if point.follows(entry, manifest):
             if manifest.cluster_id in (own, asked.of):
                 return entry, manifest
@@ -42,7 +42,7 @@ def pick(repository: Repository, listed: Catalogue, asked: Asked, own: str | Non
     return next(iter(others.values()))[0]
 
 
-def cluster_of(repository: Repository, settings: Settings, asked: Asked, picked: Manifest, own: str | None) -> str:
+def cluster_of(repository: BackupRepository, settings: Settings, asked: Asked, picked: Manifest, own: str | None) -> str:
     """Return the id of the cluster whose data is restored. Raises Refused for another cluster, unless the request allows it."""
     if picked.cluster_id == own:
         return own
@@ -59,42 +59,42 @@ def own_id(world: World, settings: Settings) -> str | None:
     return stored[0].cluster_id if stored else world.store.secret(settings.aws.witness)
 
 
-def whose(world: World, repository: Repository, settings: Settings) -> str:
+def whose(world: World, repository: BackupRepository, settings: Settings) -> str:
     """Return the id of this cluster, or else of the only cluster with backups in the repository. Raises Refused."""
     anyones = Asked(None, None, adopt=True)
-    return own_id(world, settings) or pick(repository, repository.catalogue(), anyones, None, "")[1].cluster_id
+    return own_id(world, settings) or pick(repository, repository.list_backups(), anyones, None, "")[1].cluster_id
 
 
-def only_writer(repository: Repository) -> str:
+def only_writer(repository: BackupRepository) -> str:
     """Return the id of the only cluster with backups in the repository. Raises Refused if there are none or several."""
-    writers = repository.writers()
+    writers = repository.manifests_by_cluster_id()
     if len(writers) != 1:
         raise not_one(repository, writers, "")
     return next(iter(writers))
 
 
-def not_one(repository: Repository, backups: Mapping[str, list[Manifest]], when: str) -> Refused:
+def not_one(repository: BackupRepository, backups: Mapping[str, list[Manifest]], when: str) -> Refused:
     """Return the refusal for a location with the backups of no cluster, or of several.
 
     `backups` has the backups of each cluster, newest first. `filter_clause` says which backups were looked for.
     """
     if not backups and not when:
-        error = repository.no_backup()
+        error = repository.no_backup_error()
         return Refused(error.problem, error.next_step)
     if not backups:
-        return Refused(f"there is no backup under {repository.place.url}{when}", "zkboot backups lists them")
+        return Refused(f"there is no backup under {repository.location.url}{when}", "zkboot backups lists them")
     return Refused(
-        f"{repository.place.url} has backups of {len(backups)} clusters, and it is not known which of them you mean: "
+        f"{repository.location.url} has backups of {len(backups)} clusters, and it is not known which of them you mean: "
         f"nothing was done. Add {' or '.join(to_choose_from(repository, backups))}"
     )
 
 
-def to_choose_from(repository: Repository, backups: Mapping[str, list[Manifest]]) -> Iterator[str]:
+def to_choose_from(repository: BackupRepository, backups: Mapping[str, list[Manifest]]) -> Iterator[str]:
     """Yield the `--of` flag for each cluster, with the facts that tell it from the others.
 
     Clusters without a moved marker come first, and among them the oldest.
     """
-    markers = {cluster_id: moved.read(repository, cluster_id) for cluster_id in backups}
+    markers = {cluster_id: moved_marker.read_marker(repository, cluster_id) for cluster_id in backups}
 
     def rank_cluster(cluster_id: str) -> tuple[bool, int, str]:
         oldest = backups[cluster_id][-1]

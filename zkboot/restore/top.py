@@ -19,7 +19,7 @@ from itertools import chain
 from typing import BinaryIO, NamedTuple
 from zlib import crc32
 
-from zkboot.backup.repository import Repository
+from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact
 from zkboot.restore import coverage, moment
 from zkboot.settings.keys import Settings
@@ -212,14 +212,14 @@ def _name(path: bytes) -> str:
     return path.decode(errors="replace") or "/"
 
 
-def read(repository: Repository, settings: Settings, cluster_id: str, since: Point = END, most: int = 10) -> Top:
+def read(repository: BackupRepository, settings: Settings, cluster_id: str, since: Point = END, most: int = 10) -> Top:
     """Return the rankings, each with at most `limit` rows. Raises ZkbootError.
 
     Without `since`, the time window is the last hour, as far as that hour follows the snapshot of the newest backup.
     """
     if since == END:
         end = search.find(repository, END, cluster_id, differed=True)
-        since = Point(instant=(end.instant or end.entry.began) - RECENT)
+        since = Point(instant=(end.instant or end.entry.started_at) - RECENT)
     else:
         end = coverage.earliest(repository, cluster_id, since)
     counts = Counts()

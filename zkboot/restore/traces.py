@@ -1,7 +1,7 @@
 """Finds backups that an earlier cluster has left in the buckets. No empty cluster is created over such backups."""
 
 from zkboot.aws import places
-from zkboot.backup.repository import Repository
+from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact
 from zkboot.settings.keys import Settings
 from zkboot.stream.buckets import Buckets
@@ -11,7 +11,7 @@ def in_buckets(buckets: Buckets, settings: Settings) -> str:
     """Return a message about leftover backups, with the flags that restore them; "" if there are none. Raises UnknownFact."""
     first = _in_bucket(buckets.first, settings, [])
     try:
-        copy = _in_bucket(buckets.copy, settings, [f"--from {buckets.copy.place}"]) if buckets.copy else ""
+        copy = _in_bucket(buckets.copy, settings, [f"--from {buckets.copy.location}"]) if buckets.copy else ""
     except UnknownFact:
         if not first:
             raise
@@ -19,11 +19,11 @@ def in_buckets(buckets: Buckets, settings: Settings) -> str:
     return " and ".join(filter(None, (first, copy)))
 
 
-def _in_bucket(repository: Repository, settings: Settings, flags: list[str]) -> str:
+def _in_bucket(repository: BackupRepository, settings: Settings, flags: list[str]) -> str:
     if repository.store.list(repository.prefix).objects:
-        trace = f"backup data under {repository.place}"
-    elif places.has_versions(settings, repository.place):
-        trace = f"a deleted backup under {repository.place}"
+        trace = f"backup data under {repository.location}"
+    elif places.has_versions(settings, repository.location):
+        trace = f"a deleted backup under {repository.location}"
         flags = [*flags, "--as-of TIME"]
     else:
         return ""

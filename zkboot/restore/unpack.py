@@ -10,10 +10,10 @@ from typing import NamedTuple
 
 from zkboot import files
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.repository import Repository
-from zkboot.backup.sequence import expect_fit
-from zkboot.backup.source import Source
-from zkboot.backup.verify import Tell, figures
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.restore_source import RestoreSource
+from zkboot.backup.sequence_verifier import require_compatible_settings
+from zkboot.backup.verify import LogCallback, format_size_and_rate
 from zkboot.errors import HALTED, Halted, NoRoom
 from zkboot.model import BackupSummary, ClusterIdentity, QuarantineEntry
 from zkboot.restore.unpacked import Files, Folders
@@ -39,28 +39,30 @@ class DoesNotFit(NoRoom, Halted):
 class Download(NamedTuple):
     """The backup and the stream that a `Source` in the cluster record names."""
 
-    repository: Repository
-    source: Source
+    repository: BackupRepository
+    source: RestoreSource
     manifest: Manifest
     stream: Stream | None  # leads from the backup to the source's last zxid; None if the source is the backup alone
 
     @property
     def backup(self) -> BackupSummary:
         """The facts about this source that the decision table needs."""
-        last = self.source.last
+        last = self.source.end_zxid
         if self.stream is None or last is None:
             return of_manifest(self.manifest, 0.0)
-        return streamed(self.manifest, self.stream.generation_of(last), last, 0.0, self.source.cluster_id)
+        return streamed(self.manifest, self.stream.generation_of(last), last, 0.0, self.source.stream_cluster_id)
 
 
-def find(repository: Repository, source: Source) -> Download:
+def find(repository: BackupRepository, source: RestoreSource) -> Download:
     """Read a source's manifest, and list its stream. Raises Damaged if the backup or a segment is missing, UnknownFact."""
-    manifest = repository.manifest(source.name)
-    stream = None if source.last is None else replay.leading(repository, manifest, source.last, source.cluster_id)
+    manifest = repository.read_manifest(source.backup_name)
+    stream = None if source.end_zxid is None else replay.leading(repository, manifest, source.end_zxid, source.stream_cluster_id)
     return Download(repository, source, manifest, stream)
 
 
-def to_archive(download: Download, settings: Settings, name: str, identity: ClusterIdentity, server_id: int, tell: Tell) -> None:
+def to_archive(
+    download: Download, settings: Settings, name: str, identity: ClusterIdentity, server_id: int, tell: LogCallback
+) -> None:
     """Write the source's files into quarantine as `quarantine_name`, for the seed with that identity.
 
     Raises Damaged, Unfit, SeedDiskTooSmall, UnknownFact.
@@ -71,7 +73,7 @@ def to_archive(download: Download, settings: Settings, name: str, identity: Clus
     try:
         with files.unknown_on_error():
             data, log = archives.create_empty_entry_folders(name)
-            expect_fit(manifest, settings)
+            require_compatible_settings(manifest, settings)
             expect_room(manifest, settings, _known_size(download, settings))
             room = room_for_stream(manifest, settings)
             try:
@@ -97,20 +99,24 @@ def to_archive(download: Download, settings: Settings, name: str, identity: Clus
         raise DoesNotFit(f"halted: {short}", next_step) from short
 
 
-def _write_backup(download: Download, unpacked: Files, tell: Tell) -> SnapshotInfo | None:
+def _write_backup(download: Download, unpacked: Files, tell: LogCallback) -> SnapshotInfo | None:
     manifest = download.manifest
     name = manifest.name
     began = time.monotonic()
-    tell(f"restoring {name}: an archive of {mib(manifest.size)}, {mib(manifest.bytes)} in {len(manifest.files)} files")
-    snapshot = unpacked.unpack(manifest, download.repository.archive(name), "restoring")
-    tell(f"the backup {name} is whole: verified to 0x{manifest.last:x}, {figures(manifest, time.monotonic() - began)}")
+    tell(
+        f"restoring {name}: an archive of {mib(manifest.size)}, {mib(manifest.uncompressed_bytes)} in {len(manifest.files)} files"
+    )
+    snapshot = unpacked.unpack(manifest, download.repository.read_tarball(name), "restoring")
+    tell(
+        f"the backup {name} is whole: verified to 0x{manifest.last:x}, {format_size_and_rate(manifest, time.monotonic() - began)}"
+    )
     return snapshot
 
 
-def _write_stream(download: Download, settings: Settings, unpacked: Files, room: int, tell: Tell) -> None:
+def _write_stream(download: Download, settings: Settings, unpacked: Files, room: int, tell: LogCallback) -> None:
     """Write the stream's transactions after the backup. Raises OSError if they are more than `max_bytes`."""
     stream = download.stream
-    last = download.source.last
+    last = download.source.end_zxid
     began = time.monotonic()
     if stream is None or last is None:
         return
@@ -168,7 +174,7 @@ def needs(manifest: Manifest, settings: Settings, stream: int = 0) -> dict[str, 
     node = settings.node
     by_device: dict[int, tuple[str, int]] = {}
     snapshot = manifest.files[0].size  # counted twice: the server writes a second snapshot before it serves
-    for folder, size in ((node.data_dir, 2 * snapshot), (node.log_dir, manifest.bytes - snapshot + stream)):
+    for folder, size in ((node.data_dir, 2 * snapshot), (node.log_dir, manifest.uncompressed_bytes - snapshot + stream)):
         above = os.path.dirname(folder)
         files.make_folder(above)
         device = os.stat(above).st_dev

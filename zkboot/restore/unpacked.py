@@ -12,8 +12,8 @@ from contextlib import contextmanager
 from typing import NamedTuple
 
 from zkboot import files
-from zkboot.backup import archive, progress
-from zkboot.backup.compressed import FAST, Inflater
+from zkboot.backup import progress, tarball
+from zkboot.backup.gzip_stream import FAST_ZLIB, GzipLibrary
 from zkboot.backup.manifest import Manifest
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.file_formats.data_files import SnapshotInfo
@@ -73,15 +73,20 @@ class Files:
             if self._descriptor >= 0:
                 os.close(self._descriptor)
 
-    def unpack(self, manifest: Manifest, archived: Iterator[bytes], doing: str, library: Inflater = FAST) -> SnapshotInfo | None:
+    def unpack(
+        self, manifest: Manifest, archived: Iterator[bytes], doing: str, library: GzipLibrary = FAST_ZLIB
+    ) -> SnapshotInfo | None:
         """Write the files of a backup, and verify every byte. Return the snapshot's facts. Raises Damaged."""
-        with progress.shown(f"{doing} {manifest.name}", manifest.bytes) as moved, ahead(archived) as pieces:
+        with (
+            progress.show_progress_bar(f"{doing} {manifest.name}", manifest.uncompressed_bytes) as moved,
+            ahead(archived) as pieces,
+        ):
 
             def store(path: str, piece: bytes) -> None:
                 self.write(path, piece)
                 moved(len(piece))
 
-            return archive.check(manifest, pieces, store, library=library)
+            return tarball.verify_tarball(manifest, pieces, store, gzip_library=library)
 
     def add(self, blocks: Iterable[LogBlock], room: float = math.inf) -> int:
         """Write transactions as further logs, and return their size in bytes. Blocks beyond `max_bytes` are only counted."""

@@ -6,11 +6,11 @@
 import os
 
 from zkboot.backup import catalogue
-from zkboot.backup.catalogue import Catalogue, Entry
-from zkboot.backup.repository import Repository
-from zkboot.backup.sequence import expect_fit
-from zkboot.backup.source import source_of
-from zkboot.backup.verify import Tell, read_back
+from zkboot.backup.catalogue import BackupEntry, Catalogue
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.restore_source import parse_restore_source
+from zkboot.backup.sequence_verifier import require_compatible_settings
+from zkboot.backup.verify import LogCallback, verify_and_mark_backup
 from zkboot.errors import UnknownFact, UsageError
 from zkboot.loop.turn import plan
 from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationState
@@ -30,13 +30,13 @@ PLANNED = (
 )
 
 
-def choose(world: World, repository: Repository, settings: Settings, asked: plans.Asked, tell: Tell) -> plans.Chosen:
+def choose(world: World, repository: BackupRepository, settings: Settings, asked: plans.Asked, tell: LogCallback) -> plans.Chosen:
     """Return the plan for a request. Its backup is verified now if it never was, and fits this cluster and this node's disks.
 
     Raises Refused, UsageError, Unfit, NoRoom, Damaged or UnknownFact; the cluster is unchanged then.
     """
     # Decide whose data is restored.
-    listed = repository.catalogue()
+    listed = repository.list_backups()
     record, _ = records.read(world.store, settings.cluster) or (None, "")
     own_cluster_id = record.cluster_id if record else world.store.secret(settings.aws.witness)
     # After a rehearsal, this cluster's id is the rehearsal's. So its backups are preferred only if nothing points to another id.
@@ -48,7 +48,7 @@ def choose(world: World, repository: Repository, settings: Settings, asked: plan
     # Find the backup and the spans of the stream, and verify them.
     lossless_ends: list[int] = []
     if asked.name:
-        state = of_backup_alone(repository, backup, listed.date)
+        state = of_backup_alone(repository, backup, listed.listed_at)
     else:
         point = point_of(world, asked, record)
         state = moment_of(repository, point, cluster_id)
@@ -61,10 +61,10 @@ def choose(world: World, repository: Repository, settings: Settings, asked: plan
     state = verified(repository, settings, state, tell)
     entry = state.entry
     manifest = state.manifest
-    has_lossless_proof = state.last in lossless_ends and entry.differs is None
+    has_lossless_proof = state.last in lossless_ends and entry.drill_differed_at is None
     if asked.planned and not has_lossless_proof:
         raise Refused(
-            f"{repository.place} has no proof that cluster {cluster_id} has stopped at 0x{state.last:x}: nothing was done",
+            f"{repository.location} has no proof that cluster {cluster_id} has stopped at 0x{state.last:x}: nothing was done",
             "scale it to zero and wait until all its instances are terminated, or remove --planned-move",
         )
 
@@ -72,7 +72,7 @@ def choose(world: World, repository: Repository, settings: Settings, asked: plan
     warning = "" if manifest.cluster == settings.cluster else clone.warning(repository, settings, state)
     has_named_source = asked.name or asked.of or repository.read_only
     if record is None and own_cluster_id not in (None, cluster_id) and not has_named_source:
-        warning = warning or f"{repository.place} has no backup of this cluster, {own_cluster_id}: this is the data of another"
+        warning = warning or f"{repository.location} has no backup of this cluster, {own_cluster_id}: this is the data of another"
     last = state.last if state.parts else manifest.last
     advice = PLANNED if has_lossless_proof and record is None and not asked.planned else ""
     if settings.backup.copy_bucket and asked.to_the_end and not (asked.name or repository.read_only):
@@ -82,14 +82,14 @@ def choose(world: World, repository: Repository, settings: Settings, asked: plan
             # Only the question shows the advice. After the restore, its command would replace a cluster that takes writes.
             advice = world.backups.better_copy(cluster_id, last) or advice
     return plans.Chosen(
-        source=str(state.source(str(repository.place) if repository.read_only else repository.prefix)),
+        source=str(state.source(str(repository.location) if repository.read_only else repository.prefix)),
         manifest=manifest,
         last=last,
         instant=state.instant,
         gap=state.gap,
-        age=state.age if state.parts else listed.date - entry.as_of,
-        had_all=bool(state.parts) or catalogue.has_all(entry, manifest),
-        differed=entry.differs is not None,
+        age=state.age if state.parts else listed.listed_at - entry.complete_as_of,
+        had_all=bool(state.parts) or catalogue.has_all_acknowledged_writes(entry, manifest),
+        differed=entry.drill_differed_at is not None,
         recorded=record is not None,
         warning=warning,
         advice=advice,
@@ -115,13 +115,13 @@ def interrupted(record: ClusterRecord, me: str) -> Point:
     if record.state is GenerationState.RESTORING and record.seed == me:
         own_sources.append(record.source)
     for source in own_sources:
-        last = source_of(source).last
+        last = parse_restore_source(source).end_zxid
         if last is not None:
             return Point(zxid=last + 1)
     return END
 
 
-def moment_of(repository: Repository, point: Point, cluster_id: str) -> Moment:
+def moment_of(repository: BackupRepository, point: Point, cluster_id: str) -> Moment:
     """Return the chain to the restore point. A backup that failed its drill is the last choice, and the plan then says so.
 
     Raises UsageError for a typed zxid whose epoch is later than all epochs in the bucket.
@@ -130,7 +130,7 @@ def moment_of(repository: Repository, point: Point, cluster_id: str) -> Moment:
         state = search.find(repository, point, cluster_id)
     except search.TooEarly:
         state = search.find(repository, point, cluster_id, differed=True)
-    if point.text and point.zxid is not None and repository.streamed and state.stream.segments:
+    if point.text and point.zxid is not None and repository.stream_enabled and state.stream.segments:
         newest_zxid = max(state.last, *(segment.last for segment in state.stream.segments))
         if point.zxid >> 32 > newest_zxid >> 32:  # the zxid may have one digit too many
             raise UsageError(
@@ -140,7 +140,7 @@ def moment_of(repository: Repository, point: Point, cluster_id: str) -> Moment:
     return state
 
 
-def with_rests(world: World, repository: Repository, settings: Settings, end: Moment, point: Point) -> Moment:
+def with_rests(world: World, repository: BackupRepository, settings: Settings, end: Moment, point: Point) -> Moment:
     """Extend the chain by the log tails that members uploaded at shutdown.
 
     The log tails count up to the zxid that an earlier run of the command chose, or else as far as a cycle would restore them.
@@ -155,12 +155,12 @@ def with_rests(world: World, repository: Repository, settings: Settings, end: Mo
     return log_tails.reaching(repository, end.cluster_id, last) or end
 
 
-def handed_over(repository: Repository, end: Moment, asked: plans.Asked) -> tuple[Moment, list[int]]:
+def handed_over(repository: BackupRepository, end: Moment, asked: plans.Asked) -> tuple[Moment, list[int]]:
     """Extend the chain by the log tails of a group that was scaled to zero, as far as its shutdown reports vouch for them.
 
     Also return the zxids that these reports prove to include every acknowledged write.
     """
-    if end.stream.whose.refused or repository.place.as_of:  # the ensemble may have run again after the time of `--as-of`
+    if end.stream.whose.refused or repository.location.as_of:  # the ensemble may have run again after the time of `--as-of`
         return end, []
     lossless_ends = last_reports.ends(repository, ClusterIdentity(end.cluster_id, end.generation))
     for last in lossless_ends:
@@ -171,28 +171,28 @@ def handed_over(repository: Repository, end: Moment, asked: plans.Asked) -> tupl
     return end, lossless_ends
 
 
-def passed_over(listed: Catalogue, chosen: Entry, point: Point) -> list[str]:
+def passed_over(listed: Catalogue, chosen: BackupEntry, point: Point) -> list[str]:
     """Return the names of the unusable backups between the chosen backup and the restore point, newest first."""
     wanted = (e for e in reversed(listed.entries) if point.may_follow(e))
-    return [e.name for e in wanted if e.name > chosen.name and (e.damaged or e.differs)]
+    return [e.name for e in wanted if e.name > chosen.name and (e.damaged_at or e.drill_differed_at)]
 
 
-def verified(repository: Repository, settings: Settings, state: Moment, tell: Tell) -> Moment:
+def verified(repository: BackupRepository, settings: Settings, state: Moment, tell: LogCallback) -> Moment:
     """Verify the backup and the stream, and check that this cluster's settings and this node's disks can take them.
 
     Return the chain as far as the stream is undamaged. Raises Unfit, NoRoom, Damaged, UnknownFact.
     """
     entry = state.entry
     manifest = state.manifest
-    expect_fit(manifest, settings)
+    require_compatible_settings(manifest, settings)
     expect_room(manifest, settings)
-    if entry.verified is None:
-        tell(f"backup {manifest.name} was {'found damaged' if entry.damaged else 'never verified'}: it is verified now")
-        read_back(repository, manifest, os.uname().nodename, tell)
+    if entry.verified_at is None:
+        tell(f"backup {manifest.name} was {'found damaged' if entry.damaged_at else 'never verified'}: it is verified now")
+        verify_and_mark_backup(repository, manifest, os.uname().nodename, tell)
     else:  # the marker does not prove that this node can read the tarball now: S3 may have archived it, or may refuse its key
-        next(repository.archive(manifest.name), None)
+        next(repository.read_tarball(manifest.name), None)
     state, stream = verify_stream(state)
-    expect_fit(manifest._replace(largest=max(manifest.largest, stream.longest)), settings)
+    require_compatible_settings(manifest._replace(largest=max(manifest.largest, stream.longest)), settings)
     expect_room(manifest, settings, stream.size)
     return state
 

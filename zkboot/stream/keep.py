@@ -7,11 +7,11 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
 
-from zkboot.backup.catalogue import Entry, has_all
+from zkboot.backup.catalogue import BackupEntry, has_all_acknowledged_writes
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.repository import Repository
-from zkboot.backup.retention import DAY
-from zkboot.backup.store import Listing
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.retention import DAY_SECONDS
+from zkboot.backup.store import ObjectListing
 from zkboot.errors import Damaged
 from zkboot.model import ClusterIdentity
 from zkboot.steps import step
@@ -25,20 +25,22 @@ LONG = 8 << 20  # before compression
 
 
 def outdated(
-    listing: Listing, prefix: str, days: float, backups: Sequence[tuple[Entry, Manifest]], own: str | None
+    listing: ObjectListing, prefix: str, days: float, backups: Sequence[tuple[BackupEntry, Manifest]], own: str | None
 ) -> tuple[str, ...]:
     """Return the keys of the segments that are older than `retention_days`, and that no restore to a later point needs.
 
     Such a restore begins with a backup. So all segments after the newest verified backup of that age are kept, or, if no backup
     is that old, all segments after the oldest backup. Without a verified backup, no segment of the own cluster expires.
     """
-    limit = listing.date - days * DAY
+    limit = listing.listed_at - days * DAY_SECONDS
     keys: list[str] = []
     for cluster_id in {key.removeprefix(prefix).partition("/")[0] for key in listing.objects if key.startswith(prefix)}:
-        verified = [(e, m) for e, m in backups if m.cluster_id == cluster_id and e.good and has_all(e, m)]
+        verified = [
+            (e, m) for e, m in backups if m.cluster_id == cluster_id and e.is_restorable and has_all_acknowledged_writes(e, m)
+        ]
         if not verified and own in (None, cluster_id):
             continue
-        older = [(m.generation, m.last) for e, m in verified if e.began <= limit]
+        older = [(m.generation, m.last) for e, m in verified if e.started_at <= limit]
         base = max(older) if older else min(((m.generation, m.last) for _, m in verified), default=None)
         for segment in segments.listed(listing.objects.items(), prefix, cluster_id, rests=True):
             if segment.written <= limit and (base is None or (segment.generation, segment.last) <= base):
@@ -46,22 +48,22 @@ def outdated(
     return tuple(keys)
 
 
-def _objects(segment: Segment, listing: Listing) -> list[str]:
+def _objects(segment: Segment, listing: ObjectListing) -> list[str]:
     """Return a segment's key, and the key of its marker if the segment was found damaged."""
     return [key for key in (segment.key, segment.key + replay.DAMAGED) if key in listing.objects]
 
 
-def merge_small(repository: Repository, cluster_id: str, confirm: Callable[[], None], tell: Callable[[str], None]) -> None:
+def merge_small(repository: BackupRepository, cluster_id: str, confirm: Callable[[], None], tell: Callable[[str], None]) -> None:
     """Merge the small segments of a cluster. `confirm_lease` raises if this node no longer has the lease.
 
     A merged segment is written before the small segments are deleted, and segments may overlap, so the merge can be interrupted
     at any time. A reader whose listing is outdated then lists the stream again (`replay.Stream`). Raises UnknownFact.
     """
     store = repository.store
-    prefix = repository.streams
+    prefix = repository.stream_prefix
     listing = store.list(f"{prefix}{cluster_id}/")
     listed = list(segments.listed(listing.objects.items(), prefix, cluster_id))
-    small = sorted(s for s in listed if s.server_id != MERGED and is_within_epoch(s) and listing.date - s.written > SETTLED)
+    small = sorted(s for s in listed if s.server_id != MERGED and is_within_epoch(s) and listing.listed_at - s.written > SETTLED)
     merged = 0
     for generation, some in groupby(small, lambda segment: segment.generation):
         of_generation = list(some)

@@ -6,7 +6,7 @@ report, because a stopped instance could start again and take its promise back. 
 
 import re
 
-from zkboot.backup.repository import Repository
+from zkboot.backup.repository import BackupRepository
 from zkboot.errors import Damaged
 from zkboot.model import ClusterIdentity, Report
 from zkboot.policy.ranking import lossless_zxids_from_shutdown_reports
@@ -20,21 +20,21 @@ def _folder(prefix: str, identity: ClusterIdentity) -> str:
     return f"{prefix}{identity.cluster_id}/{identity.generation:08}/"
 
 
-def write(repository: Repository, report: Report) -> None:
+def write(repository: BackupRepository, report: Report) -> None:
     """Store a shutdown report beside its generation's segments. Raises UnknownFact."""
     assert report.identity is not None
-    folder = _folder(repository.streams, report.identity)
+    folder = _folder(repository.stream_prefix, report.identity)
     repository.store.put(f"{folder}last-{report.server_id}.json", documents.report_to_json(report))
 
 
-def ends(repository: Repository, identity: ClusterIdentity) -> list[int]:
+def ends(repository: BackupRepository, identity: ClusterIdentity) -> list[int]:
     """Return the zxids up to which a generation provably has every write that the cluster acknowledged, newest first.
 
     There is no such zxid if the bucket shows a later generation. A copy bucket may lack a later generation, so the result counts
     only if an operator confirms that the cluster has not run since. Raises UnknownFact.
     """
     store = repository.store
-    prefix = repository.streams
+    prefix = repository.stream_prefix
     cluster_id = identity.cluster_id
     folder = _folder(prefix, identity)
     objects = store.list(f"{prefix}{cluster_id}/", f"{folder}last").objects

@@ -6,10 +6,10 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from zkboot.backup.catalogue import Entry
+from zkboot.backup.catalogue import BackupEntry
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.repository import Repository, Usable
-from zkboot.backup.source import Source
+from zkboot.backup.repository import BackupRepository, BackupWithManifest
+from zkboot.backup.restore_source import RestoreSource
 from zkboot.stream.replay import Span, Stream
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.file_formats.transactions import decode_header
@@ -32,15 +32,15 @@ class Point(NamedTuple):
         """Whether a transaction with this zxid and time is at or after the point. For `LATEST`, every transaction counts."""
         return zxid >= (self.zxid or 0) and instant >= (self.instant or 0)
 
-    def may_follow(self, entry: Entry) -> bool:
+    def may_follow(self, entry: BackupEntry) -> bool:
         """Whether the backup may be from before this point, as far as the time in its name shows."""
-        return self.instant is None or entry.began <= self.instant
+        return self.instant is None or entry.started_at <= self.instant
 
-    def follows(self, entry: Entry, manifest: Manifest) -> bool:
+    def follows(self, entry: BackupEntry, manifest: Manifest) -> bool:
         """Whether all transactions of the backup are before this point, as far as its manifest shows."""
         if self.zxid is not None:
             return manifest.last < self.zxid
-        return self.instant is None or entry.began + manifest.seconds <= self.instant
+        return self.instant is None or entry.started_at + manifest.seconds <= self.instant
 
 
 END = Point()
@@ -49,7 +49,7 @@ END = Point()
 class Moment(NamedTuple):
     """A backup and the spans of the stream after it, which together give the cluster's data as of `last_zxid`."""
 
-    entry: Entry
+    entry: BackupEntry
     manifest: Manifest
     generation: int
     last: int
@@ -69,17 +69,17 @@ class Moment(NamedTuple):
         """The id of the cluster that had this data. The backup may be another cluster's, which this cluster has adopted."""
         return self.stream.whose.cluster_id if self.parts else self.manifest.cluster_id
 
-    def source(self, prefix: str) -> Source:
+    def source(self, prefix: str) -> RestoreSource:
         """Return the `Source` by which the cluster record names this chain."""
         adopter_id = "" if self.cluster_id == self.manifest.cluster_id else self.cluster_id
-        return Source(prefix, self.manifest.name, self.last if self.parts else None, adopter_id)
+        return RestoreSource(prefix, self.manifest.name, self.last if self.parts else None, adopter_id)
 
 
-def of_backup_alone(repository: Repository, backup: Usable, now: float) -> Moment:
+def of_backup_alone(repository: BackupRepository, backup: BackupWithManifest, now: float) -> Moment:
     """Return the chain that ends with a backup which an operator has named. The stream is not read."""
     entry, manifest = backup
     no_stream = Stream(repository.store, ())
-    return Moment(entry, manifest, manifest.generation, manifest.last, None, now - entry.as_of, "", no_stream, ())
+    return Moment(entry, manifest, manifest.generation, manifest.last, None, now - entry.complete_as_of, "", no_stream, ())
 
 
 def records(found: Moment) -> Iterator[data_files.LogEntry]:

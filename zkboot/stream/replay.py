@@ -15,8 +15,8 @@ from typing import NamedTuple
 from zkboot import parallel
 from zkboot.backup import progress
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.repository import Repository
-from zkboot.backup.store import ObjectStore, made_at
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.store import ObjectStore, original_write_time
 from zkboot.errors import Damaged, Denied
 from zkboot.model import ClusterIdentity
 from zkboot.stream import beginnings, segments
@@ -37,7 +37,7 @@ class DamagedStream(Damaged):
         super().__init__(text)
         self.keys = tuple(keys)
 
-    def mark(self, repository: Repository) -> None:
+    def mark(self, repository: BackupRepository) -> None:
         """Write a marker beside each damaged segment, so that no reader tries it again. Raises UnknownFact."""
         for key in self.keys:
             repository.store.put(key + DAMAGED, str(self).encode())
@@ -218,7 +218,7 @@ class Stream:
         for segment in sorted(some, key=lambda segment: segment.written, reverse=True):
             if segment.written <= max(times, default=0):
                 break
-            times.append(made_at(segment.written, segments.sent_at(self._content(segment) or b"")))
+            times.append(original_write_time(segment.written, segments.sent_at(self._content(segment) or b"")))
         return max(times, default=None)
 
     def _content(self, segment: Segment) -> bytes | None:
@@ -250,7 +250,9 @@ class Stream:
 
     def blocks(self, parts: Sequence[Span], doing: str = "reading") -> Iterator[LogBlock]:
         """Yield the transactions of the spans in blocks, which is much faster than `read_records`. A terminal shows progress."""
-        with progress.shown(f"{doing} the stream", sum(part.last - part.after for part in parts), "transactions") as moved:
+        with progress.show_progress_bar(
+            f"{doing} the stream", sum(part.last - part.after for part in parts), "transactions"
+        ) as moved:
             for block in (block for part in parts for block in self._part(part)):
                 yield block
                 moved(block.transaction_count)
@@ -302,13 +304,13 @@ def records_of(segment: Segment, content: bytes | None) -> Iterator[data_files.L
     return segments.unpack(content, segment.key, data_files.MAX_LENGTH_BYTES)
 
 
-def stream_of(repository: Repository, cluster_id: str, since: Manifest | None = None, rests: bool = False) -> Stream:
+def stream_of(repository: BackupRepository, cluster_id: str, since: Manifest | None = None, rests: bool = False) -> Stream:
     """List the stream of a cluster, as the bucket has it now. Raises UnknownFact.
 
     A week may have 150,000 segments. With `since_backup`, the listing begins shortly before the end of that backup.
     """
     store = repository.store
-    prefix = repository.streams
+    prefix = repository.stream_prefix
     after = ""
     if since is not None and since.cluster_id == cluster_id:
         zxid = since.last - segments.MOST if since.last & 0xFFFFFFFF > segments.MOST else 0
@@ -329,7 +331,7 @@ def stream_of(repository: Repository, cluster_id: str, since: Manifest | None = 
     return Stream(store, undamaged(objects), lambda: undamaged(listing()), whose)
 
 
-def leading(repository: Repository, begin: Manifest, last: int, cluster_id: str = "") -> Stream:
+def leading(repository: BackupRepository, begin: Manifest, last: int, cluster_id: str = "") -> Stream:
     """List as much of the stream as leads from a backup to a known transaction, including the log tails of stopped members.
 
     `cluster_id` names the stream if the backup is another cluster's. Raises DamagedStream if there is a gap, UnknownFact.

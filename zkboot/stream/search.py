@@ -10,9 +10,9 @@ The search has three steps:
 from collections.abc import Container, Iterable, Iterator
 from itertools import islice
 
-from zkboot.backup.catalogue import Catalogue, Entry
+from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.repository import Repository, Usable
+from zkboot.backup.repository import BackupRepository, BackupWithManifest
 from zkboot.errors import UsageError, ZkbootError
 from zkboot.stream import replay
 from zkboot.stream.cutoff_search import Target, target
@@ -29,38 +29,42 @@ class TooEarly(ZkbootError):
     """No usable backup is from before the restore point."""
 
 
-def find(repository: Repository, point: Point, cluster_id: str, differed: bool = False) -> Moment:
+def find(repository: BackupRepository, point: Point, cluster_id: str, differed: bool = False) -> Moment:
     """Return the backup and the spans that give the cluster's last data before the restore point, as the bucket has it.
 
     A backup that failed its drill is used only with `allow_failed_drill`. Nothing is verified, except the few segments that are
     read. Raises NoBackupBeforeRestorePoint, UsageError if the restore point is in the future, and UnknownFact.
     """
-    listing = repository.catalogue()
-    if point.instant is not None and point.instant > listing.date + AHEAD:
+    listing = repository.list_backups()
+    if point.instant is not None and point.instant > listing.listed_at + AHEAD:
         raise UsageError(
-            f"{point.text} is in the future: it is {instant_in_ms(listing.date)} now, and a time without a zone is UTC",
+            f"{point.text} is in the future: it is {instant_in_ms(listing.listed_at)} now, and a time without a zone is UTC",
             "add your time zone, as in 2026-11-22T10:47+05:30, or write '10m ago'",
         )
 
-    def is_candidate(entry: Entry) -> bool:
-        return point.may_follow(entry) and (differed or entry.differs is None)
+    def is_candidate(entry: BackupEntry) -> bool:
+        return point.may_follow(entry) and (differed or entry.drill_differed_at is None)
 
-    def list_candidates(adopted: Container[str] = ()) -> Iterator[Usable]:
-        return (backup for backup in repository.usable(listing, cluster_id, is_candidate, adopted) if point.follows(*backup))
+    def list_candidates(adopted: Container[str] = ()) -> Iterator[BackupWithManifest]:
+        return (
+            backup
+            for backup in repository.iter_undamaged_backups(listing, cluster_id, is_candidate, adopted)
+            if point.follows(*backup)
+        )
 
     # Listing the whole stream is slow, and mostly the newest backup and the segments after it are enough.
     newest = list(islice(list_candidates(), 1))
     stream = replay.stream_of(repository, cluster_id, newest[0][1] if newest else None)
-    chain = _build_chain(newest, stream, point, listing.date)
+    chain = _build_chain(newest, stream, point, listing.listed_at)
     if chain is None or chain.gap or not chain.parts:
         stream = replay.stream_of(repository, cluster_id)
-        chain = _build_chain(list_candidates(stream.adopted), stream, point, listing.date)
+        chain = _build_chain(list_candidates(stream.adopted), stream, point, listing.listed_at)
     if chain is None:
         raise _make_no_backup_error(repository, listing, point, cluster_id)
-    return chain._replace(gap=_explain_early_end(repository, stream, chain, point, listing.date))
+    return chain._replace(gap=_explain_early_end(repository, stream, chain, point, listing.listed_at))
 
 
-def _build_chain(backups: Iterable[Usable], stream: Stream, point: Point, now: float) -> Moment | None:
+def _build_chain(backups: Iterable[BackupWithManifest], stream: Stream, point: Point, now: float) -> Moment | None:
     """Return the chain from the first of these backups that leads to the restore point; None if no backup does."""
     cutoff = target(stream, point)
     for entry, manifest in backups:
@@ -70,7 +74,9 @@ def _build_chain(backups: Iterable[Usable], stream: Stream, point: Point, now: f
         if _may_end_after_restore_point(entry, manifest, lineage, point, cutoff):
             continue
         is_own_backup = manifest.cluster_id == stream.whose.cluster_id
-        backup_only = Moment(entry, manifest, manifest.generation, manifest.last, None, now - entry.as_of, "", lineage, ())
+        backup_only = Moment(
+            entry, manifest, manifest.generation, manifest.last, None, now - entry.complete_as_of, "", lineage, ()
+        )
         gap_reason = ""
         if cutoff is not None:
             is_newer = is_own_backup and (manifest.generation, manifest.last) >= (cutoff.generation, cutoff.last)
@@ -91,20 +97,22 @@ def _build_chain(backups: Iterable[Usable], stream: Stream, point: Point, now: f
     return None
 
 
-def _may_end_after_restore_point(entry: Entry, manifest: Manifest, stream: Stream, point: Point, cutoff: Target | None) -> bool:
+def _may_end_after_restore_point(
+    entry: BackupEntry, manifest: Manifest, stream: Stream, point: Point, cutoff: Target | None
+) -> bool:
     """Whether the backup may hold a transaction from the requested time on.
 
     The stream is the best evidence, because its transactions have the leader's clock.
     """
     if point.instant is None or (cutoff is not None and manifest.last <= cutoff.last):
         return False
-    backup_ended_at = stream.instant(manifest.last) or entry.began + manifest.seconds + DOUBT
+    backup_ended_at = stream.instant(manifest.last) or entry.started_at + manifest.seconds + DOUBT
     return backup_ended_at >= point.instant
 
 
-def _began_after_stream_ended(entry: Entry, stream: Stream, stream_end: Target, now: float) -> bool:
+def _began_after_stream_ended(entry: BackupEntry, stream: Stream, stream_end: Target, now: float) -> bool:
     stream_ended_at = stream.still_at(stream_end.last) or stream.instant(stream_end.last) or now
-    return entry.began > stream_ended_at
+    return entry.started_at > stream_ended_at
 
 
 def _extend_chain(backup_only: Moment, wanted_spans: list[Span], cutoff: Target, now: float) -> Moment:
@@ -123,17 +131,19 @@ def _extend_chain(backup_only: Moment, wanted_spans: list[Span], cutoff: Target,
     return chain._replace(generation=generation, age=now - current_at)
 
 
-def _explain_early_end(repository: Repository, stream: Stream, chain: Moment, point: Point, now: float) -> str:
+def _explain_early_end(repository: BackupRepository, stream: Stream, chain: Moment, point: Point, now: float) -> str:
     """Return why the chain ends before the restore point; "" if it does not."""
-    if stream.whose.refused and repository.streamed:
+    if stream.whose.refused and repository.stream_enabled:
         return f"the stream after the backup cannot be read ({stream.whose.refused})"
-    if repository.streamed and not stream.segments and point.zxid != chain.last + 1:
-        urls = " or ".join(f"s3://{repository.place.bucket}/{prefix}{chain.cluster_id}/" for prefix in repository.stream_places)
+    if repository.stream_enabled and not stream.segments and point.zxid != chain.last + 1:
+        urls = " or ".join(
+            f"s3://{repository.location.bucket}/{prefix}{chain.cluster_id}/" for prefix in repository.stream_prefix_candidates
+        )
         return " and ".join(filter(None, (not_yet(point.zxid, chain.last), f"there is no stream under {urls}")))
     if chain.gap and _may_gap_still_be_filled(stream, chain, now):
         return f"{chain.gap}; another member may still send them, which takes some seconds"
     stream_end_zxid = stream.segments[-1].last if stream.segments else 0
-    if chain.gap or chain.last < stream_end_zxid or not (repository.streamed or stream_end_zxid):
+    if chain.gap or chain.last < stream_end_zxid or not (repository.stream_enabled or stream_end_zxid):
         return chain.gap
     # The chain ends where the stream ends, so later transactions may still be on their way to the bucket.
     is_after_last_upload = point.instant is not None and point.instant > now - chain.age
@@ -148,11 +158,11 @@ def _may_gap_still_be_filled(stream: Stream, chain: Moment, now: float) -> bool:
     return all(now - segment.written < SETTLED for segment in later)
 
 
-def _make_no_backup_error(repository: Repository, listing: Catalogue, point: Point, cluster_id: str) -> TooEarly:
+def _make_no_backup_error(repository: BackupRepository, listing: Catalogue, point: Point, cluster_id: str) -> TooEarly:
     if not listing.entries:
-        error = repository.no_backup()
+        error = repository.no_backup_error()
         return TooEarly(error.problem, error.next_step)
-    failed_names = ", ".join(entry.name for entry in listing.entries if entry.differs is not None)
+    failed_names = ", ".join(entry.name for entry in listing.entries if entry.drill_differed_at is not None)
     unused = f" (not used, because of a failed drill: {failed_names})" if failed_names else ""
     if point == END:
         next_step = "type zkboot restore and the name of a backup, as zkboot backups lists them"

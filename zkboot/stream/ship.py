@@ -15,8 +15,8 @@ from threading import Event, Lock
 from typing import NamedTuple, Protocol
 
 from zkboot import files
-from zkboot.backup.place import stream_prefix
-from zkboot.backup.repository import Repository
+from zkboot.backup.backup_location import stream_prefix_for
+from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import SERVING_MODES, ClusterIdentity, Mode
 from zkboot.settings import sizing
@@ -118,7 +118,7 @@ class Shipper:
         self._named: ClusterIdentity | None = None  # the generation whose marker, if any, this bucket is known to have
         self._settings = settings
         self._tell = tell
-        self._prefix = stream_prefix(settings.backup.prefix)
+        self._prefix = stream_prefix_for(settings.backup.prefix)
         self._identity: ClusterIdentity | None = None
         self._tail: Tail | None = None
         self._unsent: Batch | None = None
@@ -251,10 +251,10 @@ def _beginnings(listing: Callable[[str, str], Iterable[tuple[str, float]]], pref
     return {key for key, _ in listing(folder, "")} if identity.generation > 1 else set()
 
 
-def send_rest(repository: Repository, tail: Tail, identity: ClusterIdentity, server_id: int, last: int) -> None:
+def send_rest(repository: BackupRepository, tail: Tail, identity: ClusterIdentity, server_id: int, last: int) -> None:
     """Upload what the bucket lacks of a stopped server's logs, which end with `last_zxid`. Raises UnknownFact."""
     store = repository.store
-    prefix = repository.streams
+    prefix = repository.stream_prefix
     with files.unknown_on_error():
         unsent(tail, lambda folder, after: sorted(store.list(folder, after).objects.items()), prefix, identity)
         while batch := tail.read(last):

@@ -8,31 +8,31 @@ from collections.abc import Callable
 
 from zkboot import files
 from zkboot.backup import age_file, catalogue
-from zkboot.backup.catalogue import Catalogue, Entry
+from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.repository import Repository
-from zkboot.backup.verify import Tell
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.verify import LogCallback
 from zkboot.errors import Damaged
 from zkboot.restore import drill, reach
 from zkboot.settings.loading import Settings
 from zkboot.upkeep import schedule
-from zkboot.upkeep.lease import attempt
-from zkboot.upkeep.node import identity_on_disk
+from zkboot.upkeep.lease import try_or_log
+from zkboot.upkeep.node_facts import read_disk_identity
 
 
-def was_verified(entry: Entry) -> bool:
-    return entry.good
+def is_restorable(entry: BackupEntry) -> bool:
+    return entry.is_restorable
 
 
-def was_drilled(entry: Entry) -> bool:
-    return entry.drilled is not None or entry.differs is not None
+def was_drilled(entry: BackupEntry) -> bool:
+    return entry.drill_passed_at is not None or entry.drill_differed_at is not None
 
 
-def own_backups(
-    repository: Repository,
+def list_own_backups(
+    repository: BackupRepository,
     settings: Settings,
-    counts: Callable[[Entry, Manifest], bool] = catalogue.has_all,
-    enough: Callable[[Entry], bool] = was_verified,
+    should_count: Callable[[BackupEntry, Manifest], bool] = catalogue.has_all_acknowledged_writes,
+    should_stop_at: Callable[[BackupEntry], bool] = is_restorable,
 ) -> Catalogue:
     """Return the backups that decide when the next backup is due, and how old the backed-up data are.
 
@@ -40,48 +40,53 @@ def own_backups(
     prefix). So are backups that `should_count` rejects, such as a backup that was made without a quorum. The check goes from the
     newest backup back to the first that counts and satisfies `should_stop_at`. Older backups stay in the list unchecked.
     """
-    listed = repository.catalogue()
-    own = identity_on_disk(settings)
+    backups = repository.list_backups()
+    identity = read_disk_identity(settings)
 
-    def mark_and_fail(entry: Entry, damage: Damaged) -> None:
+    def mark_and_fail(entry: BackupEntry, damage: Damaged) -> None:
         repository.mark_damaged(entry.name, os.uname().nodename, damage)
         raise damage
 
-    entries = list(listed.entries)
-    for entry, manifest in repository.usable(listed, on_damage=mark_and_fail):
-        foreign = own is not None and manifest.cluster_id != own.cluster_id
-        if foreign or not counts(entry, manifest):
+    entries = list(backups.entries)
+    for entry, manifest in repository.iter_undamaged_backups(backups, on_damage=mark_and_fail):
+        is_foreign = identity is not None and manifest.cluster_id != identity.cluster_id
+        if is_foreign or not should_count(entry, manifest):
             entries.remove(entry)
-        elif enough(entry):
+        elif should_stop_at(entry):
             break
-    return listed._replace(entries=tuple(entries))
+    return backups._replace(entries=tuple(entries))
 
 
-def gap_after(repository: Repository, listed: Catalogue, tell: Tell) -> str | None:
+def find_stream_gap(repository: BackupRepository, backups: Catalogue, log: LogCallback) -> str | None:
     """Return why the stream does not continue the newest verified backup.
 
     The result is "" if there is no gap, and None if the stream is switched off or cannot be checked.
     """
-    stream = attempt("the stream cannot be checked", lambda: reach.of_backups(repository, listed), tell)
+    stream = try_or_log("the stream cannot be checked", lambda: reach.of_backups(repository, backups), log)
     return stream.gap if stream else None
 
 
-def remember(settings: Settings, listed: Catalogue | None, gap: str | None, drilled: Catalogue | None = None) -> None:
+def update_age_file(
+    settings: Settings, backups: Catalogue | None, gap: str | None, primary_backups: Catalogue | None = None
+) -> None:
     """Store the age of the newest verified backup on this node, because the store is not asked each minute.
 
     If the backups are unknown, the earlier value stays, and its age grows. `gap` describes a gap in the stream after the backup.
     `primary_backups` are the backups in the primary bucket, which has the results of the drills.
     """
-    if listed is None:
+    if backups is None:
         return
-    newest = listed.newest_verified
-    as_of = newest.as_of if newest else listed.date
-    known = age_file.NewestBackup(newest.name if newest else None, as_of, listed.date, gap)
+    newest = backups.newest_verified
+    as_of = newest.complete_as_of if newest else backups.listed_at
+    newest_backup = age_file.NewestBackup(newest.name if newest else None, as_of, backups.listed_at, gap)
     with files.unknown_on_error():
-        age_file.write(settings.node.state_dir, known._replace(drill=drill_trouble(settings, drilled) if drilled else None))
+        age_file.write_newest_backup(
+            settings.node.state_dir,
+            newest_backup._replace(drill=describe_drill_problem(settings, primary_backups) if primary_backups else None),
+        )
 
 
-def drill_trouble(settings: Settings, listed: Catalogue) -> str:
+def describe_drill_problem(settings: Settings, backups: Catalogue) -> str:
     """Return why the last drill failed or could not run, or "" if it passed. Raises OSError."""
-    own = drill.failure(settings, max((entry.drilled or 0.0 for entry in listed.entries), default=0.0))
-    return schedule.drill_trouble(listed, settings.backup.drill_interval) or own
+    local_failure = drill.failure(settings, max((entry.drill_passed_at or 0.0 for entry in backups.entries), default=0.0))
+    return schedule.reason_drills_are_unhealthy(backups, settings.backup.drill_interval) or local_failure

@@ -20,10 +20,10 @@ from zkboot.world import Store, Stored
 SCHEMA = 1
 T = TypeVar("T")
 
-LASTS = 300.0
-RENEWED = 60.0
-BACKUPS = "backup"
-COPIES = "copy"
+LEASE_TTL_SECONDS = 300.0
+RENEW_INTERVAL_SECONDS = 60.0
+BACKUP_LEASE = "backup"
+COPY_LEASE = "copy"
 
 
 class LeaseTaken(ZkbootError):
@@ -32,17 +32,17 @@ class LeaseTaken(ZkbootError):
     exit_code = UnknownFact.exit_code
 
 
-def lease_key(cluster: str, name: str = BACKUPS) -> str:
+def lease_key(cluster: str, name: str = BACKUP_LEASE) -> str:
     return f"control/{cluster}/{name}.json"
 
 
-def free(stored: Stored | None, holder: str) -> bool:
+def can_acquire_lease(stored: Stored | None, candidate: str) -> bool:
     """Whether the candidate may acquire the lease.
 
     It may if no node holds the lease, if the candidate already holds it (its zkboot was killed), or if the lease has expired.
     """
-    owner = "" if stored is None else _read(stored)[0]
-    return owner in ("", holder) or (stored is not None and stored.date - stored.modified > LASTS)
+    owner = "" if stored is None else _parse_holder_and_upload(stored)[0]
+    return owner in ("", candidate) or (stored is not None and stored.date - stored.modified > LEASE_TTL_SECONDS)
 
 
 class Lease:
@@ -57,42 +57,42 @@ class Lease:
         self._store = store
         self._key = key
         self._holder = holder
-        self.upload = ""
+        self.last_upload_key = ""
         self._etag = ""
         self._lock = threading.Lock()
 
-    def take(self) -> float:
+    def acquire(self) -> float:
         """Acquire the lease, and return the time of the store's clock. Raises LeaseTaken with the holder's name, UnknownFact."""
         stored = self._store.get(self._key)
-        if not free(stored, self._holder):
+        if not can_acquire_lease(stored, self._holder):
             assert stored is not None
-            ago = stored.date - stored.modified
+            age = stored.date - stored.modified
             raise LeaseTaken(
-                f"{_read(stored)[0]} is already working on the backups (confirmed {ago:.0f} s ago); this node did nothing"
+                f"{_parse_holder_and_upload(stored)[0]} is already working on the backups (confirmed {age:.0f} s ago); this node did nothing"
             )
-        self.upload = _read(stored)[1] if stored else ""
+        self.last_upload_key = _parse_holder_and_upload(stored)[1] if stored else ""
         try:
-            self._write(self._holder, stored.etag if stored else "")
+            self._compare_and_set(self._holder, stored.etag if stored else "")
         except Stale as error:
             raise LeaseTaken("another node has just begun to work on the backups; this node did nothing") from error
-        found = self._store.get(self._key)
-        if found is None or found.etag != self._etag:
+        written = self._store.get(self._key)
+        if written is None or written.etag != self._etag:
             raise LeaseTaken("another node has just begun to work on the backups; this node did nothing")
-        return found.date
+        return written.date
 
-    def begin(self, upload: str) -> None:
+    def record_upload_start(self, upload_key: str) -> None:
         """Record in the lease that the upload of this tarball begins now. Raises the same errors as `renew`."""
-        self.upload = upload
-        self.confirm()
+        self.last_upload_key = upload_key
+        self.renew()
 
-    def confirm(self) -> None:
+    def renew(self) -> None:
         """Check that this node still holds the lease, and renew it for its full time.
 
         Raises Stale if another node holds the lease now, UnknownFact.
         """
         with self._lock:
             try:
-                self._write(self._holder, self._etag)
+                self._compare_and_set(self._holder, self._etag)
             except Stale as error:
                 raise Stale(
                     "another node has taken over the backups, because this node did not renew its lease in time; this node stops"
@@ -100,28 +100,28 @@ class Lease:
 
     def release(self) -> None:
         with self._lock:
-            self._write("", self._etag)
+            self._compare_and_set("", self._etag)
 
-    def _write(self, holder: str, etag: str) -> None:
+    def _compare_and_set(self, holder: str, etag: str) -> None:
         """Write the lease by compare-and-set. `etag` is "" if the lease's object does not exist yet."""
-        fields = {"schema": SCHEMA, "holder": holder, "upload": self.upload, "nonce": secrets.token_hex(8)}
+        fields = {"schema": SCHEMA, "holder": holder, "upload": self.last_upload_key, "nonce": secrets.token_hex(8)}
         self._etag = records.put_own(self._store, self._key, json.dumps(fields).encode(), etag)
 
 
 @contextmanager
-def held(store: Store, cluster: str, holder: str, name: str = BACKUPS) -> Iterator[tuple[Lease, float]]:
+def hold_lease(store: Store, cluster: str, holder: str, name: str = BACKUP_LEASE) -> Iterator[tuple[Lease, float]]:
     """Hold the lease until the context ends. Yield the lease, and the time of the store's clock when it was acquired.
 
     A thread renews the lease until the context ends. Then the lease is released.
     """
     lease = Lease(store, lease_key(cluster, name), holder)
     with step("lease"):
-        date = lease.take()
+        acquired_at = lease.acquire()
     ended = threading.Event()
-    renewal = threading.Thread(target=_renew, args=(lease, ended), daemon=True)
+    renewal = threading.Thread(target=_renew_until_ended, args=(lease, ended), daemon=True)
     renewal.start()
     try:
-        yield lease, date
+        yield lease, acquired_at
     finally:
         ended.set()
         renewal.join()
@@ -129,17 +129,17 @@ def held(store: Store, cluster: str, holder: str, name: str = BACKUPS) -> Iterat
             lease.release()
 
 
-def _renew(lease: Lease, ended: threading.Event) -> None:
-    while not ended.wait(RENEWED):
+def _renew_until_ended(lease: Lease, ended: threading.Event) -> None:
+    while not ended.wait(RENEW_INTERVAL_SECONDS):
         try:
-            lease.confirm()
+            lease.renew()
         except Stale:
             return  # the holder notices the loss when it renews the lease before its commit
         except UnknownFact:
             continue
 
 
-def _read(stored: Stored) -> tuple[str, str]:
+def _parse_holder_and_upload(stored: Stored) -> tuple[str, str]:
     """Return the lease's holder ("" if there is none), and the key of the tarball whose upload began last."""
     try:
         document: Any = json.loads(stored.body)
@@ -150,12 +150,12 @@ def _read(stored: Stored) -> tuple[str, str]:
         ) from error
 
 
-def attempt(what: str, work: Callable[[], T], tell: Callable[[str], None]) -> T | None:
+def try_or_log(failure_message: str, work: Callable[[], T], log: Callable[[str], None]) -> T | None:
     """Run work whose failure must not stop the backup itself. A failure is logged and gives None, and a later run tries again."""
     try:
         return work()
     except Stale:
         raise
     except ZkbootError as error:
-        tell(f"{what}: {error}")
+        log(f"{failure_message}: {error}")
         return None

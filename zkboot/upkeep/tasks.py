@@ -8,36 +8,36 @@ from typing import NamedTuple
 from zkboot import files, parallel
 from zkboot.backup import age_file
 from zkboot.backup.catalogue import Catalogue
-from zkboot.backup.repository import Repository
-from zkboot.backup.verify import Tell, read_back
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.verify import LogCallback, verify_and_mark_backup
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.restore import drill, scratch
 from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
 from zkboot.stream.buckets import Buckets
 from zkboot.text import span
-from zkboot.upkeep import copies, due, lease, old_archives, prune, schedule
-from zkboot.upkeep.inventory import gap_after, own_backups, remember, was_drilled
-from zkboot.upkeep.lease import attempt
-from zkboot.upkeep.making import make
-from zkboot.upkeep.node import Node, identity_on_disk, read_node
+from zkboot.upkeep import backup_copies, due_checks, lease, prune, quarantine_cleanup, schedule
+from zkboot.upkeep.backup_creation import create_and_verify_backup
+from zkboot.upkeep.inventory import find_stream_gap, list_own_backups, update_age_file, was_drilled
+from zkboot.upkeep.lease import try_or_log
+from zkboot.upkeep.node_facts import NodeFacts, read_disk_identity, read_node_facts
 from zkboot.world import World
 
 
-class Work(NamedTuple):
+class BackupOutcome(NamedTuple):
     """What this node has done in the primary bucket during one scheduled run."""
 
-    gap: str | None = None  # the gap that the stream had before the run
-    node: Node | None = None  # this node's facts, if this node did the work
-    made: bool = False  # False if only a marker was written
+    stream_gap: str | None = None  # the gap that the stream had before the run
+    acting_node: NodeFacts | None = None  # this node's facts, if this node did the work
+    backup_created: bool = False  # False if only a marker was written
 
 
-def scheduled(
+def run_scheduled_backup(
     world: World,
     buckets: Buckets,
     settings: Settings,
-    tell: Tell,
-    locked: Callable[[], AbstractContextManager[None]] = nullcontext,
+    log: LogCallback,
+    local_lock: Callable[[], AbstractContextManager[None]] = nullcontext,
 ) -> None:
     """Do the scheduled work on backups. The backup timer calls this on every node. Raises the errors of `back_up_if_due`.
 
@@ -47,168 +47,188 @@ def scheduled(
     """
     if not settings.backup.interval:
         with files.unknown_on_error():
-            age_file.forget(settings.node.state_dir)
-        tell("no backup: backup.interval is 0, which switches scheduled backups off")
-        if buckets.first.streamed:
-            tell('WARNING: the stream grows until you type `zkboot backup` and `zkboot prune`; or set backup.stream = "off"')
-        warn_if_moved(world, settings, tell)
+            age_file.delete_age_file(settings.node.state_dir)
+        log("no backup: backup.interval is 0, which switches scheduled backups off")
+        if buckets.first.stream_enabled:
+            log('WARNING: the stream grows until you type `zkboot backup` and `zkboot prune`; or set backup.stream = "off"')
+        warn_if_moved(world, settings, log)
         return
 
-    def back_up(gap_there: str = "") -> Work:
-        with locked():
-            return back_up_if_due(world, buckets.first, settings, tell, gap_there)
+    def back_up(copy_stream_gap: str = "") -> BackupOutcome:
+        with local_lock():
+            return back_up_if_due(world, buckets.first, settings, log, copy_stream_gap)
 
-    def copy(work: Work) -> str:
+    def maintain_copy_bucket(outcome: BackupOutcome) -> str:
         if buckets.copy is None:
-            warn_if_moved(world, settings, tell)
+            warn_if_moved(world, settings, log)
             return ""
         return parallel.beside(
-            partial(keep_copies, world, buckets, settings, work, tell),
-            partial(attempt, "no backup is made now", back_up, tell),
-            schedule.BESIDE_A_COPY,
+            partial(maintain_copies, world, buckets, settings, outcome, log),
+            partial(try_or_log, "no backup is made now", back_up, log),
+            schedule.DUE_CHECK_DURING_COPY_SECONDS,
         )
 
     try:
-        work = back_up()
+        outcome = back_up()
     except ZkbootError:
-        attempt("the copies cannot be checked", partial(copy, Work()), tell)
+        try_or_log("the copies cannot be checked", partial(maintain_copy_bucket, BackupOutcome()), log)
         raise
-    gap = copy(work)
+    gap = maintain_copy_bucket(outcome)
     if gap:
         second_outcome = back_up(gap)
-        if second_outcome.node:
-            copy(second_outcome)
+        if second_outcome.acting_node:
+            maintain_copy_bucket(second_outcome)
 
 
-def back_up_if_due(world: World, first: Repository, settings: Settings, tell: Tell, gap_there: str = "") -> Work:
+def back_up_if_due(
+    world: World, primary: BackupRepository, settings: Settings, log: LogCallback, copy_stream_gap: str = ""
+) -> BackupOutcome:
     """Do the scheduled work in the primary bucket. `copy_stream_gap` describes a gap in the copy bucket's stream.
 
     First, quarantined data that is older than a verified backup is deleted. Then, if a backup is due and no other member ranks
     before this node, the node makes the backup, and deletes old backups. Raises UnknownFact if it is unknown whether this node
     should do the work, and the errors of `create_and_verify_backup`.
     """
-    listed = own_backups(first, settings)
-    gap = gap_there or gap_after(first, listed, tell)
+    backups = list_own_backups(primary, settings)
+    gap = copy_stream_gap or find_stream_gap(primary, backups, log)
     if not settings.backup.copy_bucket:  # with a copy bucket, the age of the copies is reported instead
-        remember(settings, listed, gap, listed)
-    outdated = partial(old_archives.delete_outdated, world, first, settings, listed, tell)
-    attempt("archives of earlier data are not deleted", outdated, tell)
+        update_age_file(settings, backups, gap, backups)
+    clean_quarantine = partial(quarantine_cleanup.delete_superseded_data, world, primary, settings, backups, log)
+    try_or_log("archives of earlier data are not deleted", clean_quarantine, log)
     terminating = world.metadata.terminating()
-    kept = terminating and due.is_kept(world, settings, listed.date)
-    overdue, by_volume = how_overdue(first, settings, listed, gap, kept, tell)
-    if overdue < 0 and not schedule.unverified(listed):
-        tell(f"no backup is due: the next one in {span(-overdue)}")
-        return Work(gap)
-    if terminating and not kept:
-        tell("this node makes no backup: Auto Scaling is terminating this instance")
-        return Work(gap)
-    node = read_node(world, settings)
-    refusal = "" if kept else due.why_not_now(node, listed, overdue)
+    termination_stalled = terminating and due_checks.is_termination_stalled(world, settings, backups.listed_at)
+    overdue, by_volume = compute_overdue_and_cause(primary, settings, backups, gap, termination_stalled, log)
+    if overdue < 0 and not schedule.is_verification_overdue(backups):
+        log(f"no backup is due: the next one in {span(-overdue)}")
+        return BackupOutcome(gap)
+    if terminating and not termination_stalled:
+        log("this node makes no backup: Auto Scaling is terminating this instance")
+        return BackupOutcome(gap)
+    node = read_node_facts(world, settings)
+    refusal = "" if termination_stalled else due_checks.reason_to_defer_backup(node, backups, overdue)
     if refusal:
-        tell(f"this node makes no backup now: {refusal}")
-        return Work(gap)
-    made = None
-    me = node.me.instance_id
-    with lease.held(world.store, settings.cluster, me) as (held, _):
+        log(f"this node makes no backup now: {refusal}")
+        return BackupOutcome(gap)
+    new_backup = None
+    instance_id = node.me.instance_id
+    with lease.hold_lease(world.store, settings.cluster, instance_id) as (held_lease, _):
         if overdue >= 0:
-            made = make(world, first, settings, node._replace(by_volume=by_volume), held, tell)
-        elif listed.newest is not None:
-            read_back(first, first.manifest_or_mark(listed.newest.name, me), me, tell)
-        attempt("old backups are not deleted", lambda: prune.delete_old(world, first, settings, held, tell), tell)
+            new_backup = create_and_verify_backup(
+                world, primary, settings, node._replace(due_by_volume=by_volume), held_lease, log
+            )
+        elif backups.newest_undamaged is not None:
+            verify_and_mark_backup(
+                primary, primary.read_manifest_or_mark_damaged(backups.newest_undamaged.name, instance_id), instance_id, log
+            )
+        try_or_log("old backups are not deleted", lambda: prune.prune_and_merge(world, primary, settings, held_lease, log), log)
     if not settings.backup.copy_bucket:
-        remember(settings, own_backups(first, settings), "" if made else gap, listed)
-    return Work(gap, node, made is not None)
+        update_age_file(settings, list_own_backups(primary, settings), "" if new_backup else gap, backups)
+    return BackupOutcome(gap, node, new_backup is not None)
 
 
-def how_overdue(
-    first: Repository, settings: Settings, listed: Catalogue, gap: str | None, kept: bool, tell: Tell
+def compute_overdue_and_cause(
+    primary: BackupRepository,
+    settings: Settings,
+    backups: Catalogue,
+    gap: str | None,
+    termination_stalled: bool,
+    log: LogCallback,
 ) -> tuple[float, bool]:
     """Return for how many seconds a backup has been due, and whether the stream's size is the only cause.
 
     `due_checks.is_termination_stalled` explains `termination_stalled`.
     """
     interval = settings.backup.interval
-    overdue = due.by_time(first, settings, listed, min(interval, schedule.KEPT_INTERVAL) if kept else interval)
-    after_gap = schedule.due_after_gap(listed)
-    if gap and after_gap > overdue:
-        overdue = after_gap
-        tell(f"{gap}: a new backup goes on from there")
+    overdue = due_checks.seconds_overdue_by_age(
+        primary, settings, backups, min(interval, schedule.URGENT_BACKUP_INTERVAL_SECONDS) if termination_stalled else interval
+    )
+    overdue_after_gap = schedule.seconds_overdue_after_stream_gap(backups)
+    if gap and overdue_after_gap > overdue:
+        overdue = overdue_after_gap
+        log(f"{gap}: a new backup goes on from there")
     if overdue >= 0:
         return overdue, False
-    grown = attempt("the stream's size is unknown", lambda: due.by_volume(first, settings, listed), tell)
-    if grown is None:
+    overdue_by_volume = try_or_log(
+        "the stream's size is unknown", lambda: due_checks.seconds_overdue_by_stream_size(primary, settings, backups), log
+    )
+    if overdue_by_volume is None:
         return overdue, False
-    tell("a backup is due, because the stream after the last one has grown long")
-    return grown, True
+    log("a backup is due, because the stream after the last one has grown long")
+    return overdue_by_volume, True
 
 
-def keep_copies(world: World, buckets: Buckets, settings: Settings, work: Work, tell: Tell) -> str:
+def maintain_copies(world: World, buckets: Buckets, settings: Settings, outcome: BackupOutcome, log: LogCallback) -> str:
     """Do the scheduled work in the copy bucket. Return the gap in its stream if that gap makes a backup due, else "".
 
     The node that has acted in the primary bucket makes the copies, and deletes old copies. If that node has failed, the member
     that ranks first does the work.
     """
-    warn_if_moved(world, settings, tell)
-    listed = own_backups(buckets.first, settings)
-    node = work.node
-    copied = None if node else copies.copies_of(buckets, settings, listed, tell)
-    if copies.copy_is_late(listed, copied):
-        node = attempt("this node makes no copy", partial(due.if_first, world, settings), tell)
+    warn_if_moved(world, settings, log)
+    backups = list_own_backups(buckets.first, settings)
+    node = outcome.acting_node
+    copies = None if node else backup_copies.list_own_copies(buckets, settings, backups, log)
+    if backup_copies.is_copy_overdue(backups, copies):
+        node = try_or_log("this node makes no copy", partial(due_checks.read_node_if_first_in_order, world, settings), log)
     if node is not None:
-        copies.copy_under_lease(world, buckets, settings, node, tell, prunes=True)
-        listed = own_backups(buckets.first, settings)
-        copied = copies.copies_of(buckets, settings, listed, tell)
-    gap = "" if work.made else copies.gap_in_any(buckets, listed, copied, tell)
-    remember(settings, copied, gap, listed)
-    if not gap or gap == work.gap or work.node:
+        backup_copies.copy_backups_under_lease(world, buckets, settings, node, log, prune_copies=True)
+        backups = list_own_backups(buckets.first, settings)
+        copies = backup_copies.list_own_copies(buckets, settings, backups, log)
+    gap = "" if outcome.backup_created else backup_copies.find_stream_gap_in_either_bucket(buckets, backups, copies, log)
+    update_age_file(settings, copies, gap, backups)
+    if not gap or gap == outcome.stream_gap or outcome.acting_node:
         return ""
-    return gap if schedule.due_after_gap(listed) >= 0 else ""
+    return gap if schedule.seconds_overdue_after_stream_gap(backups) >= 0 else ""
 
 
-def warn_if_moved(world: World, settings: Settings, tell: Tell) -> None:
+def warn_if_moved(world: World, settings: Settings, log: LogCallback) -> None:
     """Log a warning if this cluster's data continues in another cluster. The check also caches its answer for the metrics."""
-    own = identity_on_disk(settings)
-    if own is None:
+    identity = read_disk_identity(settings)
+    if identity is None:
         return
-    warning = world.backups.moved(own.cluster_id)
+    warning = world.backups.moved(identity.cluster_id)
     if warning:
-        tell(f"WARNING: {warning}")
+        log(f"WARNING: {warning}")
 
 
-def make_now(world: World, buckets: Buckets, settings: Settings, tell: Tell) -> None:
+def run_manual_backup(world: World, buckets: Buckets, settings: Settings, log: LogCallback) -> None:
     """Make the backup that an operator asked for. The backup is made at once from this node's data, even without a quorum."""
-    node = read_node(world, settings)
-    if not node.has_all:
-        tell("no quorum was found: this backup holds only this node's data, and other nodes may have newer data")
-    with lease.held(world.store, settings.cluster, node.me.instance_id) as (held, _):
-        made = make(world, buckets.first, settings, node, held, tell)
-    copies.copy_under_lease(world, buckets, settings, node, tell)
-    listed = own_backups(buckets.first, settings)
-    copied = copies.copies_of(buckets, settings, listed, tell)
-    remember(settings, copied, "" if made else copies.gap_in_any(buckets, listed, copied, tell), listed)
+    node = read_node_facts(world, settings)
+    if not node.has_all_acknowledged_writes:
+        log("no quorum was found: this backup holds only this node's data, and other nodes may have newer data")
+    with lease.hold_lease(world.store, settings.cluster, node.me.instance_id) as (held_lease, _):
+        new_backup = create_and_verify_backup(world, buckets.first, settings, node, held_lease, log)
+    backup_copies.copy_backups_under_lease(world, buckets, settings, node, log)
+    backups = list_own_backups(buckets.first, settings)
+    copies = backup_copies.list_own_copies(buckets, settings, backups, log)
+    update_age_file(
+        settings,
+        copies,
+        "" if new_backup else backup_copies.find_stream_gap_in_either_bucket(buckets, backups, copies, log),
+        backups,
+    )
 
 
-def make_first(world: World, buckets: Buckets, settings: Settings, tell: Tell) -> None:
+def run_first_backup_of_generation(world: World, buckets: Buckets, settings: Settings, log: LogCallback) -> None:
     """Make the first backup of the generation that this node has seeded. This node is the leader, so the backup is never cold.
 
     Another node may still hold the lease for a backup of the former generation, or may be making this very backup.
     """
-    hot = settings._replace(backup=settings.backup._replace(mode="hot"))
-    end = world.clock.monotonic() + lease.LASTS + lease.RENEWED
-    waits = False
+    hot_settings = settings._replace(backup=settings.backup._replace(mode="hot"))
+    deadline = world.clock.monotonic() + lease.LEASE_TTL_SECONDS + lease.RENEW_INTERVAL_SECONDS
+    wait_logged = False
     while True:
         try:
-            return make_now(world, buckets, hot, tell)
+            return run_manual_backup(world, buckets, hot_settings, log)
         except lease.LeaseTaken:
-            if world.clock.monotonic() >= end:
+            if world.clock.monotonic() >= deadline:
                 raise
-        if not waits:
-            tell("waiting: another node is working on the backups")
-        waits = True
+        if not wait_logged:
+            log("waiting: another node is working on the backups")
+        wait_logged = True
         world.clock.sleep(settings.timing.turn_pause)
 
 
-def drill_scheduled(world: World, first: Repository, settings: Settings, tell: Tell) -> None:
+def run_scheduled_drill(world: World, primary: BackupRepository, settings: Settings, log: LogCallback) -> None:
     """Run a scheduled drill of the newest backup, if a drill is due and no other member ranks before this node.
 
     The drill timer calls this on every node. Raises UnknownFact if it is unknown whether this node should run the drill, and the
@@ -217,27 +237,31 @@ def drill_scheduled(world: World, first: Repository, settings: Settings, tell: T
     scratch.Scratch(settings, sizing.SMALLEST_HEAP).remove()
     interval = settings.backup.drill_interval
     if not interval:
-        tell("no drill: backup.drill_interval is 0, which switches scheduled drills off")
+        log("no drill: backup.drill_interval is 0, which switches scheduled drills off")
         return
-    listed = own_backups(first, settings, enough=was_drilled)  # leaves out imports, which have drill markers too
-    overdue = schedule.drill_due(listed, interval)
-    if listed.newest is None or overdue < 0:
-        tell(f"no drill is due: the next one in {span(-overdue)}" if listed.newest else "no drill: there is no backup yet")
+    backups = list_own_backups(primary, settings, should_stop_at=was_drilled)  # leaves out imports, which have drill markers too
+    overdue = schedule.seconds_drill_overdue(backups, interval)
+    if backups.newest_undamaged is None or overdue < 0:
+        log(
+            f"no drill is due: the next one in {span(-overdue)}"
+            if backups.newest_undamaged
+            else "no drill: there is no backup yet"
+        )
         return
-    node = read_node(world, settings)
+    node = read_node_facts(world, settings)
     if node.quorum is None:
         raise UnknownFact("this node makes no drill: no quorum was found", "to make one anyway, run zkboot verify --drill")
-    refusal = schedule.refusal(node.quorum, node.server_id, overdue)
+    refusal = schedule.reason_to_wait_for_other_members(node.quorum, node.server_id, overdue)
     if refusal:
-        tell(f"this node makes no drill now: {refusal}")
+        log(f"this node makes no drill now: {refusal}")
         return
-    with lease.held(world.store, settings.cluster, node.me.instance_id):
-        manifest = first.manifest_or_mark(listed.newest.name, node.me.instance_id)
-        drill.drill(first, settings, manifest, node.me.instance_id, tell)
+    with lease.hold_lease(world.store, settings.cluster, node.me.instance_id):
+        manifest = primary.read_manifest_or_mark_damaged(backups.newest_undamaged.name, node.me.instance_id)
+        drill.drill(primary, settings, manifest, node.me.instance_id, log)
 
 
-def prune_now(world: World, first: Repository, settings: Settings, tell: Tell) -> None:
+def run_manual_prune(world: World, primary: BackupRepository, settings: Settings, log: LogCallback) -> None:
     """Delete old backups now, because an operator asked for it."""
-    with lease.held(world.store, settings.cluster, world.metadata.me().instance_id) as (held, _):
-        if not prune.delete_old(world, first, settings, held, tell):
-            tell("nothing to delete: the retention rules keep every backup")
+    with lease.hold_lease(world.store, settings.cluster, world.metadata.me().instance_id) as (held_lease, _):
+        if not prune.prune_and_merge(world, primary, settings, held_lease, log):
+            log("nothing to delete: the retention rules keep every backup")

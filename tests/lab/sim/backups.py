@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, NamedTuple
 from tests.lab.sim import streams
 from tests.lab.sim.files import Generation, Kept, Transaction, written
 from zkboot.backup import manifest as manifests
-from zkboot.backup.manifest import ARCHIVE, DAMAGED, MANIFEST, VERIFIED, File, Manifest
-from zkboot.backup.source import source_of
-from zkboot.backup.store import Listing, Upload
+from zkboot.backup.manifest import DAMAGED_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX, Manifest, TarballFile
+from zkboot.backup.restore_source import parse_restore_source
+from zkboot.backup.store import ObjectListing, Upload
 from zkboot.errors import Damaged, UnknownFact
 from zkboot.model import BackupSummary, ClusterIdentity, GenerationOrigin, QuarantineEntry
 from zkboot.restore import node_backups, unpack
@@ -36,9 +36,9 @@ class Objects:
         self._objects: dict[str, tuple[bytes, float]] = {}
         self.changes = 0
 
-    def list(self, prefix: str, after: str = "") -> Listing:
+    def list(self, prefix: str, after: str = "") -> ObjectListing:
         found = {key: at for key, (_, at) in sorted(self._objects.items()) if key.startswith(prefix) and key > after}
-        return Listing(found, float(int(self._now())))
+        return ObjectListing(found, float(int(self._now())))
 
     def get(self, key: str) -> bytes | None:
         return self._objects[key][0] if key in self._objects else None
@@ -95,7 +95,7 @@ class Backups:
         files, generation = node.files, node.files.generation
         assert files.log is not None and generation is not None
         began, names = int(self._sim.now), {copied.about.name for copied in self.made}
-        name = next(name for second in range(len(names) + 1) if (name := manifests.name_of(began + second)) not in names)
+        name = next(name for second in range(len(names) + 1) if (name := manifests.backup_name_at(began + second)) not in names)
         made = Manifest(
             name=name,
             cluster=self._sim.settings.cluster,
@@ -114,11 +114,11 @@ class Backups:
             extended_types=False,
             sha256=NO_SHA,
             pieces=(),
-            files=(File("version-2/snapshot.0", 0, NO_SHA),),
+            files=(TarballFile("version-2/snapshot.0", 0, NO_SHA),),
             zkboot="",
             zookeeper="",
         )
-        parts = [(ARCHIVE, b""), (MANIFEST, manifests.to_json(made)), (VERIFIED, b"{}")]
+        parts = [(TARBALL_SUFFIX, b""), (MANIFEST_SUFFIX, manifests.serialize_manifest(made)), (VERIFIED_SUFFIX, b"{}")]
         for ending, body in parts[:2] if len(self.made) % 3 == 2 else parts:
             self.objects.put(f"{self.prefix}{name}{ending}", body)
         self.made.append(Copied(unpack.of_manifest(made, 0.0), list(files.log)))
@@ -158,11 +158,11 @@ class Backups:
         return written(self.stream.reach([copied.log for copied in self.whole()], self._sim.now))
 
     def named(self, source: str) -> Copied:
-        return next(copied for copied in self.made if copied.about.name == source_of(source).name)
+        return next(copied for copied in self.made if copied.about.name == parse_restore_source(source).backup_name)
 
     def at(self, source: str) -> set[int]:
         """Return the writes that were there at this moment."""
-        last = source_of(source).last
+        last = parse_restore_source(source).end_zxid
         return self.named(source).writes if last is None else written(self.stream.upto(last))
 
 
@@ -249,14 +249,14 @@ class NodeBackups(node_backups.NodeBackups):
     ) -> None:
         self._asked("download")
         keep()
-        wanted, copied = source_of(source), self._all.named(source)
-        if wanted.name in self._all.damaged:
-            self._all.found.add(wanted.name)
-            self._all.objects.put(f"{wanted.backup}{DAMAGED}", b"{}")
-            raise Damaged(f"{wanted.name}, offset 7: wrong")
+        wanted, copied = parse_restore_source(source), self._all.named(source)
+        if wanted.backup_name in self._all.damaged:
+            self._all.found.add(wanted.backup_name)
+            self._all.objects.put(f"{wanted.backup_path}{DAMAGED_SUFFIX}", b"{}")
+            raise Damaged(f"{wanted.backup_name}, offset 7: wrong")
         log, (_, _, manifest, stream) = list(copied.log), unpack.find(self._repository(wanted), wanted)
-        if stream is not None and wanted.last is not None:
-            log += filter(None, map(streams.transaction_of, stream.records(stream.way(manifest.last, wanted.last) or ())))
+        if stream is not None and wanted.end_zxid is not None:
+            log += filter(None, map(streams.transaction_of, stream.records(stream.way(manifest.last, wanted.end_zxid) or ())))
         found = super().backup(source)
         self._node.point("unpack")
         files = self._node.files

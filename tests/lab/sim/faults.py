@@ -228,7 +228,7 @@ class Faults:
             return
         if command == "adopt":
             through = self.random.choice(nodes).address
-            typed = partial(adopt.adopt_live, node.world, node.settings, say_nothing, through)
+            typed = partial(adopt.adopt_live_member, node.world, node.settings, say_nothing, through)
             self.sim.command(node, f"adopt --through {through}", typed)
             return
         backups, source = self.sim.backups.made, ""

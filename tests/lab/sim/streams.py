@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING
 
 from tests.lab.sim.ensemble import EPOCH_BITS
 from tests.lab.sim.files import Files, Transaction
-from zkboot.backup.place import stream_prefix
-from zkboot.backup.repository import Repository
-from zkboot.backup.source import Source
+from zkboot.backup.backup_location import stream_prefix_for
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.restore_source import RestoreSource
 from zkboot.errors import UnknownFact
 from zkboot.model import SERVING_MODES, ClusterIdentity
 from zkboot.stream import point_in_time, search, segments, ship, tail
@@ -116,7 +116,7 @@ class Bucket:
     def put(self, key: str, body: bytes) -> None:
         if not self._node.aws or self._random.random() < AWAY:
             raise UnknownFact("s3:PutObject: timeout")
-        (segment,) = segments.listed([(key, 0.0)], stream_prefix(self._sim.backups.prefix), key.split("/")[-3])
+        (segment,) = segments.listed([(key, 0.0)], stream_prefix_for(self._sim.backups.prefix), key.split("/")[-3])
         log = self._node.files.log or []
         history = log[: bisect_right(log, segment.last, key=zxid_of)]
 
@@ -165,8 +165,10 @@ def send(sim: Simulation, random: Random) -> None:
 
 def restore_before(sim: Simulation, zxid: int, cluster_id: str) -> str:
     """Return what `zkboot restore --before ZXID` restores."""
-    found = search.find(Repository.of(sim.backups.objects, sim.settings), point_in_time.Point(hex(zxid), zxid), cluster_id)
-    return str(Source(sim.backups.prefix, found.entry.name, found.last if found.parts else None))
+    found = search.find(
+        BackupRepository.from_settings(sim.backups.objects, sim.settings), point_in_time.Point(hex(zxid), zxid), cluster_id
+    )
+    return str(RestoreSource(sim.backups.prefix, found.entry.name, found.last if found.parts else None))
 
 
 # --- the truth

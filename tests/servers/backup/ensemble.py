@@ -15,7 +15,7 @@ from zkboot.aws.backups import S3Backups
 from zkboot.aws.s3 import S3Store
 from zkboot.backup import catalogue, verify
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.repository import Repository
+from zkboot.backup.repository import BackupRepository
 from zkboot.host.clock import NodeClock
 from zkboot.restore.node_backups import NodeBackups
 from zkboot.settings.keys import Backup, Settings
@@ -47,25 +47,27 @@ class Place:
         return Buckets.of(self.settings, self.store, self.second)
 
     def copy(self, tell: Callable[[str], None]) -> None:
-        tasks.make_now(self.world, Buckets(self.buckets.first), self.settings, tell)
+        tasks.run_manual_backup(self.world, Buckets(self.buckets.first), self.settings, tell)
 
     def typed(self) -> None:
-        tasks.make_now(self.world, self.buckets, self.settings, self.said.append)
+        tasks.run_manual_backup(self.world, self.buckets, self.settings, self.said.append)
 
     def scheduled(self) -> None:
-        tasks.scheduled(self.world, self.buckets, self.settings, self.said.append)
+        tasks.run_scheduled_backup(self.world, self.buckets, self.settings, self.said.append)
 
     def verify(self, manifest: Manifest) -> None:
-        verify.read_back(Repository.of(self.store, self.settings), manifest, "a test", self.said.append)
+        verify.verify_and_mark_backup(
+            BackupRepository.from_settings(self.store, self.settings), manifest, "a test", self.said.append
+        )
 
     def listed(self) -> catalogue.Catalogue:
-        return catalogue.read(self.store, PREFIX)
+        return catalogue.read_catalogue(self.store, PREFIX)
 
     def newest(self) -> Manifest:
         """Return the manifest of the newest backup."""
-        newest = self.listed().newest
+        newest = self.listed().newest_undamaged
         assert newest is not None, self.said
-        return catalogue.load(self.store, PREFIX, newest.name)
+        return catalogue.load_manifest(self.store, PREFIX, newest.name)
 
     # What an administrator sees and does
 

@@ -17,8 +17,8 @@ from tests.servers.backup.ensemble import Place, client, prove
 from tests.servers.backup.other import FLOOR, NAME, NEXT, Other
 from zkboot.backup.manifest import Manifest
 from zkboot.errors import ZkbootError
-from zkboot.migrate.importing import bring
-from zkboot.migrate.loading import Asked
+from zkboot.migrate.backup_import import import_as_backup
+from zkboot.migrate.snapshot_conversion import ImportRequest
 from zkboot.model import Configuration, Mode
 from zkboot.restore import drill, export
 from zkboot.zookeeper.data import acl_repair
@@ -195,7 +195,7 @@ def test_ruined_znodes_are_found_and_repaired_as_the_manual_says(place: Place, f
         run_drill(place, place.newest())
     listed = [line.removeprefix("lost ACL: ") for line in place.said if line.startswith("lost ACL: ")]
     entry = place.listed().latest
-    assert sorted(listed) == sorted(files.ruined_paths) and entry and not entry.differs and not entry.damaged
+    assert sorted(listed) == sorted(files.ruined_paths) and entry and not entry.drill_differed_at and not entry.damaged_at
 
     place.machine.start()
     with as_super(place.machine) as zk, client(place.machine) as stranger:
@@ -211,7 +211,7 @@ def test_ruined_znodes_are_found_and_repaired_as_the_manual_says(place: Place, f
 
 @pytest.mark.parametrize("ruined", [False, True], ids=["the logs have the ACLs", "ruined before"])
 def test_an_import_loses_no_acl_and_names_those_that_were_lost(place: Place, files: Files, ruined: bool) -> None:
-    asked = Asked(str(files.ruined if ruined else files.fuzzy))
-    manifest = bring(place.world, place.buckets.first, place.settings, asked, place.said.append)
-    assert place.listed().named(manifest.name).verified
+    asked = ImportRequest(str(files.ruined if ruined else files.fuzzy))
+    manifest = import_as_backup(place.world, place.buckets.first, place.settings, asked, place.said.append)
+    assert place.listed().require_backup(manifest.name).verified_at
     assert any(line.startswith("WARNING") and "have lost their ACLs" in line for line in place.said) == ruined

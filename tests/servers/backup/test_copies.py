@@ -18,7 +18,7 @@ from zkboot.aws import credentials
 from zkboot.aws.backups import S3Backups
 from zkboot.backup import age_file, catalogue
 from zkboot.backup import manifest as manifests
-from zkboot.backup.manifest import ARCHIVE, MANIFEST, VERIFIED, name_of
+from zkboot.backup.manifest import MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX, backup_name_at
 from zkboot.errors import UnknownFact
 from zkboot.upkeep import lease, schedule
 
@@ -70,12 +70,12 @@ def copied(place: Place) -> set[str]:
 
 
 def remembered(place: Place) -> str | None:
-    known = age_file.read(place.settings.node.state_dir)
+    known = age_file.read_newest_backup(place.settings.node.state_dir)
     return known.name if known else None
 
 
 def whole(name: str) -> set[str]:
-    return {name + ARCHIVE, name + MANIFEST, name + VERIFIED}
+    return {name + TARBALL_SUFFIX, name + MANIFEST_SUFFIX, name + VERIFIED_SUFFIX}
 
 
 def test_each_backup_is_copied_and_read_back_there(place: Place, server: Machine) -> None:
@@ -84,7 +84,7 @@ def test_each_backup_is_copied_and_read_back_there(place: Place, server: Machine
     assert copied(place) == whole(name)
     assert re.fullmatch(rf"copied {name} to s3://{SECOND}/{PREFIX}: .* in .* s \(.*/s\)", place.said[-2]), place.said
     assert place.said[-1].startswith(f"in {SECOND}: verified {name} to its last record")
-    for ending in (ARCHIVE, MANIFEST):
+    for ending in (TARBALL_SUFFIX, MANIFEST_SUFFIX):
         assert place._admin.get_object(Bucket=SECOND, Key=PREFIX + name + ending)["Body"].read() == place.get(name + ending)
         head = place._admin.head_object(Bucket=SECOND, Key=PREFIX + name + ending)
         assert (head["ServerSideEncryption"], head["SSEKMSKeyId"]) == ("aws:kms", KEY)
@@ -96,7 +96,7 @@ def test_each_backup_is_copied_and_read_back_there(place: Place, server: Machine
 def test_a_second_bucket_that_denies_costs_the_backup_nothing_and_gets_it_later(
     place: Place, server: Machine, vault: Path
 ) -> None:
-    age_file.forget(
+    age_file.delete_age_file(
         place.settings.node.state_dir
     )  # a backup's name is its second, so another test's backup may have the same name
     good = vault.read_text()
@@ -105,7 +105,7 @@ def test_a_second_bucket_that_denies_costs_the_backup_nothing_and_gets_it_later(
     place.second = S3Backups.of_copies(place.settings)
     place.scheduled()
     name = place.newest().name
-    assert place.listed().newest and place.listed().newest.verified and not copied(place)
+    assert place.listed().newest_undamaged and place.listed().newest_undamaged.verified_at and not copied(place)
     assert any(said.startswith(f"copying to {SECOND} failed and is tried again later: ") for said in place.said), place.said
     assert remembered(place) != name, "without a copy the backups' age goes on growing, and its alarm rings"
     place.said.clear()
@@ -116,7 +116,7 @@ def test_a_second_bucket_that_denies_costs_the_backup_nothing_and_gets_it_later(
     place.scheduled()
     assert place.said == ["no backup is due: the next one in 24 h"]
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(schedule, "TIMER_PERIOD", -1.0)
+        patch.setattr(schedule, "TIMER_PERIOD_SECONDS", -1.0)
         place.scheduled()
     assert copied(place) == whole(name), place.said
     assert remembered(place) == name
@@ -138,27 +138,27 @@ def test_no_backup_waits_for_a_second_bucket_that_hangs(
     with ThreadPoolExecutor(1) as timer:
         try:
             with monkeypatch.context() as patch:
-                patch.setattr(schedule, "BESIDE_A_COPY", 0.2)
+                patch.setattr(schedule, "DUE_CHECK_DURING_COPY_SECONDS", 0.2)
                 running = timer.submit(place.scheduled)
                 aws.region.wait_until(hangs.is_set, "the second bucket hangs")
                 first = place.newest().name
-                assert lease.free(place.world.store.get(lease.lease_key(place.settings.cluster)), "i-another")
+                assert lease.can_acquire_lease(place.world.store.get(lease.lease_key(place.settings.cluster)), "i-another")
                 with client(server) as zk:
                     zk.create("/n-", sequence=True)
-                patch.setattr(schedule, "TIMER_PERIOD", place.settings.backup.interval)  # so the next one is due
+                patch.setattr(schedule, "TIMER_PERIOD_SECONDS", place.settings.backup.interval)  # so the next one is due
                 aws.region.wait_until(lambda: place.newest().name > first, "the next backup is made")
         finally:
             answers.set()
     running.result()
-    assert any(key.endswith(VERIFIED) for key in copied(place)), place.said
+    assert any(key.endswith(VERIFIED_SUFFIX) for key in copied(place)), place.said
 
 
 def test_an_idle_cluster_is_copied_again_before_the_lock_runs_out(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
     """terraform/copy locks for at least 7 days, and a backup is due each day."""
-    assert schedule.LOCK_RENEWAL + place.settings.backup.interval < 7 * 86_400
+    assert schedule.OBJECT_LOCK_RENEWAL_SECONDS + place.settings.backup.interval < 7 * 86_400
     place.typed()
     first = place.newest().name
-    monkeypatch.setattr(schedule, "LOCK_RENEWAL", -60.0)
+    monkeypatch.setattr(schedule, "OBJECT_LOCK_RENEWAL_SECONDS", -60.0)
     place.typed()
     second = place.newest().name
     assert second > first and copied(place) == whole(first) | whole(second), place.said
@@ -190,7 +190,7 @@ def test_interrupted_while_copying(place: Place, server: Machine, at: str) -> No
         place.typed()
     steps.hook = lambda when, name: None
     name = place.newest().name
-    assert (name + MANIFEST in copied(place)) == (when == "after"), "the manifest comes last there too"
+    assert (name + MANIFEST_SUFFIX in copied(place)) == (when == "after"), "the manifest comes last there too"
     assert not place._admin.list_multipart_uploads(Bucket=SECOND).get("Uploads")
     place.typed()
     assert copied(place) == whole(name)
@@ -211,21 +211,21 @@ def test_a_new_bucket_begins_with_the_newest_and_misses_none_from_then_on(place:
             place.second = None
     place.second = second
     place.typed()  # the backup is still current, but its missing copies are made
-    assert {key for key in copied(place) if key.endswith(MANIFEST)} == {name + MANIFEST for name in names[1:]}
+    assert {key for key in copied(place) if key.endswith(MANIFEST_SUFFIX)} == {name + MANIFEST_SUFFIX for name in names[1:]}
 
 
 def test_retention_holds_there_too(place: Place, server: Machine) -> None:
     place.typed()
     name = place.newest().name
-    old = name_of(place.listed().entries[0].began - 90 * 86_400)
-    for ending in (ARCHIVE, MANIFEST, VERIFIED):
+    old = backup_name_at(place.listed().entries[0].started_at - 90 * 86_400)
+    for ending in (TARBALL_SUFFIX, MANIFEST_SUFFIX, VERIFIED_SUFFIX):
         body = place.get(name + ending).replace(name.encode(), old.encode())
         place.put(old + ending, body)
         place._admin.put_object(Bucket=SECOND, Key=PREFIX + old + ending, Body=body)
     rules = place.settings.backup._replace(keep_count=1, keep_days=7, interval=3600)
     place.settings = place.settings._replace(backup=rules)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(schedule, "TIMER_PERIOD", 3600.0 + 60)  # so the backup is due at once
+        patch.setattr(schedule, "TIMER_PERIOD_SECONDS", 3600.0 + 60)  # so the backup is due at once
         place.scheduled()
     assert copied(place) == whole(name) and {entry.name for entry in place.listed().entries} == {name}, place.said
 
@@ -234,14 +234,14 @@ def test_an_archive_that_is_damaged_meanwhile_is_not_copied(place: Place, server
     second, place.second = place.second, None
     place.typed()
     name = place.newest().name
-    body = place.get(name + ARCHIVE)
-    place.put(name + ARCHIVE, body[:-20] + bytes([body[-20] ^ 1]) + body[-19:])
+    body = place.get(name + TARBALL_SUFFIX)
+    place.put(name + TARBALL_SUFFIX, body[:-20] + bytes([body[-20] ^ 1]) + body[-19:])
     place.second = second
     place.typed()
     assert any("fail their SHA-256" in said for said in place.said), place.said
     assert not copied(place) and not place._admin.list_multipart_uploads(Bucket=SECOND).get("Uploads")
     (entry,) = place.listed().entries
-    assert entry.damaged and not entry.verified, "who copies has read it back"
+    assert entry.damaged_at and not entry.verified_at, "who copies has read it back"
     with client(server) as zk:
         zk.create("/later-", sequence=True)
     place.typed()
@@ -252,18 +252,24 @@ def test_another_regions_copies_under_the_prefix_neither_stand_for_ones_own_nor_
     """The other region's cluster has the same name. It made a later backup, has copied it, and is uploading the next one."""
     second, place.second = place.second, None
     place.typed()
-    own, later = place.newest(), [name_of(place.listed().date + seconds) for seconds in (60, 120)]
-    theirs = manifests.to_json(own._replace(name=later[0], cluster_id="another"))
-    for ending, body in ((ARCHIVE, place.get(own.name + ARCHIVE)), (MANIFEST, theirs), (VERIFIED, b"{}")):
+    own, later = place.newest(), [backup_name_at(place.listed().listed_at + seconds) for seconds in (60, 120)]
+    theirs = manifests.serialize_manifest(own._replace(name=later[0], cluster_id="another"))
+    for ending, body in (
+        (TARBALL_SUFFIX, place.get(own.name + TARBALL_SUFFIX)),
+        (MANIFEST_SUFFIX, theirs),
+        (VERIFIED_SUFFIX, b"{}"),
+    ):
         place._admin.put_object(Bucket=SECOND, Key=PREFIX + later[0] + ending, Body=body)
     assert second
-    sending, _ = [second.upload(PREFIX + name + ARCHIVE, 1) for name in (later[1], own.name)]  # and this cluster's killed copy
+    sending, _ = [
+        second.upload(PREFIX + name + TARBALL_SUFFIX, 1) for name in (later[1], own.name)
+    ]  # and this cluster's killed copy
     place.second = second
     place.typed()
     assert copied(place) == whole(own.name) | whole(later[0]), place.said
     assert remembered(place) == own.name
     left = place._admin.list_multipart_uploads(Bucket=SECOND).get("Uploads", ())
-    assert [upload["Key"] for upload in left] == [PREFIX + later[1] + ARCHIVE]
+    assert [upload["Key"] for upload in left] == [PREFIX + later[1] + TARBALL_SUFFIX]
     sending.abort()
 
 
@@ -271,12 +277,12 @@ def test_another_regions_copy_of_the_same_second_is_not_called_damaged(place: Pl
     second, place.second = place.second, None
     place.typed()
     own = place.newest()
-    theirs = manifests.to_json(own._replace(cluster_id="another", sha256="0" * 64, pieces=("0" * 64,)))
-    for ending, body in ((ARCHIVE, b"theirs"), (MANIFEST, theirs)):
+    theirs = manifests.serialize_manifest(own._replace(cluster_id="another", sha256="0" * 64, pieces=("0" * 64,)))
+    for ending, body in ((TARBALL_SUFFIX, b"theirs"), (MANIFEST_SUFFIX, theirs)):
         place._admin.put_object(Bucket=SECOND, Key=PREFIX + own.name + ending, Body=body)
     place.second = second
     place.typed()
-    assert copied(place) == {own.name + ARCHIVE, own.name + MANIFEST}
+    assert copied(place) == {own.name + TARBALL_SUFFIX, own.name + MANIFEST_SUFFIX}
     assert place.said[-1] == f"{own.name} is not copied: {SECOND} has another region's backup with the same name"
 
 
@@ -285,4 +291,4 @@ def test_copies_that_cannot_be_listed_are_said(place: Place) -> None:
     place.scheduled()
     assert any("The config profile (none) could not be found" in said for said in place.said)
     with pytest.raises(UnknownFact):
-        assert place.second and catalogue.read(place.second, PREFIX)
+        assert place.second and catalogue.read_catalogue(place.second, PREFIX)

@@ -16,10 +16,10 @@ from tests.lab.servers import Machine, machines, wait_for
 from tests.lab.settings import SMALL_JVM
 from tests.servers.backup.ensemble import Place, Writer, client, prove
 from zkboot import steps
-from zkboot.backup import age_file, archive, survey
+from zkboot.backup import age_file, file_selection, tarball
 from zkboot.backup import manifest as manifests
-from zkboot.backup.manifest import ARCHIVE, DRILLED, MANIFEST, Manifest
-from zkboot.backup.repository import Repository
+from zkboot.backup.manifest import DRILLED_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFFIX, Manifest
+from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.restore import drill, scratch
 from zkboot.settings import sizing
@@ -50,7 +50,7 @@ def place(aws: Node, server: Machine) -> Iterator[Place]:
 
 def drilled(place: Place, manifest: Manifest | None = None) -> Manifest:
     found = manifest or place.newest()
-    drill.drill(Repository.of(place.store, place.settings), place.settings, found, "a test", place.said.append)
+    drill.drill(BackupRepository.from_settings(place.store, place.settings), place.settings, found, "a test", place.said.append)
     return found
 
 
@@ -94,11 +94,11 @@ def test_every_kind_of_znode_is_counted_and_its_digest_is_the_ensembles(place: P
             assert "Created" in done.stderr + done.stdout or "setquota" in line, done
         place.typed()  # the backup then holds a session and an ephemeral node
     manifest = drilled(place)
-    mark = json.loads(place.get(manifest.name + DRILLED))
+    mark = json.loads(place.get(manifest.name + DRILLED_SUFFIX))
     assert mark["nodes"] > 15 and mark["digest"] and mark["seconds"] >= mark["start"] > 0 and mark["age"] >= 0
     assert place.said[-1].startswith(f"drilled {manifest.name}: a server started from it holds {mark['nodes']} znodes, digest ")
-    entry = place.listed().named(manifest.name)
-    assert entry.drilled and entry.verified
+    entry = place.listed().require_backup(manifest.name)
+    assert entry.drill_passed_at and entry.verified_at
 
 
 @pytest.mark.long
@@ -130,19 +130,19 @@ def test_a_backup_of_another_locale(aws: Node, tmp_path: Path) -> None:
 def rebuilt(place: Place, folder: Path, largest: int) -> Manifest:
     """Make a backup of the files in this folder. Its manifest and all checksums are right."""
     old = place.newest()
-    name = manifests.name_of(manifests.instant_of(old.name) + 1)
+    name = manifests.backup_name_at(manifests.start_time_from_name(old.name) + 1)
     sent: list[bytes] = []
-    with survey.survey(survey.DataFolders(str(folder), str(folder), largest), 0) as found:
-        written = archive.write(found, 1.7e9, largest, sent.append)
+    with file_selection.open_consistent_files(file_selection.DataFolders(str(folder), str(folder), largest), 0) as found:
+        written = tarball.write_tarball(found, 1.7e9, largest, sent.append)
     made = old._replace(name=name, **written._asdict())
-    place.put(name + ARCHIVE, b"".join(sent))
-    place.put(name + MANIFEST, manifests.to_json(made))
+    place.put(name + TARBALL_SUFFIX, b"".join(sent))
+    place.put(name + MANIFEST_SUFFIX, manifests.serialize_manifest(made))
     return made
 
 
 def unpacked(place: Place, folder: Path) -> Path:
     folder.mkdir()
-    subprocess.run(["tar", "xzf", "-"], input=place.get(place.newest().name + ARCHIVE), cwd=folder, check=True)
+    subprocess.run(["tar", "xzf", "-"], input=place.get(place.newest().name + TARBALL_SUFFIX), cwd=folder, check=True)
     return folder / "version-2"
 
 
@@ -179,9 +179,9 @@ def test_a_digest_mismatch_in_a_whole_backup_raises_the_alarm_and_leaves_the_bac
     with pytest.raises(drill.DigestMismatch, match=r"can be restored, but from transaction 0x\w+ on, its tree does not match"):
         drilled(place, made)
     assert "no digest confirmed" in place.said[-1]
-    found = place.listed().named(made.name)
-    assert found.verified and found.drilled and not found.differs and not found.damaged
-    assert "does not match the digests" in drill.failure(place.settings, found.drilled)
+    found = place.listed().require_backup(made.name)
+    assert found.verified_at and found.drill_passed_at and not found.drill_differed_at and not found.damaged_at
+    assert "does not match the digests" in drill.failure(place.settings, found.drill_passed_at)
 
 
 def test_a_znode_fewer_is_found(place: Place, server: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -196,8 +196,8 @@ def test_a_znode_fewer_is_found(place: Place, server: Machine, monkeypatch: pyte
     with pytest.raises(ZkbootError, match=r"has \d+ znodes, its files have \d+ \(at 0x\w+\)\. The backup's files are intact"):
         drilled(place)
     found = place.listed().latest
-    assert found and found.verified and found.differs and not found.damaged and not found.drilled
-    assert schedule.drill_due(place.listed(), 3600) < 0, "no older one is drilled in its place"
+    assert found and found.verified_at and found.drill_differed_at and not found.damaged_at and not found.drill_passed_at
+    assert schedule.seconds_drill_overdue(place.listed(), 3600) < 0, "no older one is drilled in its place"
 
 
 def test_memory_and_disk_that_are_short_refuse_it(place: Place, server: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -212,7 +212,7 @@ def test_memory_and_disk_that_are_short_refuse_it(place: Place, server: Machine,
     with pytest.raises(UnknownFact, match=r"no drill here: it needs .* MiB of disk, .* has .* free"):
         drilled(place)
     entry = place.listed().latest
-    assert entry and not entry.damaged and not entry.drilled
+    assert entry and not entry.damaged_at and not entry.drill_passed_at
 
 
 def test_a_server_that_does_not_start_is_told_and_marks_nothing(place: Place, server: Machine) -> None:
@@ -223,7 +223,7 @@ def test_a_server_that_does_not_start_is_told_and_marks_nothing(place: Place, se
     with pytest.raises(ZkbootError, match="the scratch server ended while it started from the backup: it said nothing"):
         drilled(place)
     place.scheduled()
-    known = age_file.read(place.settings.node.state_dir)
+    known = age_file.read_newest_backup(place.settings.node.state_dir)
     assert known and known.drill and "it said nothing" in drill.failure(place.settings, 0.0)
     entry = place.listed().latest
-    assert entry and not entry.damaged and not entry.drilled
+    assert entry and not entry.damaged_at and not entry.drill_passed_at

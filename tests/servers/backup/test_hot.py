@@ -21,15 +21,15 @@ from tests.servers.backup.ensemble import PREFIX, Place, Writer, client, held, p
 from zkboot import steps
 from zkboot.backup import age_file
 from zkboot.backup import manifest as manifests
-from zkboot.backup.manifest import name_of
-from zkboot.backup.repository import Repository
-from zkboot.backup.survey import DataFolders, Survey
+from zkboot.backup.file_selection import BackupFileSet, DataFolders
+from zkboot.backup.manifest import backup_name_at
+from zkboot.backup.repository import BackupRepository
 from zkboot.cli import parser
 from zkboot.errors import Damaged, Stale, UnknownFact
 from zkboot.model import ClusterIdentity, ClusterRecord, ClusterScope, Configuration, GenerationState, Mode, QuarantineEntry
 from zkboot.record import store as records
 from zkboot.restore import plans, whole
-from zkboot.upkeep import making, old_archives, schedule
+from zkboot.upkeep import backup_creation, quarantine_cleanup, schedule
 from zkboot.upkeep.lease import LeaseTaken
 from zkboot.zookeeper.data.quarantine import Quarantine
 from zkboot.zookeeper.disk import NodeDisk
@@ -208,7 +208,7 @@ def test_what_is_wrong_in_the_bucket_is_named(place: Place, ensemble: list[Machi
     manifest = place.newest()
     name = f"{manifest.name}.tar.gz"
     good = place.get(name)
-    assert place.listed().newest == place.listed().latest
+    assert place.listed().newest_undamaged == place.listed().latest
     for at in range(0, len(good), len(good) // 3):
         place.put(name, good[:at] + bytes([good[at] ^ 1]) + good[at + 1 :])
         with pytest.raises(Damaged, match=rf"^{manifest.name}\.tar\.gz, offset {at >> 20 << 20}: the \d+ bytes from here fail"):
@@ -221,10 +221,10 @@ def test_what_is_wrong_in_the_bucket_is_named(place: Place, ensemble: list[Machi
         place.verify(manifest)
 
     # The next backup finds that the newest one is damaged and was never verified, so it makes a new one.
-    assert place.listed().latest is not None and place.listed().newest is None
+    assert place.listed().latest is not None and place.listed().newest_undamaged is None
     place.put(name, good)
     # If two marks have the same second, the worse mark counts.
-    wait_for("it to be whole again", lambda: place.verify(manifest) or place.listed().newest)
+    wait_for("it to be whole again", lambda: place.verify(manifest) or place.listed().newest_undamaged)
     place.remove(f"{manifest.name}.verified.json", f"{manifest.name}.damaged.json")
     place.put(name, good[:-100])
     place.said.clear()
@@ -307,7 +307,7 @@ def test_a_holder_that_was_silent_too_long_commits_nothing(aws: Node, place: Pla
         if (when, name) == ("after", "begin upload") and not taken:
             taken.append(True)
             with pytest.MonkeyPatch.context() as patch:
-                patch.setattr("zkboot.upkeep.lease.LASTS", -1.0)
+                patch.setattr("zkboot.upkeep.lease.LEASE_TTL_SECONDS", -1.0)
                 other.typed()
 
     steps.hook = take_over
@@ -326,7 +326,7 @@ def test_nothing_written_since(place: Place, ensemble: list[Machine]) -> None:
             zk.get_children("/")
         place.typed()
         assert place.said[-1] == f"nothing was written since backup {name}: it is still current"
-    assert place.listed().newest == place.listed().entries[0]._replace(name=name)
+    assert place.listed().newest_undamaged == place.listed().entries[0]._replace(name=name)
     with client(ensemble[0]) as zk:
         zk.create("/ephemeral", ephemeral=True)
     place.typed()
@@ -341,7 +341,7 @@ def test_what_was_written_while_a_backup_was_read_back_does_not_count_as_held(pl
     place.typed()
     assert place.said[-1] == f"no new backup is made: {name} holds all data that this node had before that backup was verified"
     (entry,) = place.listed().entries
-    assert entry.verified and not entry.current
+    assert entry.verified_at and not entry.confirmed_current_at
 
 
 def test_others_make_the_first_backup_where_the_first_in_order_cannot(place: Place, ensemble: list[Machine], aws: Node) -> None:
@@ -349,10 +349,12 @@ def test_others_make_the_first_backup_where_the_first_in_order_cannot(place: Pla
     leaders = Place(node_of(aws.region, aws.group, aws.group.living[1], {}), ensemble[0])
     leaders.scheduled()
     assert leaders.said[-1].startswith("this node makes no backup now: it is server 2's turn")
-    known = age_file.read(leaders.settings.node.state_dir)
+    known = age_file.read_newest_backup(leaders.settings.node.state_dir)
     assert known and known.name is None
-    age_file.forget(leaders.settings.node.state_dir)
-    age_file.write(leaders.settings.node.state_dir, known._replace(as_of=known.as_of - 4 * schedule.TIMER_PERIOD))
+    age_file.delete_age_file(leaders.settings.node.state_dir)
+    age_file.write_newest_backup(
+        leaders.settings.node.state_dir, known._replace(as_of=known.as_of - 4 * schedule.TIMER_PERIOD_SECONDS)
+    )
     leaders.scheduled()
     assert leaders.said[-1].startswith("verified ")
 
@@ -369,9 +371,9 @@ def test_the_timer_makes_one_when_it_is_due_and_this_node_is_to(place: Place, en
 
     # The backup is from another day, so a new one is due. The leader may make it too, because the follower has not made it in
     # time.
-    newest = place.listed().newest
+    newest = place.listed().newest_undamaged
     assert newest is not None
-    long_ago = name_of(newest.began - 86_400 - 3 * schedule.TIMER_PERIOD)
+    long_ago = backup_name_at(newest.started_at - 86_400 - 3 * schedule.TIMER_PERIOD_SECONDS)
     for ending in (".tar.gz", ".manifest.json", ".verified.json"):
         place.put(long_ago + ending, place.get(newest.name + ending).replace(newest.name.encode(), long_ago.encode()))
         place.remove(newest.name + ending)
@@ -380,16 +382,16 @@ def test_the_timer_makes_one_when_it_is_due_and_this_node_is_to(place: Place, en
     assert leaders.said[-1].startswith("verified ") and len(place.listed().entries) == 2
 
     # The node that made the newest backup was killed before the backup was verified.
-    newest = place.listed().newest
+    newest = place.listed().newest_undamaged
     assert newest is not None
-    long_ago = name_of(newest.began - 2 * schedule.TIMER_PERIOD)
+    long_ago = backup_name_at(newest.started_at - 2 * schedule.TIMER_PERIOD_SECONDS)
     for ending in (".tar.gz", ".manifest.json"):
         place.put(long_ago + ending, place.get(newest.name + ending).replace(newest.name.encode(), long_ago.encode()))
     place.remove(*(newest.name + ending for ending in (".tar.gz", ".manifest.json", ".verified.json")))
     place.scheduled()
     assert place.said[-1].startswith(f"verified {long_ago} to its last record")
-    newest = place.listed().newest
-    assert newest is not None and newest.name == long_ago and newest.verified
+    newest = place.listed().newest_undamaged
+    assert newest is not None and newest.name == long_ago and newest.verified_at
     off = Place(aws, ensemble[1], interval=0)
     off.scheduled()
     assert off.said[0] == "no backup: backup.interval is 0, which switches scheduled backups off"
@@ -408,7 +410,7 @@ def test_what_was_set_aside_goes_once_a_newer_backup_is_verified(
     place.scheduled()
     assert [archive.name for archive in archives.list_complete_entries()] == [name], "there was none yet"
     with monkeypatch.context() as cut_off:
-        cut_off.setattr(old_archives, "read_node", lambda *_: SimpleNamespace(quorum=None))
+        cut_off.setattr(quarantine_cleanup, "read_node_facts", lambda *_: SimpleNamespace(quorum=None))
         place.scheduled()
     assert archives.list_complete_entries() and "archives of earlier data are not deleted: no quorum was found" in place.said
     place.scheduled()
@@ -420,7 +422,7 @@ def test_the_first_backup_of_a_generation_is_due_at_once(place: Place, ensemble:
     write(ensemble[0])
     place.scheduled()
     older = place.newest()
-    place.put(older.name + ".manifest.json", manifests.to_json(older._replace(generation=older.generation - 1)))
+    place.put(older.name + ".manifest.json", manifests.serialize_manifest(older._replace(generation=older.generation - 1)))
     write(ensemble[0])
     place.scheduled()
     assert place.said[-1].startswith("verified ") and place.newest().generation == older.generation
@@ -437,16 +439,16 @@ def test_what_another_cluster_keeps_under_the_prefix_is_no_backup_of_this_one(pl
     place.scheduled()
     own = place.newest()
 
-    as_another(place, name_of(manifests.instant_of(own.name) + 1), cluster_id="another")
+    as_another(place, backup_name_at(manifests.start_time_from_name(own.name) + 1), cluster_id="another")
     place.said.clear()
     place.scheduled()
     assert place.said == ["no backup is due: the next one in 24 h"]
-    known = age_file.read(place.settings.node.state_dir)
+    known = age_file.read_newest_backup(place.settings.node.state_dir)
     assert known and known.name == own.name
     place.remove(*(own.name + ending for ending in (".tar.gz", ".manifest.json", ".verified.json")))
     place.scheduled()
     assert place.said[-1].startswith("verified ") and place.newest().cluster_id == own.cluster_id
-    known = age_file.read(place.settings.node.state_dir)
+    known = age_file.read_newest_backup(place.settings.node.state_dir)
     assert known and known.name == place.newest().name
 
 
@@ -455,14 +457,14 @@ def test_the_time_that_it_took_begins_with_its_name(
 ) -> None:
     """A write from the time of the survey may be in the backup, so the backup was not complete before the survey."""
     passed = [0.0]
-    survey = making.survey
+    survey = backup_creation.open_consistent_files
 
-    def slow(source: DataFolders, wanted: int, doubting: bool) -> contextlib.AbstractContextManager[Survey]:
+    def slow(source: DataFolders, wanted: int, doubting: bool) -> contextlib.AbstractContextManager[BackupFileSet]:
         passed[0] += 1000
         return survey(source, wanted, doubting)
 
-    monkeypatch.setattr(making, "time", SimpleNamespace(monotonic=lambda: passed[0]))
-    monkeypatch.setattr(making, "survey", slow)
+    monkeypatch.setattr(backup_creation, "time", SimpleNamespace(monotonic=lambda: passed[0]))
+    monkeypatch.setattr(backup_creation, "open_consistent_files", slow)
     write(ensemble[0])
     place.typed()
     assert place.newest().seconds >= 1000
@@ -522,7 +524,7 @@ def test_without_a_quorum_a_person_still_gets_one(aws: Node, tmp_path: Path) -> 
         behind = of_copy(aws, follower, tmp_path / "copy")
         write(leader)
         place.scheduled()
-        of_a_quorum = aged(place, 86_400 + 3 * schedule.TIMER_PERIOD)
+        of_a_quorum = aged(place, 86_400 + 3 * schedule.TIMER_PERIOD_SECONDS)
         write(leader)
         leader.kill()
         follower.wait_for(Mode.NONE)
@@ -536,7 +538,7 @@ def test_without_a_quorum_a_person_still_gets_one(aws: Node, tmp_path: Path) -> 
 
         chosen = whole.choose(
             place.world,
-            Repository.of(place.store, place.settings),
+            BackupRepository.from_settings(place.store, place.settings),
             place.settings,
             plans.Asked(None, None, adopt=True),
             place.said.append,
@@ -558,7 +560,7 @@ def test_without_a_quorum_a_person_still_gets_one(aws: Node, tmp_path: Path) -> 
         newer = rf"\({one}\) is newer than this node's data \({one}\)"
         assert re.fullmatch(rf"no new backup is made: {name} {newer}", behind.said[-1])
         # The same is true if the newest backup is damaged or belongs to another cluster.
-        as_another(place, name_of(manifests.instant_of(name) + 1), cluster_id="another")
+        as_another(place, backup_name_at(manifests.start_time_from_name(name) + 1), cluster_id="another")
         archive = place.get(f"{name}.tar.gz")
         place.put(f"{name}.tar.gz", archive[:-100])
         place.remove(f"{name}.verified.json")
@@ -580,14 +582,14 @@ def test_without_a_quorum_a_person_still_gets_one(aws: Node, tmp_path: Path) -> 
         wait_for("it to be seen", lambda: place.typed() or place.said[-1] == current)
         place.scheduled()
         assert place.said[-1].startswith("no backup is due")
-        known, newest = age_file.read(place.settings.node.state_dir), place.world.backups.newest("c0ffee")
+        known, newest = age_file.read_newest_backup(place.settings.node.state_dir), place.world.backups.newest("c0ffee")
         assert known and newest and known.name == newest.name == name and newest.age < 3600
 
 
 def aged(place: Place, seconds: float) -> str:
     """Make the newest backup older by `seconds`, and return its new name."""
     newest = place.newest().name
-    name = name_of(manifests.instant_of(newest) - seconds)
+    name = backup_name_at(manifests.start_time_from_name(newest) - seconds)
     for ending in (".tar.gz", ".manifest.json", ".verified.json"):
         place.put(name + ending, place.get(newest + ending).replace(newest.encode(), name.encode()))
         place.remove(newest + ending)
@@ -599,12 +601,12 @@ def as_another(place: Place, name: str, **changed: Any) -> None:
     own = place.newest()
     for ending in (".tar.gz", ".verified.json"):
         place.put(name + ending, place.get(own.name + ending))
-    place.put(name + ".manifest.json", manifests.to_json(own._replace(name=name, **changed)))
+    place.put(name + ".manifest.json", manifests.serialize_manifest(own._replace(name=name, **changed)))
 
 
 def expect_as_of(place: Place, of_a_quorum: str, name: str) -> None:
     """Check that the age of the restored backup, and the figure, come from the last backup with a quorum."""
-    newest, known = place.world.backups.newest("c0ffee"), age_file.read(place.settings.node.state_dir)
+    newest, known = place.world.backups.newest("c0ffee"), age_file.read_newest_backup(place.settings.node.state_dir)
     assert newest and newest.name == name and newest.age > 86_400
     assert known and known.name == of_a_quorum and known.seen - known.as_of > 86_400
 

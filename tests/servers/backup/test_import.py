@@ -23,11 +23,11 @@ from tests.servers.backup import older
 from tests.servers.backup.ensemble import Place, client
 from tests.servers.backup.other import FLOOR, NAME, NEXT, Other
 from zkboot import steps
-from zkboot.backup.manifest import DRILLED, VERIFIED, Manifest
+from zkboot.backup.manifest import DRILLED_SUFFIX, VERIFIED_SUFFIX, Manifest
 from zkboot.errors import Damaged, Ended, ZkbootError
-from zkboot.migrate.importing import bring
-from zkboot.migrate.loading import Asked
-from zkboot.migrate.needs import JAAS, SASL
+from zkboot.migrate.backup_import import import_as_backup
+from zkboot.migrate.required_settings import JAAS, SASL
+from zkboot.migrate.snapshot_conversion import ImportRequest
 from zkboot.model import Configuration, Mode
 from zkboot.zookeeper.data import startup_digest_check
 from zkboot.zookeeper.file_formats import txnlog
@@ -69,9 +69,9 @@ def fill(zk: KazooClient) -> None:
 
 def imported(place: Place, path: Path, **more: str) -> Manifest:
     before = files(path)
-    made = bring(place.world, place.buckets.first, place.settings, Asked(str(path), **more), place.said.append)
+    made = import_as_backup(place.world, place.buckets.first, place.settings, ImportRequest(str(path), **more), place.said.append)
     assert files(path) == before, "the given files are only read"
-    assert place.keys() == {f"{made.name}{end}" for end in (".tar.gz", ".manifest.json", VERIFIED, DRILLED)}
+    assert place.keys() == {f"{made.name}{end}" for end in (".tar.gz", ".manifest.json", VERIFIED_SUFFIX, DRILLED_SUFFIX)}
     return made
 
 
@@ -121,8 +121,13 @@ def test_an_archive_in_s3_is_imported(place: Place, present: Path) -> None:
     place.store.put(key, subprocess.check_output(["tar", "cz", "-C", present.parent, "data"]))
     for wrong, said in ((f"{name}/", "names no object"), (f"{name}/{key}x", "there is no"), (f"{name}/other", "copy the object")):
         with pytest.raises(ZkbootError, match=said):
-            bring(place.world, place.buckets.first, place.settings, Asked(f"s3://{wrong}"), place.said.append)
-    assert bring(place.world, place.buckets.first, place.settings, Asked(f"s3://{name}/{key}"), place.said.append).last > ZNODES
+            import_as_backup(place.world, place.buckets.first, place.settings, ImportRequest(f"s3://{wrong}"), place.said.append)
+    assert (
+        import_as_backup(
+            place.world, place.buckets.first, place.settings, ImportRequest(f"s3://{name}/{key}"), place.said.append
+        ).last
+        > ZNODES
+    )
 
 
 def test_after_ctrl_c_nothing_is_left(place: Place, present: Path) -> None:

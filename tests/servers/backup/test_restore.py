@@ -18,7 +18,7 @@ from tests.servers.backup.ensemble import PREFIX, Place, client, held, prove
 from tests.servers.backup.other import FLOOR, NAME, NEXT, Other
 from zkboot.backup import manifest as manifests
 from zkboot.backup import progress
-from zkboot.backup.manifest import ARCHIVE, DAMAGED, MANIFEST, VERIFIED
+from zkboot.backup.manifest import DAMAGED_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX
 from zkboot.errors import Damaged, NoRoom, Unfit, ZkbootError
 from zkboot.model import ClusterIdentity, Configuration, DiskState, Mode
 from zkboot.restore import unpack
@@ -57,7 +57,7 @@ def test_a_server_goes_on_from_it_and_above_all_that_was_seen(place: Place, tmp_
     assert disk.state is DiskState.EMPTY and [archive.name for archive in disk.archives] == [NAME]
     started, ended_with = other.said
     assert started.startswith(f"restoring {manifest.name}: an archive of ")
-    assert f"is whole: verified to 0x{manifest.last:x}, {unpack.mib(manifest.bytes)}, an archive of " in ended_with
+    assert f"is whole: verified to 0x{manifest.last:x}, {unpack.mib(manifest.uncompressed_bytes)}, an archive of " in ended_with
     assert ended_with.endswith("/s)")
     other.disk.bring_back(NAME)
     between = other.disk.read()
@@ -77,12 +77,12 @@ def test_a_server_goes_on_from_it_and_above_all_that_was_seen(place: Place, tmp_
 
 def test_a_person_sees_how_far_it_is_and_a_log_does_not(place: Place, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     terminal, manifest = io.StringIO(), place.newest()
-    monkeypatch.setattr(progress, "screen", terminal)
-    monkeypatch.setattr(progress, "EVERY", 0.0)
+    monkeypatch.setattr(progress, "output_terminal", terminal)
+    monkeypatch.setattr(progress, "REDRAW_INTERVAL_SECONDS", 0.0)
     seen = Other(place, tmp_path)
     seen.unpack(manifest)
     drawn = terminal.getvalue()
-    assert f"restoring {manifest.name} [#" in drawn and "100%" in drawn and drawn.endswith(progress.CLEARED)
+    assert f"restoring {manifest.name} [#" in drawn and "100%" in drawn and drawn.endswith(progress.CLEAR_LINE)
     assert len(seen.said) == 2
 
 
@@ -112,13 +112,13 @@ def test_the_newest_is_the_last_verified_of_this_cluster(place: Place, other: Ot
     skipped.
     """
     manifest = place.newest()
-    fields = json.loads(place.get(manifest.name + MANIFEST))
+    fields = json.loads(place.get(manifest.name + MANIFEST_SUFFIX))
     later = {
-        "20300101T000000Z": {ARCHIVE: {}, MANIFEST: {}},
-        "20300101T000001Z": {ARCHIVE: {}, MANIFEST: {"cluster_id": "another"}, VERIFIED: {}},
-        "20300101T000002Z": {ARCHIVE: {}, MANIFEST: {}, VERIFIED: {}, DAMAGED: {}},
-        "20300101T000003Z": {ARCHIVE: {}, MANIFEST: {"files": []}, VERIFIED: {}},
-        "20300101T000004Z": {MANIFEST: {}, VERIFIED: {}},
+        "20300101T000000Z": {TARBALL_SUFFIX: {}, MANIFEST_SUFFIX: {}},
+        "20300101T000001Z": {TARBALL_SUFFIX: {}, MANIFEST_SUFFIX: {"cluster_id": "another"}, VERIFIED_SUFFIX: {}},
+        "20300101T000002Z": {TARBALL_SUFFIX: {}, MANIFEST_SUFFIX: {}, VERIFIED_SUFFIX: {}, DAMAGED_SUFFIX: {}},
+        "20300101T000003Z": {TARBALL_SUFFIX: {}, MANIFEST_SUFFIX: {"files": []}, VERIFIED_SUFFIX: {}},
+        "20300101T000004Z": {MANIFEST_SUFFIX: {}, VERIFIED_SUFFIX: {}},
     }
     for name, objects in later.items():
         for ending, change in objects.items():
@@ -135,8 +135,10 @@ def test_the_newest_is_the_last_verified_of_this_cluster(place: Place, other: Ot
     )
     assert 0 <= found.age < 3600
     assert (another := other.backups.newest("another")) is not None and another.name == "20300101T000001Z"
-    assert {"20300101T000000Z" + DAMAGED} <= place.keys(), "nobody had read it back"
-    place.remove(*(name + ending for name in later for ending in (ARCHIVE, MANIFEST, VERIFIED, DAMAGED)))
+    assert {"20300101T000000Z" + DAMAGED_SUFFIX} <= place.keys(), "nobody had read it back"
+    place.remove(
+        *(name + ending for name in later for ending in (TARBALL_SUFFIX, MANIFEST_SUFFIX, VERIFIED_SUFFIX, DAMAGED_SUFFIX))
+    )
 
 
 def test_what_lies_under_the_prefix_of_the_settings_is_a_trace(place: Place, tmp_path: Path) -> None:
@@ -161,16 +163,16 @@ def test_what_a_kill_left_is_begun_anew(place: Place, other: Other) -> None:
 @pytest.mark.parametrize("share", [0.0, 0.2, 0.5, 0.9, 1.0])
 def test_a_corrupted_byte_anywhere_is_found_and_the_disk_is_as_it_was(place: Place, other: Other, share: float) -> None:
     manifest = place.newest()
-    body = place.get(manifest.name + ARCHIVE)
+    body = place.get(manifest.name + TARBALL_SUFFIX)
     at = min(int(share * len(body)), len(body) - 1)
     spoilt = bytes([*body[:at], body[at] ^ 1, *body[at + 1 :]])
     before = other.hold()
-    with swapped(place, manifest.name + ARCHIVE, spoilt), pytest.raises(Damaged, match="fail their SHA-256"):
+    with swapped(place, manifest.name + TARBALL_SUFFIX, spoilt), pytest.raises(Damaged, match="fail their SHA-256"):
         other.unpack(manifest)
     assert (other.disk.read(), other.files()) == before
     keys = place.keys()
-    assert manifest.name + DAMAGED in keys and other.backups.newest("c0ffee") is None
-    place.remove(manifest.name + DAMAGED)
+    assert manifest.name + DAMAGED_SUFFIX in keys and other.backups.newest("c0ffee") is None
+    place.remove(manifest.name + DAMAGED_SUFFIX)
 
 
 @pytest.mark.parametrize(
@@ -187,11 +189,14 @@ def test_a_manifest_that_says_otherwise(
     place: Place, other: Other, change: Callable[[dict[str, object]], object], match: str
 ) -> None:
     manifest, before = place.newest(), other.hold()
-    fields = json.loads(place.get(manifest.name + MANIFEST))
-    with swapped(place, manifest.name + MANIFEST, json.dumps(change(fields)).encode()), pytest.raises(Damaged, match=match):
+    fields = json.loads(place.get(manifest.name + MANIFEST_SUFFIX))
+    with (
+        swapped(place, manifest.name + MANIFEST_SUFFIX, json.dumps(change(fields)).encode()),
+        pytest.raises(Damaged, match=match),
+    ):
         other.unpack(manifest)
     assert (other.disk.read(), other.files()) == before
-    place.remove(manifest.name + DAMAGED)
+    place.remove(manifest.name + DAMAGED_SUFFIX)
 
 
 @contextmanager
@@ -222,13 +227,13 @@ def test_a_backup_of_servers_with_larger_records_is_whole_and_names_the_setting_
     place: Place, tmp_path: Path
 ) -> None:
     made, other = place.newest(), Other(place, tmp_path)
-    place.put(made.name + MANIFEST, manifests.to_json(made._replace(largest=256 << 20)))
+    place.put(made.name + MANIFEST_SUFFIX, manifests.serialize_manifest(made._replace(largest=256 << 20)))
     try:
         with pytest.raises(Unfit, match=r"Set zookeeper\.jute_maxbuffer = 134217728 or more"):
             other.unpack(made)
     finally:
-        place.put(made.name + MANIFEST, manifests.to_json(made))
-    assert not place.keys() & {made.name + DAMAGED}
+        place.put(made.name + MANIFEST_SUFFIX, manifests.serialize_manifest(made))
+    assert not place.keys() & {made.name + DAMAGED_SUFFIX}
 
 
 def test_too_little_room_is_told_before_anything_is_written(place: Place, small: Other) -> None:

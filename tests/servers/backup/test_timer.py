@@ -19,5 +19,8 @@ def test_a_backup_comes_by_itself_and_each_node_knows_how_old_it_is() -> None:
         zk.wait_until(lambda: verified(zk), "one node has made a backup, and read it back")
         states = [f"{machine.root}/var/zkboot" for machine in zk.living]
         known = {key.rpartition("/")[2].removesuffix(".verified.json") for key in verified(zk)}
-        zk.wait_until(lambda: all((s := age_file.read(state)) and s.name in known for state in states), "each node has seen it")
+        zk.wait_until(
+            lambda: all((s := age_file.read_newest_backup(state)) and s.name in known for state in states),
+            "each node has seen it",
+        )
         assert len(verified(zk)) == 1

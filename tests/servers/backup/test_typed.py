@@ -106,7 +106,7 @@ def test_a_terminal_sees_a_bar_and_the_line_that_stays(zk: Group) -> None:
         while piece := terminal.read(1000):
             drawn += piece.decode()
     assert process.wait(DEADLINE) == 0, drawn
-    bar, _, rest = drawn.partition(progress.CLEARED)[2].rpartition(progress.CLEARED)
+    bar, _, rest = drawn.partition(progress.CLEAR_LINE)[2].rpartition(progress.CLEAR_LINE)
     assert re.search(r"verifying \w+ \[[#-]+\] .* of .*/s, .* left", bar) and re.search(
         r"Z verified \w+ to its last record, .*/s\)", rest
     ), drawn

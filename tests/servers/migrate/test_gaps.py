@@ -8,8 +8,8 @@ import pytest
 
 from tests.lab.zk_data import LOG_HEADER, record, text, write_log, write_snapshot
 from zkboot.errors import Damaged
-from zkboot.migrate import gaps, needs
-from zkboot.migrate.inputs import Given
+from zkboot.migrate import gap_detection, required_settings
+from zkboot.migrate.import_files import ImportFolders
 from zkboot.settings.keys import Aws, Settings
 from zkboot.zookeeper.file_formats.transactions import CREATE, SET_DATA, TTL_OWNER_FLAG, Acl
 from zkboot.zookeeper.file_formats.znode_tree import Stat, Znode
@@ -17,17 +17,17 @@ from zkboot.zookeeper.file_formats.znode_tree import Stat, Znode
 E1, E2 = 1 << 32, 2 << 32
 
 
-def given(folder: Path) -> Given:
-    return Given(str(folder), str(folder))
+def given(folder: Path) -> ImportFolders:
+    return ImportFolders(str(folder), str(folder))
 
 
 def test_logs_without_a_snapshot_must_begin_in_the_first_epoch(tmp_path: Path) -> None:
     write_log(tmp_path, [E2 + 1])
     with pytest.raises(Damaged, match="all earlier data is missing"):
-        gaps.at_the_beginning(given(tmp_path))
+        gap_detection.require_logs_from_first_zxid(given(tmp_path))
     write_log(tmp_path, [E1 + 1])
-    gaps.at_the_beginning(given(tmp_path))
-    assert gaps.last_transaction(given(tmp_path)).endswith("0x200000001 of 2023-11-14T22:13:20Z")
+    gap_detection.require_logs_from_first_zxid(given(tmp_path))
+    assert gap_detection.describe_last_transaction(given(tmp_path)).endswith("0x200000001 of 2023-11-14T22:13:20Z")
 
 
 @pytest.mark.parametrize(
@@ -44,7 +44,7 @@ def test_logs_without_a_snapshot_must_begin_in_the_first_epoch(tmp_path: Path) -
 def test_a_new_epoch_must_continue_the_tree(tmp_path: Path, kind: int, path: str, count: int, follows: bool) -> None:
     body = text(path) + text("data") + (struct.pack(">i?", 0, False) if kind == CREATE else b"") + struct.pack(">i", count)
     (log := tmp_path / "log.200000001").write_bytes(LOG_HEADER + record(E2 + 1, body, kind))
-    signs = gaps.in_the_middle(str(write_snapshot(tmp_path, E1 + 5, version="3.4")), [str(log)])
+    signs = gap_detection.check_gaps_between_epochs(str(write_snapshot(tmp_path, E1 + 5, version="3.4")), [str(log)])
     if follows:
         assert "no digest to prove" in next(signs)
     else:
@@ -74,7 +74,7 @@ def test_signs_that_the_server_got_further(tmp_path: Path, name: str, change: st
     else:
         os.truncate(tmp_path / name, (tmp_path / name).stat().st_size - change)
     try:
-        found = "".join(f"warned: {sign}" for sign in gaps.at_the_end(given(tmp_path), E1 + 7))
+        found = "".join(f"warned: {sign}" for sign in gap_detection.check_for_missing_newest_data(given(tmp_path), E1 + 7))
     except Damaged as damage:
         found = f"refused: {damage}"
     assert bool(found) == bool(said) and all(part in found for part in said.split(": "))
@@ -84,5 +84,5 @@ def test_a_time_to_live_and_acls_of_old_certificates_are_named() -> None:
     znode = Znode(
         b"", (Acl(31, "x509", "CN=app"), Acl(1, "ip", "10.0.0.0/8")), Stat(1, 1, 0, 0, 0, 0, 0, TTL_OWNER_FLAG | 5000, 1)
     )
-    (setting,), (warning,) = needs.of([("/lease", znode)], Settings("orders", Aws("bucket")))
+    (setting,), (warning,) = required_settings.find_data_requirements([("/lease", znode)], Settings("orders", Aws("bucket")))
     assert "'/lease'" in setting and "extendedTypesEnabled = true" in setting and "'x509'" in warning

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from tests.lab.settings import zookeeper_home
-from zkboot.migrate import adoptable, former_settings, startable
-from zkboot.migrate.former_server import Former
-from zkboot.migrate.needs import JAAS, SASL
+from zkboot.migrate import adoption_checks, former_settings, start_checks
+from zkboot.migrate.former_server import FormerServer
+from zkboot.migrate.required_settings import JAAS, SASL
 from zkboot.operator.preconditions import Refused
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
 from zkboot.zookeeper.config import dynamic_config
@@ -26,12 +26,12 @@ def settings(tmp_path: Path) -> Settings:
     return Settings("orders", Aws("bucket"), node)
 
 
-def checked(settings: Settings, lines: str, *flags: str) -> former_settings.Compared:
+def checked(settings: Settings, lines: str, *flags: str) -> former_settings.SettingsComparison:
     """No server is asked, because the lines name no client port."""
     file = Path(settings.node.conf_dir, "zookeeper.properties")
     file.write_text(f"dataDir: {settings.node.data_dir}/\ntickTime 2000\n{lines}")
-    former = Former(1, os.geteuid(), flags, str(file), dynamic_config.parse_java_properties(file.read_text()), "", "")
-    return adoptable.while_it_runs(settings, former, "", lambda name: False)[0]
+    former = FormerServer(1, os.geteuid(), flags, str(file), dynamic_config.parse_java_properties(file.read_text()), "", "")
+    return adoption_checks.check_running_server(settings, former, "", lambda name: False)[0]
 
 
 def test_all_obstacles_are_named_at_once(settings: Settings, tmp_path: Path) -> None:
@@ -40,7 +40,7 @@ def test_all_obstacles_are_named_at_once(settings: Settings, tmp_path: Path) -> 
         f"{THREE}secureClientPort=2281\nsslQuorum=true\nssl.keyStore.location={tmp_path}/gone.jks\nauthProvider.1={SASL}\n"
         "authProvider.2=com.example.Own\nquorum.auth.kerberos.servicePrincipal=zookeeper/_HOST\n"
     )
-    found = checked(settings, lines, "-Dzookeeper.skipACL=yes").impossible
+    found = checked(settings, lines, "-Dzookeeper.skipACL=yes").obstacles
     parts = "skipACL", "is a link", "gone.jks", JAAS, "com.example.Own", "host names in TLS", "_HOST", "no port without TLS"
     assert all(part in obstacle for part, obstacle in zip(parts, found, strict=True))
 
@@ -50,24 +50,26 @@ def test_the_options_of_the_jvm_become_settings(settings: Settings, tmp_path: Pa
     jaas = f"-D{JAAS}={tmp_path}/jaas"
     flags = "-Xmx1000m -Xmx2G -Dzookeeper.log.dir=/x -Dzookeeper.extendedTypesEnabled=true -Djavax.net.ssl.keyStorePassword=hush"
     found = checked(settings, "", jaas, "-javaagent:/opt/jmx.jar", *flags.split())
-    assert tomllib.loads(former_settings.as_toml(found.missing))["zookeeper"] == {
+    assert tomllib.loads(former_settings.format_as_toml(found.settings_to_add))["zookeeper"] == {
         "heap": "2048m",
         "jvm_flags": [jaas, "-Djavax.net.ssl.keyStorePassword=..."],
         "extra": {"extendedTypesEnabled": "true", "fips-mode": "false"},
     }
-    assert "-javaagent" in str(found.changed) and "zkboot import" in str(found.impossible)
+    assert "-javaagent" in str(found.change_notices) and "zkboot import" in str(found.obstacles)
 
 
 def test_a_hidden_password_that_was_pasted_is_refused(settings: Settings) -> None:
-    (found,) = startable.obstacles(settings._replace(zookeeper=Zookeeper(extra={"ssl.keyStore.password": "..."})), None)
+    (found,) = start_checks.find_start_obstacles(
+        settings._replace(zookeeper=Zookeeper(extra={"ssl.keyStore.password": "..."})), None
+    )
     assert "write the password" in found
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="SKIPPED, NOT PROVED: only root can give files to another user")
 def test_the_command_that_gives_the_server_its_files_works(settings: Settings) -> None:
     os.chown(f"{settings.node.data_dir}/version-2", 65534, -1)
-    subprocess.run(next(startable.obstacles(settings, None)).partition(": sudo ")[2], shell=True, check=True)
-    assert "chown" not in str(list(startable.obstacles(settings, None)))
+    subprocess.run(next(start_checks.find_start_obstacles(settings, None)).partition(": sudo ")[2], shell=True, check=True)
+    assert "chown" not in str(list(start_checks.find_start_obstacles(settings, None)))
 
 
 @pytest.mark.parametrize(("question", "answer"), [("is-enabled", "enabled"), ("is-active", "activating")])
@@ -78,7 +80,7 @@ def test_a_service_that_would_start_a_second_server_is_refused(
     (tmp_path / "systemctl").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(Refused, match=r"sudo systemctl disable --now confluent-zookeeper$"):
-        adoptable.expect_stopped(settings)
+        adoption_checks.require_former_server_stopped(settings)
     assert 'set node.service = "process"' in next(
-        startable.obstacles(settings._replace(node=settings.node._replace(service="systemd")), None)
+        start_checks.find_start_obstacles(settings._replace(node=settings.node._replace(service="systemd")), None)
     )

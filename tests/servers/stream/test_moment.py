@@ -19,7 +19,7 @@ from zkboot.backup import catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.cli import past
 from zkboot.errors import Halted, UsageError
-from zkboot.migrate import gaps, inputs
+from zkboot.migrate import gap_detection, import_files
 from zkboot.restore import export, history, moment, restore_point_parser, top, unpack, unpacked
 from zkboot.settings.keys import Backup
 from zkboot.settings.loading import Settings
@@ -213,23 +213,23 @@ def test_a_moment_is_written_into_a_folder(kept: Kept, tmp_path: Path, monkeypat
         export.write(*asked)
     found = folder_contents.DataFolderReader(str(tmp_path), str(tmp_path), 1 << 20).read_contents()
     assert (found.zxid, found.damage) == (kept.last - 10, "") and len(list(tmp_path.glob("*/log.*"))) > 4
-    given = inputs.find(str(tmp_path), None, str(tmp_path / "unused"))
-    assert not list(gaps.at_the_end(given, found.zxid)), "`import` knows that nothing is missing"
+    given = import_files.locate_or_extract_files(str(tmp_path), None, str(tmp_path / "unused"))
+    assert not list(gap_detection.check_for_missing_newest_data(given, found.zxid)), "`import` knows that nothing is missing"
     max(tmp_path.glob("*/log.*")).unlink()
-    assert list(gaps.at_the_end(given, found.zxid))
+    assert list(gap_detection.check_for_missing_newest_data(given, found.zxid))
 
 
 def test_a_folder_comes_with_what_its_server_needs(kept: Kept, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     said: list[str] = []
     export.write(repository(kept.bucket), IDENTITY.cluster_id, kept.first.name, None, f"{tmp_path}/plain", said.append)
     assert len(said) == 1
-    monkeypatch.setattr(catalogue, "load", lambda *_: kept.first._replace(largest=3_000_000, extended_types=True))
+    monkeypatch.setattr(catalogue, "load_manifest", lambda *_: kept.first._replace(largest=3_000_000, extended_types=True))
     export.write(repository(kept.bucket), IDENTITY.cluster_id, kept.first.name, None, f"{tmp_path}/more", said.append)
     assert "-Djute.maxbuffer=3145728" in said[2] and "-Dzookeeper.extendedTypesEnabled=true" in said[3]
 
 
 def test_a_restore_that_cannot_fit_halts_with_its_true_size(kept: Kept, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    bucket, machine, room = Bucket(), Machine(tmp_path, 1), kept.second.bytes + 30_000
+    bucket, machine, room = Bucket(), Machine(tmp_path, 1), kept.second.uncompressed_bytes + 30_000
     bucket.objects, bucket.written = kept.bucket.objects, kept.bucket.written
     backups = node_backups(bucket, machine.settings._replace(backup=kept.settings.backup))
     asked = f"{BACKUPS}{kept.second.name}@{kept.last:#x}", "restore", IDENTITY, 1, print, lambda: None

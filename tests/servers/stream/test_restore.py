@@ -12,8 +12,8 @@ from tests.lab.servers import IDENTITY, PASSWORD, Machine, machines
 from tests.lab.stream import BACKUPS, Bucket, back_up, node_backups, records, ship
 from tests.servers.backup.ensemble import client, prove
 from tests.servers.stream.life import ROOT, Life, held
-from zkboot.backup.repository import Repository
-from zkboot.backup.source import Source
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.restore_source import RestoreSource
 from zkboot.model import ClusterIdentity, Configuration, Mode
 from zkboot.restore import drill, restore_point_parser
 from zkboot.settings.keys import Backup
@@ -55,13 +55,15 @@ def test_lost_twice(tmp_path: Path) -> None:
         ship(bucket, records(machine.data, base.first), base.first)
         settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
     said: list[str] = []
-    drill.drill(Repository.of(bucket, settings), settings, base, "a test", said.append)
+    drill.drill(BackupRepository.from_settings(bucket, settings), settings, base, "a test", said.append)
     assert re.search(
         r"from it and from \d{4} transactions of the stream holds \d+ znodes, digest \w+ as the ensemble's was", said[-1]
     )
     zxid = random.choice(life.writes[200:]).zxid
-    found = search.find(Repository.of(bucket, settings), restore_point_parser.point_of(hex(zxid)), IDENTITY.cluster_id)
-    source = str(Source(BACKUPS, base.name, found.last))
+    found = search.find(
+        BackupRepository.from_settings(bucket, settings), restore_point_parser.point_of(hex(zxid)), IDENTITY.cluster_id
+    )
+    source = str(RestoreSource(BACKUPS, base.name, found.last))
     with restored(tmp_path / "second", bucket, source, second) as machine:
         life = life.before(zxid)
         with client(machine) as zk:

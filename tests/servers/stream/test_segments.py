@@ -19,7 +19,7 @@ from tests.servers.stream.life import ROOT, Life, held
 from tests.servers.stream.shipping import shipping
 from zkboot import steps
 from zkboot.backup import catalogue
-from zkboot.backup.manifest import ARCHIVE
+from zkboot.backup.manifest import TARBALL_SUFFIX
 from zkboot.restore import history, moment
 from zkboot.settings.keys import Backup
 from zkboot.settings.loading import Settings
@@ -118,8 +118,8 @@ def test_a_merge_that_is_killed_at_any_step_loses_nothing(sent: Sent, monkeypatc
 
 def test_a_server_reads_them_without_zkboot(sent: Sent, tmp_path: Path) -> None:
     """As docs/backup-and-recovery.md says: a backup, and then the segments of one server."""
-    (archive,) = (key for key in sent.bucket.objects if key.endswith(ARCHIVE))
-    backup = catalogue.load(sent.bucket, BACKUPS, archive.removeprefix(BACKUPS).removesuffix(ARCHIVE))
+    (archive,) = (key for key in sent.bucket.objects if key.endswith(TARBALL_SUFFIX))
+    backup = catalogue.load_manifest(sent.bucket, BACKUPS, archive.removeprefix(BACKUPS).removesuffix(TARBALL_SUFFIX))
     subprocess.run(["tar", "-xz", "-C", str(tmp_path)], input=sent.bucket.objects[archive], check=True)
     chosen = segments.chain((segment for segment in stored(sent.bucket) if segment.server_id == 1), backup.last)
     for segment in chosen:

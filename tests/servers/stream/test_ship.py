@@ -11,12 +11,12 @@ from tests.lab.servers import IDENTITY, machines
 from tests.servers.backup.ensemble import Place, client, prove
 from zkboot.aws.backups import of_second_bucket
 from zkboot.aws.segments import Segments
-from zkboot.backup.place import stream_prefix
+from zkboot.backup.backup_location import stream_prefix_for
 from zkboot.stream import segments, ship
 from zkboot.upkeep import schedule
 from zkboot.zookeeper.file_formats import data_files, txnlog
 
-PREFIX = stream_prefix(f"backups/{CLUSTER}/")
+PREFIX = stream_prefix_for(f"backups/{CLUSTER}/")
 
 
 @pytest.fixture
@@ -112,7 +112,7 @@ def test_while_s3_is_away_the_log_keeps_the_transactions(aws: Node, place: Place
 
 @pytest.mark.slow
 def test_a_long_stream_makes_a_backup_due(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(schedule, "LONG_STREAM", 1_000_000)
+    monkeypatch.setattr(schedule, "LONG_STREAM_BYTES", 1_000_000)
     shipper = ship.Shipper(Segments(place.settings), place.settings, place.said.append)
     prove(place.machine)
     place.typed()

@@ -21,14 +21,14 @@ from tests.lab.stream import BACKUPS, LARGEST, STREAMS, Bucket, back_up, node_ba
 from tests.lab.zk_data import SEAL_END
 from tests.tools.bench import tables
 from tests.tools.bench.figures import Figure, Figures, Step
-from zkboot.backup import archive, survey, verify
-from zkboot.backup.repository import Repository
-from zkboot.backup.store import Listing
+from zkboot.backup import file_selection, tarball, verify
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.store import ObjectListing
 from zkboot.model import Configuration, Mode
 from zkboot.restore import history, moment
 from zkboot.settings.keys import Backup
 from zkboot.stream import point_in_time, purge, search, segments, sent
-from zkboot.upkeep.schedule import TIMER_PERIOD
+from zkboot.upkeep.schedule import TIMER_PERIOD_SECONDS
 from zkboot.zookeeper.data import session_reset
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.file_formats.znode_tree import SubtreeDepth
@@ -39,7 +39,7 @@ EPOCH = session_reset.EPOCHS_PER_GENERATION + 1
 LEAF = f"{tables.TABLES[7]}/pointer"
 JOBS = ("backup", "show", "history", "restore")
 DISK, SYSTEM = 20 << 30, 3 << 30  # bytes of the default volume, and of the system on it
-WORST = int(TIMER_PERIOD) * tables.RATE  # transactions since the last backup, just before the next one
+WORST = int(TIMER_PERIOD_SECONDS) * tables.RATE  # transactions since the last backup, just before the next one
 LOADING = 1800  # seconds
 
 
@@ -55,9 +55,9 @@ class Folder(Bucket):
     def __init__(self, root: Path) -> None:
         self.root = root
 
-    def list(self, prefix: str, after: str = "") -> Listing:
+    def list(self, prefix: str, after: str = "") -> ObjectListing:
         found = {str(path.relative_to(self.root)): path.stat().st_mtime for path in (self.root / prefix).rglob("*.*")}
-        return Listing({key: at for key, at in found.items() if key > after}, time.time())
+        return ObjectListing({key: at for key, at in found.items() if key > after}, time.time())
 
     def get(self, key: str) -> bytes:
         return (self.root / key).read_bytes()
@@ -92,11 +92,15 @@ def seed(root: Path) -> Machine:
 def work(job: str, root: Path) -> None:
     machine, bucket, cluster = seed(root), Folder(root / "bucket"), IDENTITY.cluster_id
     settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
-    repository = Repository.of(bucket, settings)
+    repository = BackupRepository.from_settings(bucket, settings)
     if job == "backup":
-        with survey.survey(survey.DataFolders(*[f"{root}/data/version-2"] * 2, LARGEST), 0) as found:
-            archive.write(found, time.time(), LARGEST, lambda piece: None)
-        verify.read_back(repository, repository.named_or_latest(None, ""), "", print, known=True)
+        with file_selection.open_consistent_files(
+            file_selection.DataFolders(*[f"{root}/data/version-2"] * 2, LARGEST), 0
+        ) as found:
+            tarball.write_tarball(found, time.time(), LARGEST, lambda piece: None)
+        verify.verify_and_mark_backup(
+            repository, repository.read_named_or_latest_manifest(None, ""), "", print, checksums_only=True
+        )
     elif job == "show":
         assert moment.znodes_at(repository, search.find(repository, point_in_time.END, cluster), LEAF, SubtreeDepth.CHILD_NAMES)
     elif job == "history":

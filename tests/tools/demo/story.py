@@ -346,6 +346,6 @@ class Story:
 
 def reached(zk: Group) -> int:
     """Return the last transaction that the stream in the bucket reaches from the newest backup without a gap."""
-    key = f"backups/{zk.plan.cluster}/{max(names(zk, VERIFIED))}{manifest.MANIFEST}"
-    begin = manifest.of_json(zk.region.objects(key)[key], key).last
+    key = f"backups/{zk.plan.cluster}/{max(names(zk, VERIFIED))}{manifest.MANIFEST_SUFFIX}"
+    begin = manifest.parse_manifest(zk.region.objects(key)[key], key).last
     return max((segment.last for segment in segments.chain(stored(zk), begin)), default=begin)

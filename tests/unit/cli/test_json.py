@@ -110,8 +110,8 @@ def test_the_check_before_an_adoption(
     (tmp_path / "zkboot.toml").touch()
     (tmp_path / "conf").mkdir()
     (tmp_path / "conf/zoo.cfg").touch()
-    former = former_server.Former(1, os.geteuid(), (), f"{tmp_path}/conf/zoo.cfg", {"dataDir": f"{tmp_path}/data"}, "", "")
-    monkeypatch.setattr(former_server, "find", lambda node: former)
+    former = former_server.FormerServer(1, os.geteuid(), (), f"{tmp_path}/conf/zoo.cfg", {"dataDir": f"{tmp_path}/data"}, "", "")
+    monkeypatch.setattr(former_server, "find_former_server", lambda node: former)
     main(["adopt", "--check", "--json", "--config", f"{tmp_path}/zkboot.toml"])
     (told,) = checked("".join(capsys.readouterr()), "adoption", CLOSED)
     assert told["obstacles"] and "data_dir" in told["settings"]

@@ -43,7 +43,7 @@ def test_only_a_server_through_which_a_write_comes_back_counts(measured: Any) ->
 
 @pytest.mark.parametrize(("drill", "value"), [(None, None), ("", 0), ("the tree differed", 1)])
 def test_a_failed_drill(drill: str | None, value: int | None, measured: Any, tmp_path: Path) -> None:
-    age_file.write(str(tmp_path), age_file.NewestBackup("20261122T104700Z", 1.0, 2.0, drill=drill))
+    age_file.write_newest_backup(str(tmp_path), age_file.NewestBackup("20261122T104700Z", 1.0, 2.0, drill=drill))
     assert measured({})["DrillFailed"] == value
 
 

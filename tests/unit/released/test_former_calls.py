@@ -8,7 +8,7 @@ import pytest
 
 from tests.lab.stream import BACKUPS, Bucket
 from zkboot import _with_former_arguments
-from zkboot.backup.place import Place
+from zkboot.backup.backup_location import BackupLocation
 from zkboot.legacy import backups
 from zkboot.legacy.arguments import variants_of
 from zkboot.model import Action, DiskState
@@ -17,7 +17,7 @@ from zkboot.settings.keys import Aws, Settings
 from zkboot.stream.point_in_time import END
 
 SETTINGS = Settings("orders", Aws("first"))
-ELSEWHERE = Place("elsewhere", "backups/orders/")
+ELSEWHERE = BackupLocation("elsewhere", "backups/orders/")
 FORWARDING = {
     name: variant
     for name, function in vars(backups).items()
@@ -60,7 +60,7 @@ def test_a_place_in_a_restore_request_is_where_the_backups_are_read(monkeypatch,
 
     monkeypatch.setattr(whole, "choose", lambda world, repository, *_: repository)
     repository = kept("operator.restore.choose")(Mock(), Mock(), SETTINGS, request, print)
-    assert (repository.place, repository.read_only) == (ELSEWHERE, True)
+    assert (repository.location, repository.read_only) == (ELSEWHERE, True)
 
 
 def test_the_sixth_field_of_a_restore_request_is_still_that_of_0_10():

@@ -15,7 +15,7 @@ from zkboot.zookeeper.data import folder_contents
 from zkboot.zookeeper.data.generation_file import GenerationFile
 
 
-class Node(NamedTuple):
+class NodeFacts(NamedTuple):
     """The facts about this node at the start of a backup.
 
     `quorum` is None if no quorum was found. `required_zxid` is the zxid that the backup must reach. A sole voter is a quorum by
@@ -26,17 +26,17 @@ class Node(NamedTuple):
     identity: ClusterIdentity
     server_id: int | None
     quorum: Quorum | None
-    wanted: int
-    alone: bool
-    by_volume: bool = False  # the backup is due only because the stream has grown long
+    required_zxid: int
+    is_sole_voter: bool
+    due_by_volume: bool = False  # the backup is due only because the stream has grown long
 
     @property
-    def has_all(self) -> bool:
+    def has_all_acknowledged_writes(self) -> bool:
         """Whether a backup that reaches `required_zxid` holds all acknowledged writes. If not, other nodes may have more."""
-        return self.quorum is not None or self.alone
+        return self.quorum is not None or self.is_sole_voter
 
 
-def read_node(world: World, settings: Settings) -> Node:
+def read_node_facts(world: World, settings: Settings) -> NodeFacts:
     """Collect the facts about this node. Raises UnknownFact if the node has no data of the cluster in the cluster record."""
     me = world.metadata.me()
     with files.unknown_on_error():
@@ -53,35 +53,35 @@ def read_node(world: World, settings: Settings) -> Node:
         data=DiskData(0, 0, folder_contents.EMPTY_DATABASE_ZXID, committed),
     )
     peers = world.server.ask(quorum_discovery.candidates(me, disk, record, Unknown("not asked")))
-    seen, _ = quorum_discovery.find_quorum(world, me, disk, record, peers)
-    if record is not None and not belongs(generation.identity, record, seen):
+    observed_quorum, _ = quorum_discovery.find_quorum(world, me, disk, record, peers)
+    if record is not None and not data_belongs_to_cluster(generation.identity, record, observed_quorum):
         raise UnknownFact(
             f"this node's data is of {generation.identity}, the cluster is in generation {record.generation}: no backup is made"
         )
-    quorum = seen if isinstance(seen, Quorum) else None
-    wanted = reached(world, quorum) if quorum is not None else folder_contents.EMPTY_DATABASE_ZXID
-    alone = is_alone(generation.identity, generation.server_id, record, committed)
-    return Node(me, generation.identity, generation.server_id, quorum, wanted, alone)
+    quorum = observed_quorum if isinstance(observed_quorum, Quorum) else None
+    required_zxid = highest_applied_zxid(world, quorum) if quorum is not None else folder_contents.EMPTY_DATABASE_ZXID
+    sole_voter = is_sole_voter(generation.identity, generation.server_id, record, committed)
+    return NodeFacts(me, generation.identity, generation.server_id, quorum, required_zxid, sole_voter)
 
 
-def expect_same_tree(world: World, node: Node) -> None:
+def require_no_divergence(world: World, node: NodeFacts) -> None:
     """Raise UnknownFact if this server's tree provably differs from the leader's, so that another member makes the backup.
 
     The leader never differs from itself, so there is always a member that makes the backup.
     """
-    own = node.quorum.configuration.find_server(node.server_id) if node.quorum and node.server_id else None
-    if node.quorum is None or own is None:
+    own_server = node.quorum.configuration.find_server(node.server_id) if node.quorum and node.server_id else None
+    if node.quorum is None or own_server is None:
         return
-    pulse = pulse_of(world, own.address)
-    if pulse is not None and pulse.differs:
+    probe = pulse_of(world, own_server.address)
+    if probe is not None and probe.differs:
         raise UnknownFact(
-            f"this node leaves the backup to another member: the tree of server {own.id} differs from that of the leader, "
+            f"this node leaves the backup to another member: the tree of server {own_server.id} differs from that of the leader, "
             f"server {node.quorum.leader}",
             'see "A drill failed, or a tree differs" in the manual. The leader makes a backup in any case',
         )
 
 
-def is_alone(
+def is_sole_voter(
     identity: ClusterIdentity, server_id: int | None, record: ClusterRecord | None, committed: Configuration | None
 ) -> bool:
     """Whether this server is the only voter of the last generation.
@@ -93,17 +93,17 @@ def is_alone(
     return server_id is not None and [voter.id for voter in committed.voters] == [server_id]
 
 
-def belongs(identity: ClusterIdentity, record: ClusterRecord, quorum: Quorum | None | Unknown) -> bool:
+def data_belongs_to_cluster(identity: ClusterIdentity, record: ClusterRecord, quorum: Quorum | None | Unknown) -> bool:
     """Whether the data belongs to the record's cluster and generation.
 
     If there is no quorum, data of an earlier generation counts, too: it may be the last data that exists, and an operator may
     need it.
     """
-    later = record.generation - identity.generation
-    return identity.cluster_id == record.cluster_id and (later == 0 or (later > 0 and quorum is None))
+    generations_behind = record.generation - identity.generation
+    return identity.cluster_id == record.cluster_id and (generations_behind == 0 or (generations_behind > 0 and quorum is None))
 
 
-def reached(world: World, quorum: Quorum) -> int:
+def highest_applied_zxid(world: World, quorum: Quorum) -> int:
     """Return the highest zxid that a serving member has applied. No write that was acknowledged before has a higher zxid.
 
     If there was no write in the leader's epoch, the leader's zxid is only the epoch, with the counter 0. Then -1 is returned,
@@ -114,7 +114,7 @@ def reached(world: World, quorum: Quorum) -> int:
     return highest if highest & 0xFFFFFFFF else folder_contents.EMPTY_DATABASE_ZXID
 
 
-def identity_on_disk(settings: Settings) -> ClusterIdentity | None:
+def read_disk_identity(settings: Settings) -> ClusterIdentity | None:
     """Return the cluster id and generation of this node's data, or None if the node has no data. Raises UnknownFact."""
     with files.unknown_on_error():
         generation = GenerationFile.read(settings.node.data_dir)

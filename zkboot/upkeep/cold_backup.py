@@ -4,70 +4,72 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from zkboot import files
-from zkboot.backup.verify import Tell
+from zkboot.backup.verify import LogCallback
 from zkboot.errors import UnknownFact
 from zkboot.loop.lock import node_lock
 from zkboot.model import Quorum, Role
 from zkboot.policy.terms import majority_of
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
-from zkboot.upkeep.node import Node
+from zkboot.upkeep.node_facts import NodeFacts
 from zkboot.world import World
 from zkboot.zookeeper.config.pending_config import next_file_path
 
 
-def refusal(quorum: Quorum | None, server_id: int | None) -> str:
+def reason_not_to_stop(quorum: Quorum | None, server_id: int | None) -> str:
     """Return why this server must not be stopped now, or "". The ensemble must keep its quorum and its leader."""
-    own = quorum.configuration.find_server(server_id) if quorum is not None and server_id is not None else None
-    if quorum is None or own is None or own.id not in quorum.serving:
+    own_server = quorum.configuration.find_server(server_id) if quorum is not None and server_id is not None else None
+    if quorum is None or own_server is None or own_server.id not in quorum.serving:
         return "this node does not serve in an ensemble with a quorum"
-    if own.id == quorum.leader:
+    if own_server.id == quorum.leader:
         return "this node is the leader: make the cold backup on another member"
     voters = {server.id for server in quorum.configuration.voters}
-    left = len((voters & quorum.serving) - {own.id})
-    if own.role is not Role.OBSERVER and left < majority_of(len(voters)):
-        return f"only {left} of {len(voters)} voters would be left, which is not a quorum"
+    remaining_voters = len((voters & quorum.serving) - {own_server.id})
+    if own_server.role is not Role.OBSERVER and remaining_voters < majority_of(len(voters)):
+        return f"only {remaining_voters} of {len(voters)} voters would be left, which is not a quorum"
     return ""
 
 
 @contextmanager
-def stopped(world: World, settings: Settings, look: Callable[[], Node], tell: Tell) -> Iterator[Node]:
+def keep_server_stopped(
+    world: World, settings: Settings, observe_node: Callable[[], NodeFacts], log: LogCallback
+) -> Iterator[NodeFacts]:
     """Stop the server until the context ends, and yield the node's facts from right before the stop.
 
     The node's lock is held meanwhile, so that the reconciliation loop does not start the server during the copy. If zkboot is
     killed here, the lock becomes free, and the next cycle starts the server. Raises UnknownFact if the server must not be stopped
     now.
     """
-    with node_lock(settings.node.state_dir, settings.timing.start_limit, tell, world.clock):
-        node = look()
-        why = refusal(node.quorum, node.server_id)
-        if not why and pending(settings):
-            why = "a reconfiguration is under way"
-        if why:
-            raise UnknownFact(f"no cold backup: {why}")
+    with node_lock(settings.node.state_dir, settings.timing.start_limit, log, world.clock):
+        node = observe_node()
+        reason = reason_not_to_stop(node.quorum, node.server_id)
+        if not reason and has_pending_reconfiguration(settings):
+            reason = "a reconfiguration is under way"
+        if reason:
+            raise UnknownFact(f"no cold backup: {reason}")
         try:
-            tell(f"stopping server {node.server_id} for a cold backup; the other servers keep serving")
+            log(f"stopping server {node.server_id} for a cold backup; the other servers keep serving")
             with step("stop server"):
                 world.server.stop()
             yield node
         finally:
-            start_again(world, settings, tell)
+            start_server_again(world, settings, log)
 
 
-def start_again(world: World, settings: Settings, tell: Tell) -> None:
+def start_server_again(world: World, settings: Settings, log: LogCallback) -> None:
     """Start the server with the configuration that it had before, which is still in place.
 
     If a reconfiguration is pending, the reconciliation loop starts the server instead. A start deletes the pending configuration,
     and only the loop keeps a copy of that file.
     """
-    if pending(settings):
-        tell("a reconfiguration has begun during the backup: the next run of zkboot recover starts the server")
+    if has_pending_reconfiguration(settings):
+        log("a reconfiguration has begun during the backup: the next run of zkboot recover starts the server")
         return
     with step("start server"):
         world.server.start()
-    tell("the server is started again")
+    log("the server is started again")
 
 
-def pending(settings: Settings) -> bool:
+def has_pending_reconfiguration(settings: Settings) -> bool:
     with files.unknown_on_error():
         return files.exists(next_file_path(settings.node.conf_dir))

@@ -9,10 +9,10 @@ from typing import NamedTuple
 from zkboot.errors import UsageError
 from zkboot.settings import forms
 
-URL = re.compile(r"s3://(?P<bucket>[^/@]+)(?:@(?P<as_of>[0-9]+))?/(?P<prefix>.+)")
+URL_PATTERN = re.compile(r"s3://(?P<bucket>[^/@]+)(?:@(?P<as_of>[0-9]+))?/(?P<prefix>.+)")
 
 
-class Place(NamedTuple):
+class BackupLocation(NamedTuple):
     bucket: str
     prefix: str
     as_of: int | None = None  # what was written or deleted from this second on, by S3's clock, does not count
@@ -25,26 +25,26 @@ class Place(NamedTuple):
         return f"s3://{self.bucket}/{self.prefix}"
 
 
-def parse_place(text: str) -> Place:
+def parse_location(text: str) -> BackupLocation:
     """Parse the text form of a backup location. Raises UsageError."""
-    found = URL.fullmatch(text) if text.isprintable() else None
-    if found is None or not forms.BUCKET.fits(found["bucket"]) or not forms.PREFIX.fits(found["prefix"]):
+    url_match = URL_PATTERN.fullmatch(text) if text.isprintable() else None
+    if url_match is None or not forms.BUCKET.fits(url_match["bucket"]) or not forms.PREFIX.fits(url_match["prefix"]):
         raise UsageError(f"{text!r} is no place of backups", "write the bucket and the prefix, as in s3://BUCKET/backups/orders/")
-    return Place(found["bucket"], found["prefix"], int(found["as_of"]) if found["as_of"] else None)
+    return BackupLocation(url_match["bucket"], url_match["prefix"], int(url_match["as_of"]) if url_match["as_of"] else None)
 
 
-def stream_prefix(backups: str) -> str:
+def stream_prefix_for(backup_prefix: str) -> str:
     """Return the prefix of a cluster's segments: the `backup.prefix` `backups/orders/` gives `streams/orders/`.
 
     The stream has its own prefix, because every search for backups lists all objects under the backups' prefix.
     """
-    return f"streams/{backups.removeprefix('backups/')}"
+    return f"streams/{backup_prefix.removeprefix('backups/')}"
 
 
-def stream_prefixes(backups: str) -> list[str]:
+def candidate_stream_prefixes(backup_prefix: str) -> list[str]:
     """Return the usual stream prefix, and the prefix beside `backups/` for a bucket that was copied into a folder."""
-    folder, within, cluster = backups.rpartition("/backups/")
-    prefixes = [stream_prefix(backups)]
-    if within:
+    folder, separator, cluster = backup_prefix.rpartition("/backups/")
+    prefixes = [stream_prefix_for(backup_prefix)]
+    if separator:
         prefixes.append(f"{folder}/streams/{cluster}")
     return prefixes

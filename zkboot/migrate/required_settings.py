@@ -3,79 +3,81 @@
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from zkboot.backup.sequence import extended_types
+from zkboot.backup.sequence_verifier import has_extended_types
 from zkboot.settings.keys import Settings, Zookeeper
 from zkboot.settings.sasl_properties import JAAS, SASL
 from zkboot.settings.sizing import MIB
 from zkboot.zookeeper.config import zoo_cfg
 from zkboot.zookeeper.file_formats.znode_tree import Znode, is_extended_type_owner, znode_kind_from_owner
 
-BUILT_IN = ("world", "digest", "ip")  # every server knows these schemes
-REQUEST = 20  # the size of a setData request without its path and data
+BUILT_IN_ACL_SCHEMES = ("world", "digest", "ip")  # every server knows these schemes
+SET_DATA_OVERHEAD_BYTES = 20  # the size of a setData request without its path and data
 
 
-class Needs(NamedTuple):
+class DataRequirements(NamedTuple):
     """What imported data requires, in sentences.
 
     `setting_changes` must be made before the import. `warnings` are about what zkboot cannot check.
     """
 
-    settings: list[str]
+    setting_changes: list[str]
     warnings: list[str]
 
 
-def of(tree: Iterable[tuple[str, Znode]], settings: Settings) -> Needs:
-    ttl = ""
+def find_data_requirements(tree: Iterable[tuple[str, Znode]], settings: Settings) -> DataRequirements:
+    ttl_path = ""
     largest = (0, "")  # the size of the largest setData request, and its path
     schemes: dict[str, str] = {}  # an example path for each ACL scheme that is not built in
-    unloadable = ""  # an ephemeral znode that a server with extendedTypesEnabled cannot load
+    unloadable_path = ""  # an ephemeral znode that a server with extendedTypesEnabled cannot load
     for path, znode in tree:
-        if not ttl and znode.kind == "ttl":
-            ttl = path
+        if not ttl_path and znode.kind == "ttl":
+            ttl_path = path
         if (
             is_extended_type_owner(znode.stat.ephemeral_owner)
             and znode_kind_from_owner(znode.stat.ephemeral_owner) == "ephemeral"
         ):
-            unloadable = path
-        largest = max(largest, (REQUEST + len(path.encode()) + len(znode.data or b""), path))
+            unloadable_path = path
+        largest = max(largest, (SET_DATA_OVERHEAD_BYTES + len(path.encode()) + len(znode.data or b""), path))
         for acl in znode.acl:
-            if acl.scheme not in BUILT_IN:
+            if acl.scheme not in BUILT_IN_ACL_SCHEMES:
                 schemes.setdefault(acl.scheme, path)
-    found = Needs([], [])
-    own = java_properties(settings.zookeeper)
-    if ttl and not extended_types(settings):
-        found.settings.append(
-            f"servers would delete znodes with a time to live, such as {ttl!r}: set zookeeper.extra.extendedTypesEnabled = true"
+    requirements = DataRequirements([], [])
+    server_properties = effective_server_properties(settings.zookeeper)
+    if ttl_path and not has_extended_types(settings):
+        requirements.setting_changes.append(
+            f"servers would delete znodes with a time to live, such as {ttl_path!r}: set zookeeper.extra.extendedTypesEnabled = true"
         )
-    if unloadable and extended_types(settings):
-        found.settings.append(
-            f"servers could not load ephemeral znodes whose session begins with 0xff, such as {unloadable!r}: remove"
+    if unloadable_path and has_extended_types(settings):
+        requirements.setting_changes.append(
+            f"servers could not load ephemeral znodes whose session begins with 0xff, such as {unloadable_path!r}: remove"
             " zookeeper.extra.extendedTypesEnabled until the data is restored"
         )
     if largest[0] > settings.zookeeper.jute_maxbuffer:
-        found.settings.append(
+        requirements.setting_changes.append(
             f"{largest[1]!r} is too large to be written again: set zookeeper.jute_maxbuffer to the old servers' jute.maxbuffer,"
             f" or to {(largest[0] // MIB + 1) * MIB}"
         )
     sasl_path = schemes.pop("sasl", "")
-    has_sasl = settings.zookeeper.sasl == "on" or (JAAS in own and SASL in own.values())
+    has_sasl = settings.zookeeper.sasl == "on" or (JAAS in server_properties and SASL in server_properties.values())
     if sasl_path and not has_sasl:
-        found.settings.append(
+        requirements.setting_changes.append(
             f'ACLs, such as that of {sasl_path!r}, need SASL: set zookeeper.sasl = "on", and put the passwords into the SSM'
             f' parameter /zkboot/{settings.cluster}/sasl. For Kerberos, add "-D{JAAS}=FILE" to zookeeper.jvm_flags in their place'
         )
     for scheme, path in schemes.items():
         needed = "certificates with the old subjects" if scheme == "x509" else "the old servers' authProvider in zookeeper.extra"
-        found.warnings.append(f"ACLs of the scheme {scheme!r}, such as that of {path!r}, need {needed}; or change these ACLs")
-    return found
+        requirements.warnings.append(
+            f"ACLs of the scheme {scheme!r}, such as that of {path!r}, need {needed}; or change these ACLs"
+        )
+    return requirements
 
 
-def defined(flags: Iterable[str]) -> dict[str, str]:
+def parse_system_properties(flags: Iterable[str]) -> dict[str, str]:
     """Return the properties that a JVM's -D options set."""
     return dict(flag[2:].partition("=")[::2] for flag in flags if flag.startswith("-D"))
 
 
-def java_properties(zookeeper: Zookeeper) -> Mapping[str, str]:
+def effective_server_properties(zookeeper: Zookeeper) -> Mapping[str, str]:
     """Return the properties that the settings pass to a server, as a JVM flag or in zoo.cfg, by their names in zoo.cfg."""
-    from_flags = {name.removeprefix("zookeeper."): value for name, value in defined(zookeeper.jvm_flags).items()}
+    from_flags = {name.removeprefix("zookeeper."): value for name, value in parse_system_properties(zookeeper.jvm_flags).items()}
     return from_flags | zoo_cfg.extra_properties_with_defaults(zookeeper)

@@ -1,0 +1,271 @@
+"""These checks find out whether `zkboot adopt --through` can take over this node's server. They only read.
+
+Members are adopted one after the other. Meanwhile, servers with their own zoo.cfg run beside servers that zkboot has started.
+Each server must be able to receive a configuration from the others, and to lead them.
+"""
+
+import os
+import shlex
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any
+
+from zkboot import files
+from zkboot.errors import ZkbootError
+from zkboot.migrate import former_server, former_settings, start_checks
+from zkboot.migrate.former_server import FormerServer
+from zkboot.migrate.former_settings import SettingsComparison
+from zkboot.migrate.required_settings import effective_server_properties
+from zkboot.model import MAX_SERVER_ID, Configuration, Mode
+from zkboot.operator.preconditions import Refused
+from zkboot.policy.terms import majority_of
+from zkboot.settings.keys import EXTRA, Settings
+from zkboot.settings.loading import DEFAULT_PATH
+from zkboot.zookeeper.config import dynamic_config, zoo_cfg
+from zkboot.zookeeper.process import server_service
+from zkboot.zookeeper.protocol import client_session, ensemble_requests, four_letter_words
+
+# Debian writes the machine's own name with 127.0.1.1 into /etc/hosts. 0.0.0.0 is in server lines of containers.
+LOCAL_ADDRESSES = ("127.0.0.1", "127.0.1.1", "0.0.0.0", "::1", "::")
+MIN_PEER_VERSION = (3, 8)  # the oldest ZooKeeper that members may run before their adoption
+
+
+def require_adoptable(
+    settings: Settings,
+    member_address: str,
+    is_explicit: Callable[[str], bool] = lambda setting: False,
+    settings_path: str = DEFAULT_PATH,
+    tls: Mapping[str, Any] = client_session.NO_TLS_OPTIONS,
+) -> list[str]:
+    """Check that this server can be adopted, and return sentences about what will change for the server.
+
+    `is_explicit` tells whether the operator has written a setting into the file at `settings_path`. `tls` has the TLS options for
+    connecting, because members that were under zkboot's control before may ask for a certificate.
+
+    Raises Refused with every obstacle and its remedy, and UnknownFact if a member cannot be asked.
+    """
+    members = ensemble_requests.read_configuration_and_identity(
+        member_address, settings.zookeeper.client_port, settings.timing.client_timeout, tls
+    ).configuration
+    with files.unknown_on_error():
+        comparison = _check_local_server(settings, fetch_live_conf(settings, member_address), is_explicit, None)
+        obstacles = [*_find_second_server_obstacles(settings, members), *comparison.obstacles]
+    obstacles += [*find_membership_obstacles(settings, members), *find_peer_obstacles(settings, members, tls)]
+    if comparison.settings_to_add:
+        obstacles.append(describe_settings_to_add(comparison.settings_to_add, settings_path))
+    if obstacles:
+        raise Refused("\n- ".join(["nothing was done, because zkboot cannot adopt this server yet:", *obstacles]))
+    return comparison.change_notices
+
+
+def check_running_server(
+    settings: Settings, former: FormerServer, member_address: str, is_explicit: Callable[[str], bool]
+) -> tuple[SettingsComparison, str]:
+    """Return all that `require_adoptable` will find once the server is stopped, and what only the running process shows.
+
+    The second result is the member that was asked: `member_address`, or another member that serves, or "" if there is none.
+    Raises OSError.
+    """
+    port = settings.zookeeper.client_port
+    timing = settings.timing
+    obstacles: list[str] = []
+    live_conf: dict[str, str] = {}
+    try:
+        file_members = former_server.parse_members(former.properties)
+        own_id = dynamic_config.read_myid(settings.node.data_dir)
+        if file_members is None or len(file_members.voters) < 3:
+            raise Refused(
+                f"{former.config_path} does not name three voters with one address each", "move the data with `zkboot import`"
+            )
+        if not any(server.client_port for server in file_members.servers):
+            raise Refused(f"{former.config_path} has no port without TLS, which zkboot needs", "add clientPort on every server")
+        members = dynamic_config.resolve_host_names(file_members)
+        others = [(server.address, server.client_port or port) for server in members.voters if server.id != own_id]
+        serving = [
+            address
+            for (address, _), peer in four_letter_words.query_server_stats(others, timing.ask_timeout).items()
+            if peer and peer.mode is not Mode.NONE
+        ]
+        if len(serving) < majority_of(len(members.voters)):
+            obstacles.append(f"the quorum would end with this server: {len(serving)} of the other {len(others)} voters serve")
+        member_address = member_address or next(iter(serving), "")
+        if member_address:
+            member_conf = fetch_live_conf(settings, member_address)
+            live_members = ensemble_requests.read_configuration_and_identity(
+                member_address, port, timing.client_timeout
+            ).configuration
+            live_conf = member_conf  # the limits count only if the member has answered both requests
+            obstacles += [*find_membership_obstacles(settings, live_members), *find_peer_obstacles(settings, live_members)]
+    except ZkbootError as error:
+        obstacles.append(str(error))
+    comparison = _check_local_server(settings, live_conf, is_explicit, former)
+    return comparison._replace(obstacles=[*comparison.obstacles, *obstacles]), member_address
+
+
+def _check_local_server(
+    settings: Settings, live_conf: Mapping[str, str], is_explicit: Callable[[str], bool], former: FormerServer | None
+) -> SettingsComparison:
+    former_properties = former.properties if former else former_server.read_config_properties(settings.node.conf_dir)
+    if not former_properties:
+        return SettingsComparison({}, list(find_zoo_cfg_obstacles(settings)), [])
+    comparison = former_settings.compare_settings(
+        former_properties, live_conf, settings, is_explicit, former.jvm_flags if former else ()
+    )
+    completed_settings = former_settings.apply_missing_settings(settings, comparison.settings_to_add)
+    server_properties = effective_server_properties(completed_settings.zookeeper)
+    if "fips-mode" not in server_properties and any(
+        "Krb5" not in module for module in start_checks.read_jaas_login_modules(server_properties)
+    ):
+        comparison.settings_to_add[f"{EXTRA}.fips-mode"] = "false"  # else ZooKeeper 3.9 refuses SASL with passwords
+    if needed_files := start_checks.list_referenced_files(server_properties):
+        comparison.change_notices.append(f"the instances that replace this machine need {', '.join(needed_files)} too")
+    comparison.obstacles.extend(
+        [
+            *find_zoo_cfg_obstacles(settings),
+            *start_checks.find_start_obstacles(completed_settings, former.uid if former else None),
+            *_find_host_name_obstacles(former_server.parse_members(former_properties), server_properties),
+        ]
+    )
+    return comparison
+
+
+def require_former_server_stopped(settings: Settings) -> None:
+    """Raise Refused if the former server runs again, or if systemd would start it again."""
+    if obstacles := "; ".join(_find_second_server_obstacles(settings, Configuration(0, ()))):
+        raise Refused(f"nothing was done: {obstacles}")
+
+
+def _find_second_server_obstacles(settings: Settings, members: Configuration) -> Iterator[str]:
+    """Yield the ways in which the former server runs or may start again. Two servers on the same data would destroy the data."""
+    node = settings.node
+    stop_message = "this node's server runs: stop it first"
+    former = next((server for server in former_server.iter_running_servers() if server.uses_data_dir_of(node)), None)
+    if former:
+        yield f"{stop_message} ({former.stop_hint}), and make sure that nothing starts it again"
+    elif node.service == "process":
+        own_server = members.find_server(dynamic_config.read_myid(node.data_dir) or 0)
+        answers = four_letter_words.send_word(
+            b"srvr", [(own_server.address, own_server.client_port)] if own_server else [], settings.timing.ask_timeout
+        )
+        if (
+            own_server and any(answers.values()) and server_service.from_settings(settings).uptime_seconds() is None
+        ):  # in a container, for example
+            yield f"{stop_message} (it answers at {own_server.address})"
+        for unit in former_server.find_autostart_units():
+            yield f"systemd would start a second server on the same data: sudo systemctl disable --now {unit}"
+
+
+def _find_host_name_obstacles(file_members: Configuration | None, server_properties: Mapping[str, str]) -> Iterator[str]:
+    """Yield the settings that depend on host names, which break because zkboot writes IP addresses into the server lines."""
+    if file_members is None or all(
+        dynamic_config.IP_ADDRESS_PATTERN.fullmatch(server.address) for server in file_members.servers
+    ):
+        return
+    if (
+        server_properties.get("sslQuorum", "").lower() == "true"
+        and server_properties.get("ssl.quorum.hostnameVerification", "").lower() != "false"
+    ):
+        yield (
+            "the members verify host names in TLS certificates, but zkboot calls them by IP address: on every server, use IP"
+            " addresses in the certificates and the server lines, or set ssl.quorum.hostnameVerification=false"
+        )
+    if "_HOST" in server_properties.get("quorum.auth.kerberos.servicePrincipal", ""):
+        yield (
+            "quorum.auth.kerberos.servicePrincipal has _HOST, but zkboot calls members by IP address: give all servers the same"
+            " principal"
+        )
+
+
+def fetch_live_conf(settings: Settings, member_address: str) -> dict[str, str]:
+    """Return the member's answer to `conf`, or an empty dict if the member does not answer that command."""
+    endpoint = member_address, settings.zookeeper.client_port
+    answer = four_letter_words.send_word(b"conf", [endpoint], settings.timing.ask_timeout)[endpoint]
+    return (
+        dynamic_config.parse_java_properties(answer)
+        if answer is not None and four_letter_words.NOT_WHITELISTED_TEXT not in answer
+        else {}
+    )
+
+
+def describe_settings_to_add(missing: Mapping[str, str], settings_path: str) -> str:
+    """Return the text that tells the operator which lines to add, so that limits stay as clients know them."""
+    text = f"Add these lines to {settings_path}. They keep the old server's values; you may write others:\n{former_settings.format_as_toml(missing)}"
+    if any(name.startswith("zookeeper.") for name in missing):
+        text += (
+            f"\nIf Terraform makes the next instances, give the module these too:\n{former_settings.format_as_terraform(missing)}"
+        )
+    return text
+
+
+def find_membership_obstacles(settings: Settings, members: Configuration) -> Iterator[str]:
+    port = settings.zookeeper.client_port
+    if local_servers := [f"server {s.id} is {s.address}" for s in members.servers if s.address in LOCAL_ADDRESSES]:
+        yield (
+            f"{', '.join(local_servers)}, which is this machine for every program on it: if its server line has a host name, remove that"
+            " name's line from /etc/hosts; if not, write the private IP address into the line"
+        )
+    if too_high_ids := [str(s.id) for s in members.servers if s.id > MAX_SERVER_ID]:
+        yield f"server ids {', '.join(too_high_ids)} are above {MAX_SERVER_ID}, the highest possible: give these servers lower ids"
+    if other_ports := [f"server {s.id} at {s.client_port}" for s in members.servers if s.client_port != port]:
+        yield (
+            f"zookeeper.client_port is {port}, but clients are served by {', '.join(other_ports)}: give all servers the same port "
+            "(by reconfig, or in their zoo.cfg) and set it here"
+        )
+
+
+def find_peer_obstacles(
+    settings: Settings, members: Configuration, tls: Mapping[str, Any] = client_session.NO_TLS_OPTIONS
+) -> Iterator[str]:
+    """Yield the reasons why other servers could not run beside a server that zkboot has started.
+
+    A server without reconfigEnabled always shows configuration version 0. Such a server cannot follow a leader that was elected
+    by a later configuration.
+    """
+    port = settings.zookeeper.client_port
+    timing = settings.timing
+    endpoints = [(s.address, port) for s in members.servers]
+    srvr_answers = four_letter_words.send_word(b"srvr", endpoints, timing.ask_timeout)
+    for (address, _), answer in srvr_answers.items():
+        version = start_checks.parse_zookeeper_version(answer or "")
+        if version and version < MIN_PEER_VERSION:
+            yield f"{address} runs ZooKeeper {'.'.join(map(str, version))}: upgrade it to 3.8 or newer"
+    mntr_answers = four_letter_words.send_word(b"mntr", endpoints, timing.ask_timeout)
+    incompatible_ids = []
+    for server in members.servers:
+        answer = mntr_answers[server.address, port] or srvr_answers[server.address, port]  # a busy server's `mntr` may be late
+        if answer is None or four_letter_words.NOT_SERVING_TEXT in answer:
+            continue  # this node's own server is stopped for the adoption
+        if (
+            four_letter_words.NOT_WHITELISTED_TEXT in answer
+            or not ensemble_requests.read_configuration_and_identity(
+                server.address, port, timing.client_timeout, tls
+            ).configuration.version
+        ):
+            incompatible_ids.append(str(server.id))
+    if incompatible_ids:
+        yield (
+            f"server {', '.join(incompatible_ids)} could not run beside one that zkboot has started: write reconfigEnabled=true and "
+            f"{zoo_cfg.FOUR_LETTER_WHITELIST_LINE} into the zoo.cfg of every server, and restart one after the other, the leader last."
+            " Keep your other four-letter words. With these lines a server starts only if its user may write in that folder"
+        )
+
+
+def find_zoo_cfg_obstacles(settings: Settings) -> Iterator[str]:
+    """Yield the obstacles in this server's zoo.cfg. zkboot rewrites that file, and uses the data folders of its settings."""
+    node = settings.node
+    path = former_server.find_config_file(node.conf_dir)
+    former_properties = former_server.read_config_properties(node.conf_dir)
+    if not former_properties:
+        yield f"{path} does not exist: set node.conf_dir, or copy this server's own zoo.cfg there"
+        return
+    if os.path.islink(path):
+        copy_command = shlex.join(["cp", "-p", "--remove-destination", os.path.realpath(path), path])
+        yield f"{path} is a link, but ZooKeeper and zkboot replace this file: sudo {copy_command}"
+    data_dir = former_properties.get("dataDir", "")
+    for name, former_folder, configured_folder in (
+        ("data_dir", data_dir, node.data_dir),
+        ("data_log_dir", former_properties.get("dataLogDir", data_dir), node.log_dir),
+    ):
+        if former_folder and not os.path.isabs(former_folder):
+            yield f"{path} has the relative folder {former_folder}: write its whole path"
+        elif os.path.realpath(former_folder) != os.path.realpath(configured_folder):
+            yield f"{path} has the server's files in {former_folder or 'no folder'}, not in {configured_folder}: set node.{name}"

@@ -1,0 +1,81 @@
+"""An import makes a backup from the files of another ZooKeeper, of any version from 3.4 on.
+
+A scratch server of this node's version loads the files, and writes the tree as a new snapshot. The backup holds only that
+snapshot, so nothing of an old format is left. Then a drill starts a server from the backup.
+
+zkboot treats an import as the backup of another cluster. So zkboot never restores an import by itself, and an import never
+counts as this cluster's newest backup.
+"""
+
+import time
+import uuid
+from contextlib import suppress
+
+from zkboot import __version__
+from zkboot.backup.manifest import Manifest
+from zkboot.backup.repository import IMPORT_MODE, BackupRepository
+from zkboot.backup.sequence_verifier import has_extended_types
+from zkboot.backup.verify import LogCallback
+from zkboot.errors import UnknownFact
+from zkboot.migrate import snapshot_conversion
+from zkboot.migrate.snapshot_conversion import ImportRequest
+from zkboot.model import ClusterIdentity
+from zkboot.record import store as records
+from zkboot.restore import drill
+from zkboot.settings.loading import Settings
+from zkboot.upkeep import backup_creation, lease, prune
+from zkboot.world import World
+
+
+def import_as_backup(
+    world: World, repository: BackupRepository, settings: Settings, request: ImportRequest, log: LogCallback
+) -> Manifest:
+    """Make a backup from the files, and drill the backup. After an error or a signal, nothing is left of the backup.
+
+    Raises Damaged, NoRoom, UnknownFact, ZkbootError.
+    """
+    me = world.metadata.me()
+    started_at = time.monotonic()
+    with lease.hold_lease(world.store, settings.cluster, me.instance_id) as (held_lease, _):
+        if held_lease.last_upload_key:
+            repository.store.abort_unfinished(held_lease.last_upload_key)
+        with snapshot_conversion.convert_to_snapshot(settings, request, log) as converted:
+            backups = repository.list_backups()
+            identity = _choose_foreign_identity(world, settings, converted.identity)
+            name, written = backup_creation.upload_tarball(repository, settings, converted.file_set, backups, held_lease, log)
+        manifest = Manifest(
+            name=name,
+            cluster=settings.cluster,
+            cluster_id=identity.cluster_id,
+            generation=identity.generation,
+            server_id=0,
+            instance_id=me.instance_id,
+            mode=IMPORT_MODE,
+            had_quorum=False,  # other servers of that ensemble may have newer data
+            epoch=written.last >> 32,
+            extended_types=has_extended_types(settings),
+            seconds=round(time.monotonic() - started_at, 3),
+            zkboot=__version__,
+            zookeeper=backup_creation.detect_zookeeper_version(settings),
+            **written._asdict(),
+        )
+        try:
+            backup_creation.commit_manifest(repository, manifest, held_lease, lambda: None)
+            drill.drill(repository, settings, manifest, me.instance_id, log)
+        except (drill.LostAcls, drill.DigestMismatch) as fault:  # the source had this fault; a refusal repairs nothing
+            log(f"WARNING: {fault}")
+        except BaseException:
+            with suppress(UnknownFact):
+                prune.delete_backup(repository, name)
+            raise
+    return manifest
+
+
+def _choose_foreign_identity(world: World, settings: Settings, identity: ClusterIdentity | None) -> ClusterIdentity:
+    """Return the identity for the manifest: the data's own identity if another zkboot cluster made the data, else a new identity.
+
+    Data of this cluster itself gets a new identity too: the data may be old, and must not count as this cluster's newest backup.
+    """
+    stored = records.read(world.store, settings.cluster)
+    own_cluster_id = stored[0].cluster_id if stored else world.store.secret(settings.aws.witness)
+    return identity if identity is not None and identity.cluster_id != own_cluster_id else ClusterIdentity(uuid.uuid4().hex, 1)
