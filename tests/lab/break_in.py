@@ -12,7 +12,7 @@ from tests.lab import ensemble
 from tests.lab.group import Group
 from tests.lab.ledger import ROOT, Ledger
 from tests.lab.region import REGION, Region
-from zkboot.stream.ship import STEP
+from zkboot.stream.log_shipping import LEADER_INTERVAL_SECONDS
 
 PROMISED = 4.0  # seconds: no write that was acknowledged earlier before the break-in is lost
 EVERYTHING = json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"}]})
@@ -34,7 +34,7 @@ def under_writes(zk: Group) -> Beginning:
     """Start the break-in while a client writes, at the worst second: the second in which a voter begins to upload a segment."""
     with Ledger(zk) as ledger:
         ledger.wait_writing()
-        second = int((time.time() // STEP + 4) * STEP)
+        second = int((time.time() // LEADER_INTERVAL_SECONDS + 4) * LEADER_INTERVAL_SECONDS)
         seconds = ledger.seconds + second - time.time()
         zk.wait_until(lambda: time.time() > second, "the break-in begins")
         ledger.wait_writing()

@@ -19,7 +19,7 @@ from zkboot.model import ClusterIdentity
 from zkboot.restore.node_backups import NodeBackups
 from zkboot.settings.keys import Settings
 from zkboot.stream import segments
-from zkboot.stream.buckets import Buckets
+from zkboot.stream.buckets import BackupBuckets
 from zkboot.zookeeper.file_formats import data_files, txnlog
 
 BACKUPS, STREAMS = "backups/test/", "streams/test/"
@@ -69,7 +69,7 @@ def repository(store: Any, prefix: str = BACKUPS, bucket: str = "b") -> BackupRe
 
 
 def node_backups(store: Any, settings: Settings, copy: Any = None) -> NodeBackups:
-    return NodeBackups(Buckets.of(settings, store, copy), settings, lambda tell: None)
+    return NodeBackups(BackupBuckets.from_settings(settings, store, copy), settings, lambda tell: None)
 
 
 def back_up(bucket: Bucket, data: Path, identity: ClusterIdentity = IDENTITY) -> Manifest:
@@ -125,6 +125,6 @@ def ship(
     while found:
         now = found[: random.randint(1, most)]
         del found[: len(now)]
-        key = segments.key_of(STREAMS, identity, after, now[-1].zxid, server_id)
-        bucket.put(key, segments.pack(data_files.encode_record(record.payload) for record in now))
+        key = segments.build_segment_key(STREAMS, identity, after, now[-1].zxid, server_id)
+        bucket.put(key, segments.encode_segment(data_files.encode_record(record.payload) for record in now))
         after = now[-1].zxid

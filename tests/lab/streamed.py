@@ -23,14 +23,14 @@ def stored(zk: Group, bucket: str = "") -> list[Segment]:
     """Return the segments in the cluster's bucket, or in another one, as a restore lists them."""
     prefix = stream_prefix_for(f"backups/{zk.plan.cluster}/")
     keys = ((key, 0.0) for key in zk.region.objects(prefix, bucket or zk.plan.bucket))
-    return list(segments.listed(keys, prefix, record(zk)["cluster_id"]))
+    return list(segments.parse_segment_keys(keys, prefix, record(zk)["cluster_id"]))
 
 
 def kept(zk: Group, ledger: Ledger) -> set[int]:
     """Return the numbers of the ledger's writes that the stream has, from the cluster's first transaction without a gap."""
     contents = zk.region.objects("streams/", zk.plan.bucket)
-    chain = segments.chain(stored(zk), 0)
-    payloads = (record.payload for found in chain for record in segments.unpack(contents[found.key], found.key))
+    chain = segments.select_covering_segments(stored(zk), 0)
+    payloads = (record.payload for found in chain for record in segments.decode_records(contents[found.key], found.key))
     matches = filter(None, map(WRITTEN.search, payloads))
     return {int(match[2]) for match in matches if match[1].decode() == ledger.name}
 
@@ -39,7 +39,9 @@ def lost(zk: Group, shippers: int) -> float:
     """Write until all machines lose their power and their disks. Returns how many seconds of acknowledged writes are lost."""
     with suppress(Killed), Ledger(zk) as ledger:
         ledger.wait_writing()
-        zk.wait_until(lambda: len({s.server_id for s in stored(zk) if s.after < s.last}) == shippers, "all servers send")
+        zk.wait_until(
+            lambda: len({s.server_id for s in stored(zk) if s.after_zxid < s.last_zxid}) == shippers, "all servers send"
+        )
         written = ledger.acknowledged
         zk.wait_until(lambda: max(kept(zk, ledger), default=0) > written, "the stream goes on")
         time.sleep(time.time() % 3)  # any moment between two turns

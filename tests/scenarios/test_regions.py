@@ -89,7 +89,7 @@ def write(zk: Group, name: str, count: int, bucket: str) -> None:
     """Write znodes, and wait until this bucket has them."""
     with ensemble.client(zk.leader().address, **zk.client_options) as session:
         *_, last = (session.create(f"/{name}-{number}", b"x", include_data=True)[1].czxid for number in range(count))
-    zk.wait_until(lambda: any(segment.last >= last for segment in stored(zk, bucket)), f"{bucket} has the writes", LONG)
+    zk.wait_until(lambda: any(segment.last_zxid >= last for segment in stored(zk, bucket)), f"{bucket} has the writes", LONG)
 
 
 def names(zk: Group) -> set[str]:
@@ -273,7 +273,9 @@ def test_the_data_outlives_a_break_in(region: Region) -> None:
     new.wait_serving(3, LONG)
     print(f"the writes of {began.lost_seconds(new):.2f} s before the break-in are lost")
     assert 0 < began.lost_seconds(new) <= break_in.PROMISED and seen(new)["both"] == 5
-    assert not list(segments.listed(((key, 0) for key in region.objects(bucket=NEW_BUCKET)), "streams/zk/", cluster_id))
+    assert not list(
+        segments.parse_segment_keys(((key, 0) for key in region.objects(bucket=NEW_BUCKET)), "streams/zk/", cluster_id)
+    )
 
 
 @pytest.mark.long

@@ -73,7 +73,7 @@ def test_a_region_is_lost_and_its_cluster_goes_on_in_another(region: Region) -> 
     held, before = held | given_up(zk, held), record(zk)
     with ensemble.client(zk.leader().address, **zk.client_options) as session:
         last = session.create("/last", include_data=True)[1].czxid
-    zk.wait_until(lambda: any(s.last >= last for s in stored(zk, COPIES)), "the second bucket has all writes")
+    zk.wait_until(lambda: any(s.last_zxid >= last for s in stored(zk, COPIES)), "the second bucket has all writes")
     lost(zk)
     there = elsewhere(region)
     typing, other, _ = there.living

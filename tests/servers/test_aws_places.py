@@ -17,7 +17,7 @@ from zkboot.backup.backup_location import BackupLocation, parse_location
 from zkboot.backup.restore_source import RestoreSource, parse_restore_source
 from zkboot.backup.store import ReadOnlyStore
 from zkboot.errors import Damaged, Denied, UsageError, ZkbootError
-from zkboot.restore import traces
+from zkboot.restore import leftover_backups
 from zkboot.settings.keys import Backup, Settings
 
 ROLE = vault.role(REGION)
@@ -85,18 +85,22 @@ def test_a_place_is_not_changed_even_by_a_writer(found: Node) -> None:
 def test_hidden_backups_and_copies_are_traces(found: Node) -> None:
     settings = under(found, "traces", copy_bucket=VAULT)
     first, second, key = S3Backups(settings), S3Backups.of_copies(settings), "backups/zk/traces/a"
-    assert second is not None and traces.in_buckets(places.buckets(settings), settings) == ""
+    assert second is not None and leftover_backups.describe_leftover_backups(places.buckets(settings), settings) == ""
     second.put(key, b"")
-    assert f"add `--from s3://{VAULT}/backups/zk/traces/`" in traces.in_buckets(places.buckets(settings), settings)
+    assert f"add `--from s3://{VAULT}/backups/zk/traces/`" in leftover_backups.describe_leftover_backups(
+        places.buckets(settings), settings
+    )
     second.delete(key)
-    assert f"add `--from s3://{VAULT}/backups/zk/traces/ --as-of TIME`" in traces.in_buckets(places.buckets(settings), settings)
+    assert f"add `--from s3://{VAULT}/backups/zk/traces/ --as-of TIME`" in leftover_backups.describe_leftover_backups(
+        places.buckets(settings), settings
+    )
     first.put(key, b"")
     first.delete(key)
-    assert traces.in_buckets(places.buckets(settings), settings).startswith(
+    assert leftover_backups.describe_leftover_backups(places.buckets(settings), settings).startswith(
         f"a deleted backup under s3://{BUCKET}/backups/zk/traces/ ("
     )
     with found.region.deny("s3:ListBucketVersions"), pytest.raises(Denied):
-        traces.in_buckets(places.buckets(settings), settings)
+        leftover_backups.describe_leftover_backups(places.buckets(settings), settings)
 
 
 def test_a_bucket_of_that_name_in_another_account_gets_nothing(found: Node) -> None:

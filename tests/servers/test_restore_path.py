@@ -11,9 +11,9 @@ from tests.lab.servers import PASSWORD, Machine, machines
 from zkboot.backup import progress
 from zkboot.errors import Ended, Stale, UsageError, ZkbootError
 from zkboot.operator.preconditions import Refused
-from zkboot.restore import restore_path, subtree
-from zkboot.restore.difference import Change, Plan
-from zkboot.restore.restore_path import Living, Past, checked
+from zkboot.restore import live_subtree, subtree_restore
+from zkboot.restore.subtree_diff import SubtreePlan, ZnodeChange
+from zkboot.restore.subtree_restore import LiveEnsemble, PastSubtree, validate_path
 from zkboot.stream import point_in_time
 from zkboot.zookeeper.file_formats import data_files, log_blocks, transactions, txnlog
 from zkboot.zookeeper.file_formats.transactions import CONTAINER_OWNER, TTL_OWNER_FLAG, Acl
@@ -33,8 +33,8 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
         yield one
 
 
-def living(server: Machine, limit: int = 1 << 20) -> Living:
-    return Living(lambda: client_session.open_session(server.address, 2181, 15, PASSWORD), limit)
+def living(server: Machine, limit: int = 1 << 20) -> LiveEnsemble:
+    return LiveEnsemble(lambda: client_session.open_session(server.address, 2181, 15, PASSWORD), limit)
 
 
 def client(server: Machine) -> ensemble.client:
@@ -51,11 +51,11 @@ def tree(server: Machine) -> dict[str, Znode]:
     return {path: znode for path, znode in found.znodes.items() if path not in own and not path.startswith("/zookeeper/")}
 
 
-def compare(server: Machine, then: Mapping[str, Znode], path: str, delete_newer: bool = False) -> Plan:
-    def past(top: str) -> Past:
-        return Past({name: znode for name, znode in then.items() if f"{name}/".startswith(f"{top}/")}, 7, 0.0, "", "")
+def compare(server: Machine, then: Mapping[str, Znode], path: str, delete_newer: bool = False) -> SubtreePlan:
+    def past(top: str) -> PastSubtree:
+        return PastSubtree({name: znode for name, znode in then.items() if f"{name}/".startswith(f"{top}/")}, 7, 0.0, "", "")
 
-    return restore_path.compare(living(server), past, path, delete_newer).plan
+    return subtree_restore.compare_with_past(living(server), past, path, delete_newer).plan
 
 
 def lasting(znodes: Mapping[str, Znode], top: str) -> dict[str, tuple[object, ...]]:
@@ -76,18 +76,18 @@ def test_a_deleted_subtree_is_back_as_it_was_and_nothing_else_changed(server: Ma
         app.create("/configs/app/null", None)
         app.set("/configs/app/job-0000000009", None)
         app.create("/configs/other", b"not asked for")
-        with living(server).open() as session:
+        with living(server).open_session() as session:
             for name, owner in (("container", CONTAINER_OWNER), ("ttl", HOUR)):
                 kind = Znode(b"", ANYBODY, Stat(0, 0, 0, 0, 0, 0, 0, owner, 0))
-                subtree.commit(session, [Change(f"/configs/app/{name}", kind, None)])
+                live_subtree.commit_transaction(session, [ZnodeChange(f"/configs/app/{name}", kind, None)])
         then = tree(server)
         assert {then[f"/configs/app/{name}"].kind for name in ("container", "ttl", "lock")} == {"container", "ttl", "ephemeral"}
         app.delete("/configs", recursive=True)
         app.create("/beside", b"1")
         before = tree(server)
         plan = compare(server, then, "/configs/app")
-        assert plan.create[0].path == "/configs" and not plan.change + plan.delete
-        restore_path.write(living(server, SMALL), plan, print)
+        assert plan.creations[0].path == "/configs" and not plan.data_changes + plan.deletions
+        subtree_restore.apply_subtree_plan(living(server, SMALL), plan, print)
         after = tree(server)
         assert lasting(after, "/configs/app") == lasting(then, "/configs/app")
         assert after["/configs"].data == b"above"
@@ -95,7 +95,7 @@ def test_a_deleted_subtree_is_back_as_it_was_and_nothing_else_changed(server: Ma
         assert "/configs/other" not in after
         assert [app.get(f"/configs/app/{name}")[0] for name in ("null", "job-0000000009", "ttl")] == [None, None, b""]
         assert app.create("/configs/app/job-", sequence=True) > last, "a new job comes after the former ones"
-        assert not compare(server, then, "/configs/app").changes
+        assert not compare(server, then, "/configs/app").ordered_changes
     expect_same_in_blocks(server)
 
 
@@ -124,12 +124,12 @@ def test_what_came_later_stays_or_goes_and_changed_data_and_acls_are_back(server
         app.set_acls("/limits", OPEN_ACL_UNSAFE)
         app.create("/limits/new/deep", b"2", makepath=True)
         app.create("/limits/held/lock", b"", ephemeral=True, makepath=True)
-        restore_path.write(living(server), compare(server, then, "/limits"), print)
+        subtree_restore.apply_subtree_plan(living(server), compare(server, then, "/limits"), print)
         assert app.get("/limits")[0] == b"10" and app.get_acls("/limits")[0] == [OWNER]
         assert app.exists("/limits/new/deep")
         plan = compare(server, then, "/limits", delete_newer=True)
-        assert plan.keep == ("/limits/held",), "a client's session needs it"
-        restore_path.write(living(server), plan, print)
+        assert plan.kept_paths == ("/limits/held",), "a client's session needs it"
+        subtree_restore.apply_subtree_plan(living(server), plan, print)
         assert sorted(app.get_children("/limits")) == ["held", "old"]
 
 
@@ -145,7 +145,7 @@ def test_a_client_that_is_faster_wins_and_nothing_is_written(server: Machine, ag
         app.create(f"{top}/b", b"new")
         app.set_acls(top, [OWNER])
         plan = compare(server, then, top)
-        assert [change.path for change in plan.changes] == [f"{top}/b", f"{top}/a"]
+        assert [change.path for change in plan.ordered_changes] == [f"{top}/b", f"{top}/a"]
         if again != "changed":
             app.delete(f"{top}/b")
         if again == "created anew":  # the version is the same as before
@@ -154,7 +154,7 @@ def test_a_client_that_is_faster_wins_and_nothing_is_written(server: Machine, ag
             app.set(f"{top}/b", b"newest")
         before = tree(server)
         with pytest.raises(Stale, match=f"{top}/b was changed by a client meanwhile: nothing was done"):
-            restore_path.write(living(server), plan, print)
+            subtree_restore.apply_subtree_plan(living(server), plan, print)
         assert lasting(tree(server), "") == lasting(before, ""), "ACLs and data are those of the clients"
 
 
@@ -165,9 +165,9 @@ def test_a_transaction_checks_by_itself_what_a_client_does_at_the_last_moment(se
         app.set("/last/a", b"new")
         now = tree(server)["/last/a"]
         app.set("/last/a", b"newest")
-        changes = [Change("/last/b", then, None), Change("/last/a", then, now)]
-        with living(server).open() as session, pytest.raises(Stale, match="/last/a was changed by a client"):
-            subtree.commit(session, changes)
+        changes = [ZnodeChange("/last/b", then, None), ZnodeChange("/last/a", then, now)]
+        with living(server).open_session() as session, pytest.raises(Stale, match="/last/a was changed by a client"):
+            live_subtree.commit_transaction(session, changes)
         assert app.get_children("/last") == ["a"] and app.get("/last/a")[0] == b"newest"
 
 
@@ -181,23 +181,23 @@ def test_no_number_is_drawn_twice_not_even_while_the_command_is_interrupted(serv
         app.set("/drawn", b"version 1")
         then = tree(server)
         app.delete("/drawn")
-        said = " ".join(restore_path.consequences(compare(server, then, "/drawn")))
+        said = " ".join(subtree_restore.describe_side_effects(compare(server, then, "/drawn")))
         assert "begin again at 0" in said and "50 more writes" in said
         for _ in range(2):
             with pytest.raises(Ended) as ended, progress.call_on_progress(end):
-                restore_path.write(living(server, SMALL), compare(server, then, "/drawn"), print)
+                subtree_restore.apply_subtree_plan(living(server, SMALL), compare(server, then, "/drawn"), print)
             assert "may not create children of /drawn yet" in ended.value.left
             with pytest.raises(NoAuthError):
                 app.create("/drawn/n-", sequence=True)
-        restore_path.write(living(server, SMALL), compare(server, then, "/drawn"), print)
-        assert compare(server, then, "/drawn").empty and not app.get_children("/drawn")
+        subtree_restore.apply_subtree_plan(living(server, SMALL), compare(server, then, "/drawn"), print)
+        assert compare(server, then, "/drawn").is_empty and not app.get_children("/drawn")
         assert app.create("/drawn/n-", sequence=True) == "/drawn/n-0000000025"
 
 
 def test_a_parent_with_a_long_path_counts_in_requests_that_the_server_takes(server: Machine) -> None:
     path = "/" + "long" * 200
     then = {path: Znode(b"", ANYBODY, Stat(0, 0, 0, 0, 0, 1500, 0, 0, 0))}
-    restore_path.write(living(server), compare(server, then, path), print)
+    subtree_restore.apply_subtree_plan(living(server), compare(server, then, path), print)
     with client(server) as app:
         assert app.create(f"{path}/n-", sequence=True) == f"{path}/n-0000001500"
 
@@ -211,8 +211,8 @@ def test_a_former_state_comes_back_if_its_quota_allows_it(server: Machine) -> No
         app.delete("/full/old")
         app.create("/full/new")
         with pytest.raises(ZkbootError, match="/full/old, because a hard quota is exceeded: nothing was done; raise the quota"):
-            restore_path.write(living(server), compare(server, then, "/full"), print)
-        restore_path.write(living(server), compare(server, then, "/full", delete_newer=True), print)
+            subtree_restore.apply_subtree_plan(living(server), compare(server, then, "/full"), print)
+        subtree_restore.apply_subtree_plan(living(server), compare(server, then, "/full", delete_newer=True), print)
         assert app.get_children("/full") == ["old"]
 
 
@@ -228,7 +228,7 @@ def test_a_refusal_that_lasts_names_its_cause(server: Machine) -> None:
         app.create("/taken", ephemeral=True)
         for path, (znode, next_step) in cases.items():
             with pytest.raises(ZkbootError, match=f"nothing was done; {next_step}"):
-                restore_path.write(living(server), compare(server, {path: znode}, path), print)
+                subtree_restore.apply_subtree_plan(living(server), compare(server, {path: znode}, path), print)
 
 
 def test_the_answer_names_a_znode_that_did_not_exist(server: Machine) -> None:
@@ -239,13 +239,15 @@ def test_the_answer_names_a_znode_that_did_not_exist(server: Machine) -> None:
 @pytest.mark.parametrize("path", ["", "configs", "/a//b", "/a/../zookeeper", "/a\n", "/zookeeper/quota", "/zkboot", "/zkboot/"])
 def test_other_paths_are_refused(path: str) -> None:
     with pytest.raises(UsageError):
-        checked(path)
+        validate_path(path)
 
 
 def test_a_path_may_end_with_a_slash() -> None:
-    assert [checked(path) for path in ("/", "/configs/", "/zkbootstrap/a b")] == ["/", "/configs", "/zkbootstrap/a b"]
+    assert [validate_path(path) for path in ("/", "/configs/", "/zkbootstrap/a b")] == ["/", "/configs", "/zkbootstrap/a b"]
 
 
 def test_a_transaction_that_the_bucket_does_not_have_yet_is_named() -> None:
-    assert "after 0x100000005 yet" in point_in_time.not_yet(0x100000009, 0x100000005)
-    assert not point_in_time.not_yet(0x100000006, 0x100000005) and not point_in_time.not_yet(None, 5)
+    assert "after 0x100000005 yet" in point_in_time.describe_upload_lag_before(0x100000009, 0x100000005)
+    assert not point_in_time.describe_upload_lag_before(
+        0x100000006, 0x100000005
+    ) and not point_in_time.describe_upload_lag_before(None, 5)

@@ -12,8 +12,8 @@ from tests.lab.stream import BACKUPS, LARGEST, Bucket, back_up, node_backups, re
 from tests.servers.backup.ensemble import client
 from zkboot.backup.repository import BackupRepository
 from zkboot.model import Configuration, DiskState, Mode
-from zkboot.restore import drill, subtree
-from zkboot.restore.difference import COUNTING, Change
+from zkboot.restore import drill, live_subtree
+from zkboot.restore.subtree_diff import THROWAWAY_CHILD, ZnodeChange
 from zkboot.settings.keys import Backup
 from zkboot.zookeeper.data import session_reset
 from zkboot.zookeeper.file_formats.transactions import TTL_OWNER_FLAG
@@ -54,9 +54,15 @@ def test_clients_are_told_and_numbers_go_on(tmp_path: Path, monkeypatch: pytest.
         machine.create()
         settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
         with client_session.open_session(machine.address, 2181, 15, PASSWORD) as session:
-            subtree.commit(
+            live_subtree.commit_transaction(
                 session,
-                [Change("/ttl", COUNTING._replace(stat=COUNTING.stat._replace(ephemeral_owner=TTL_OWNER_FLAG + 10**7)), None)],
+                [
+                    ZnodeChange(
+                        "/ttl",
+                        THROWAWAY_CHILD._replace(stat=THROWAWAY_CHILD.stat._replace(ephemeral_owner=TTL_OWNER_FLAG + 10**7)),
+                        None,
+                    )
+                ],
             )
 
         def go_back(generation: int, forget: bool) -> None:
@@ -95,7 +101,7 @@ def test_clients_are_told_and_numbers_go_on(tmp_path: Path, monkeypatch: pytest.
             later.append(draw(zk, "/later"))
         assert drawn == sorted(set(drawn)) and later[0] < later[1]
         ship(bucket, records(machine.data, base.last), base.last, identity=IDENTITY._replace(generation=4))
-        drill.drill(BackupRepository.from_settings(bucket, settings), settings, base, "a test", states.append)
+        drill.run_drill(BackupRepository.from_settings(bucket, settings), settings, base, "a test", states.append)
         assert "transactions of the stream" in states[-1] and "as the ensemble's was" in states[-1]
 
 

@@ -10,7 +10,7 @@ from zkboot.errors import HALTED
 from zkboot.loop import pause, repeat
 from zkboot.loop.turn import plan, say_nothing, turn
 from zkboot.model import Action, ReportedState
-from zkboot.restore.unpack import DoesNotFit
+from zkboot.restore.seed_files import SeedDiskTooSmall
 
 
 @pytest.mark.parametrize("paused", [False, True], ids=["", "paused"])
@@ -60,7 +60,7 @@ def test_a_restore_that_does_not_fit_is_a_halt(directed: Director, monkeypatch: 
 
     def if_it_fits(self: NodeBackups, *arguments: Any) -> None:
         if not room:
-            raise DoesNotFit("halted: it needs 9 GiB")
+            raise SeedDiskTooSmall("halted: it needs 9 GiB")
         *_, tell, _ = arguments
         tell("restoring")
         meanwhile.append("halted" in node.files.notes)

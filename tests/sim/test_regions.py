@@ -15,7 +15,7 @@ from tests.lab.sim.files import REWOUND, written
 from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
 from zkboot.model import GenerationState
-from zkboot.restore import succession
+from zkboot.restore import active_cluster
 
 THEIRS = 1_000_000  # the numbers of the second region's writes begin here
 SENDS = 12.0  # seconds in which the members send some of their writes
@@ -40,7 +40,7 @@ def begin_to_take_over(old: Director, new: Director) -> Node:
     backups.objects._now = lambda: max(old.sim.now, sim.now)
     sim.ledger._number = THEIRS
     catch_up(new, old)
-    new.run(succession.longest_silence(sim.settings))
+    new.run(active_cluster.max_seconds_between_segments(sim.settings))
     allow(sim)
     sim.scale(3)
     new.wait(lambda: len(sim.living()) == 3 and all("has no record" in node.said for node in sim.living()), "all halt")

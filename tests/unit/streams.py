@@ -79,8 +79,10 @@ class Cluster:
         self.after, self.log = self.log[-1].zxid if self.log else self.after, []
 
     def put(self, server: int, after: int, found: list[Written], ending: str = "") -> None:
-        key = segments.key_of(STREAMS, ClusterIdentity("c", self.generation), after, found[-1].zxid if found else after, server)
-        self.bucket.put(key + ending, segments.pack(map(record, found)))
+        key = segments.build_segment_key(
+            STREAMS, ClusterIdentity("c", self.generation), after, found[-1].zxid if found else after, server
+        )
+        self.bucket.put(key + ending, segments.encode_segment(map(record, found)))
 
     def back_up(self) -> None:
         self.put_backup(self.now + 1, self.generation, self.history[-1].zxid)
@@ -97,7 +99,7 @@ class Cluster:
         last = self.history[-1].zxid
         if last >> 32 == self.epoch and self.random.random() < 0.5:
             dead = [Written(last + 1 + number, self.now + 1) for number in range(self.random.randint(1, 9))]
-            self.put(1, last, dead, segments.REST)
+            self.put(1, last, dead, segments.LOG_TAIL_SUFFIX)
         self.epoch += 1
         self.write(1)  # this shows that the proposals were not committed
 

@@ -6,7 +6,7 @@ import signal
 from pathlib import Path
 
 from tests.unit.programs import program
-from zkboot.restore import scratch
+from zkboot.restore import scratch_server
 from zkboot.settings import sizing
 from zkboot.settings.keys import Aws, Node, Settings
 
@@ -18,13 +18,13 @@ def test_if_zkboot_is_killed_its_scratch_server_ends_too(tmp_path: Path) -> None
     (tmp_path / "lib").mkdir()
     (tmp_path / "lib/zookeeper.jar").touch()
     node = Node(state_dir=f"{tmp_path}/state", java=f"{tmp_path}/java", zookeeper_home=str(tmp_path))
-    server = scratch.Scratch(Settings("test", Aws("bucket"), node=node), sizing.SMALLEST_HEAP)
+    server = scratch_server.ScratchServer(Settings("test", Aws("bucket"), node=node), sizing.SMALLEST_HEAP)
     runs = os.open(tmp_path / "runs", os.O_RDONLY | os.O_NONBLOCK)
     if (zkboot := os.fork()) == 0:
         os.environ["ZKBOOT"] = str(os.getpid())
         try:
-            with scratch.emptied(server):
-                os.makedirs(f"{server.data}/version-2")
+            with scratch_server.clean_up_before_and_after(server):
+                os.makedirs(f"{server.data_dir}/version-2")
                 server.start()
         finally:
             os._exit(1)

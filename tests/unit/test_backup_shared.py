@@ -29,12 +29,12 @@ from zkboot.backup.store import ObjectListing
 from zkboot.errors import UnknownFact
 from zkboot.model import ClusterIdentity, GenerationState, Intent
 from zkboot.operator.preconditions import Refused
-from zkboot.restore import whole
-from zkboot.restore.plans import Asked, Chosen
+from zkboot.restore import planning
+from zkboot.restore.plans import RestorePlan, RestoreRequest
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import segments
-from zkboot.stream.buckets import Buckets
-from zkboot.stream.point_in_time import END, Point
+from zkboot.stream.buckets import BackupBuckets
+from zkboot.stream.point_in_time import LATEST, RestorePoint
 from zkboot.upkeep import backup_copies, backup_listing, prune, tasks
 from zkboot.zookeeper.data.generation_file import GenerationFile
 
@@ -84,13 +84,17 @@ def settings(tmp_path: Path) -> Settings:
     return Settings("orders", Aws(bucket="b"), node=node, backup=Backup(prefix=PREFIX, bucket="b", copy_bucket="copies"))
 
 
-def choose(settings: Settings, held: Sequence[tuple[str, str]], own: str | None, *asked: Any, moved: str = "") -> Chosen:
+def choose(settings: Settings, held: Sequence[tuple[str, str]], own: str | None, *asked: Any, moved: str = "") -> RestorePlan:
     """Choose a backup. `own` is the cluster id in the region's parameter. There is no record."""
     store = SimpleNamespace(get=lambda key: None, secret=lambda name: own)
     shelf: Any = Shelf(held)
     world: Any = SimpleNamespace(store=store, backups=SimpleNamespace(moved=lambda cluster_id: moved, copy_ahead=lambda *_: None))
-    return whole.choose(
-        world, BackupRepository.from_settings(shelf, settings), settings, Asked(*asked or (None, None, True)), lambda text: None
+    return planning.plan_restore(
+        world,
+        BackupRepository.from_settings(shelf, settings),
+        settings,
+        RestoreRequest(*asked or (None, None, True)),
+        lambda text: None,
     )
 
 
@@ -98,17 +102,17 @@ def test_a_lost_region_is_told_whose_backups_there_are_and_what_to_type(settings
     with pytest.raises(Refused) as refused:
         choose(settings, BOTH, None)
     assert re.search(rf"`--of eu` \(its newest backup is {EU}, .* its oldest is {OLD}\) or `--of us` .*{US}", str(refused.value))
-    chosen = choose(settings, BOTH, None, None, None, True, END, "eu")
-    assert chosen.manifest.name == EU and ", of cluster eu)" in chosen.effect, "who confirms reads whose it is"
+    chosen = choose(settings, BOTH, None, None, None, True, LATEST, "eu")
+    assert chosen.manifest.name == EU and ", of cluster eu)" in chosen.effect_description, "who confirms reads whose it is"
 
 
 def test_before_the_other_region_had_any_nobody_is_asked(settings: Settings) -> None:
-    assert choose(settings, BOTH, None, None, Point(instant=start_time_from_name(US) - 1), True).manifest.name == EU
+    assert choose(settings, BOTH, None, None, RestorePoint(timestamp=start_time_from_name(US) - 1), True).manifest.name == EU
     assert choose(settings, BOTH[:2], None).manifest.name == EU
 
 
 def test_without_a_backup_only_a_typed_moment_is_mentioned(settings: Settings) -> None:
-    for before, then in ((END, ""), (Point(instant=1.0), " from before then")):
+    for before, then in ((LATEST, ""), (RestorePoint(timestamp=1.0), " from before then")):
         with pytest.raises(Refused, match=f"there is no backup under s3://b/{PREFIX}{then}; zkboot backup"):
             choose(settings, BOTH if then else (), None, None, before, False)
 
@@ -124,7 +128,9 @@ def test_a_cluster_without_a_backup_takes_the_only_others_in_when_told_to(settin
     with pytest.raises(Refused, match=rf"backup {EU} is of cluster orders \(eu\), but this cluster is new: nothing was done"):
         choose(settings, BOTH[:2], "new", None, None, False)
     chosen = choose(settings, BOTH[:2], "new")
-    assert chosen.manifest.name == EU and all("no backup of this cluster, new" in text for text in (chosen.effect, chosen.done))
+    assert chosen.manifest.name == EU and all(
+        "no backup of this cluster, new" in text for text in (chosen.effect_description, chosen.success_message)
+    )
 
 
 def test_the_age_of_the_copies_is_that_of_ones_own(settings: Settings) -> None:
@@ -139,7 +145,7 @@ def test_the_age_of_the_copies_is_that_of_ones_own(settings: Settings) -> None:
         backups=SimpleNamespace(moved=lambda cluster_id: ""),
     )
     said: list[str] = []
-    tasks.run_scheduled_backup(leaving, Buckets.of(settings, first, second), settings, said.append)
+    tasks.run_scheduled_backup(leaving, BackupBuckets.from_settings(settings, first, second), settings, said.append)
     known = age_file.read_newest_backup(settings.node.state_dir)
     assert known and (known.name, known.as_of) == (OLD, start_time_from_name(OLD)), said
 
@@ -149,7 +155,7 @@ def test_while_nothing_is_written_the_copy_is_as_young_as_its_backup(settings: S
     first, second = Shelf([(OLD, "eu")]), Shelf([(OLD, "eu")])
     first.objects[f"{PREFIX}{OLD}{CURRENT_SUFFIX}"] = b""
     world: Any = SimpleNamespace(metadata=SimpleNamespace(terminating=lambda: False))
-    tasks.run_scheduled_backup(world, Buckets.of(settings, first, second), settings, lambda text: None)
+    tasks.run_scheduled_backup(world, BackupBuckets.from_settings(settings, first, second), settings, lambda text: None)
     known = age_file.read_newest_backup(settings.node.state_dir)
     assert known and known.as_of == NOW, "else the alarm for old backups rings"
 
@@ -189,7 +195,7 @@ def test_the_rules_of_one_region_delete_nothing_of_the_other(settings: Settings)
     GenerationFile(ClusterIdentity("eu", 1), 1, seeded=False).write(settings.node.data_dir)
     first: Any = Shelf([(OLD, "eu"), (EU, "eu")])
     second: Any = Shelf([(OLD, "eu"), ("20261121T110000Z", "us"), (EU, "eu"), (US, "us")])
-    streams = {whose: segments.key_of("streams/orders/", ClusterIdentity(whose, 1), 1, 2, 1) for whose in ("eu", "us")}
+    streams = {whose: segments.build_segment_key("streams/orders/", ClusterIdentity(whose, 1), 1, 2, 1) for whose in ("eu", "us")}
     second.objects |= dict.fromkeys(streams.values(), b"")
     world: Any = SimpleNamespace(store=SimpleNamespace(get=lambda key: None))
     strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0, stream_days=0))
@@ -211,7 +217,7 @@ def test_a_rehearsal_in_the_bucket_of_copies_deletes_nothing_of_production(
     monkeypatch.setattr(prune.records, "read", lambda *_: record if recorded else None)
     if stream == "on":  # of production, and of a cluster whose first backup has not arrived
         shelf.objects |= {
-            segments.key_of("streams/orders/", ClusterIdentity(whose, 1), 1, 2, 1): b"" for whose in ("eu", "young")
+            segments.build_segment_key("streams/orders/", ClusterIdentity(whose, 1), 1, 2, 1): b"" for whose in ("eu", "young")
         }
 
     def without_the_stream(prefix: str) -> ObjectListing:
@@ -249,7 +255,7 @@ def test_the_list_judges_the_stream_of_the_cluster_that_is_meant() -> None:
 
 
 def test_a_backup_that_was_still_being_made_is_not_from_before_that_time(settings: Settings) -> None:
-    assert choose(settings, BOTH, None, None, Point(instant=start_time_from_name(US) + 0.5), True).manifest.name == EU
+    assert choose(settings, BOTH, None, None, RestorePoint(timestamp=start_time_from_name(US) + 0.5), True).manifest.name == EU
 
 
 @pytest.mark.parametrize(

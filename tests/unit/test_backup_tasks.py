@@ -20,7 +20,7 @@ from zkboot.errors import Damaged, UnknownFact
 from zkboot.loop import observe
 from zkboot.model import ClusterIdentity, ClusterScope, LocalNode, Mode, ProbeResult, QuarantineEntry, Quorum
 from zkboot.settings.keys import Aws, Backup, Node, Settings
-from zkboot.stream.buckets import Buckets
+from zkboot.stream.buckets import BackupBuckets
 from zkboot.upkeep import backup_copies, lease, prune, schedule, tasks
 from zkboot.upkeep.node_facts import data_belongs_to_cluster
 from zkboot.zookeeper.data.generation_file import GenerationFile
@@ -76,14 +76,14 @@ class Member:
         jute.write_log(self.folder, E1 + self.writes, jute.set_data("/made", b"new"))
 
     @property
-    def buckets(self) -> Buckets:
-        return Buckets.of(self.settings, self.bucket, self.copy if self.settings.backup.copy_bucket else None)
+    def buckets(self) -> BackupBuckets:
+        return BackupBuckets.from_settings(self.settings, self.bucket, self.copy if self.settings.backup.copy_bucket else None)
 
     def run(self, task: Any, seconds_later: float = 1) -> list[int]:
         """Run a task, and return the number of writes in each verified backup, oldest first."""
         self.bucket.now = self.copy.now = self.bucket.now + seconds_later
         task(self.world, self.buckets, self.settings, self.said.append)
-        first = self.buckets.first
+        first = self.buckets.primary
         return [first.read_manifest(entry.name).last - E1 for entry in first.list_backups().entries if entry.is_restorable]
 
     def delete_marks(self, ending: str) -> None:
@@ -161,7 +161,7 @@ def test_a_backup_that_is_due_by_time_is_not_one_for_a_long_stream(member: Membe
     for seconds_later in (1, 1, DAY):
         member.write()
         member.run(tasks.run_scheduled_backup, seconds_later)
-        first = member.buckets.first
+        first = member.buckets.primary
         assert first.read_manifest(first.list_backups().entries[-1].name).by_volume == (member.writes == 2)
 
 
@@ -196,7 +196,7 @@ def test_the_first_drill_is_due_in_the_second_of_the_first_backup(member: Member
     member.run(tasks.run_manual_backup)
     member.quorum = None
     with pytest.raises(UnknownFact, match="makes no drill: no quorum"):
-        tasks.run_scheduled_drill(member.world, member.buckets.first, member.settings, member.said.append)
+        tasks.run_scheduled_drill(member.world, member.buckets.primary, member.settings, member.said.append)
 
 
 def test_the_first_backup_of_a_generation_waits_for_the_lease_but_not_forever(member: Member) -> None:
@@ -249,8 +249,8 @@ def test_pruning_tells_whether_there_was_anything_to_delete(member: Member) -> N
         member.run(tasks.run_manual_backup)
     member.configure(keep_count=1, keep_days=0)
     held: Any = SimpleNamespace(confirm=lambda: None)
-    deleted = [prune.prune_and_merge(member.world, member.buckets.first, member.settings, held, print) for _ in range(2)]
-    assert deleted == [True, False] and len(member.buckets.first.list_backups().entries) == 1
+    deleted = [prune.prune_and_merge(member.world, member.buckets.primary, member.settings, held, print) for _ in range(2)]
+    assert deleted == [True, False] and len(member.buckets.primary.list_backups().entries) == 1
 
 
 def test_data_of_an_earlier_generation_is_backed_up_only_if_there_is_no_quorum() -> None:

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from zkboot.errors import UnknownFact
-from zkboot.restore import unpacked
-from zkboot.restore.unpacked import AHEAD, Files, Folders, ahead
+from zkboot.restore import file_writer
+from zkboot.restore.file_writer import MAX_QUEUED_CHUNKS, DataFileWriter, TargetFolders, prefetch_chunks
 
-MANY = 5 * AHEAD
+MANY = 5 * MAX_QUEUED_CHUNKS
 
 
 def numbered(pieces: Iterator[int]) -> Iterator[bytes]:
@@ -20,9 +20,9 @@ def numbered(pieces: Iterator[int]) -> Iterator[bytes]:
 
 
 def test_pieces_come_in_order() -> None:
-    with ahead(numbered(iter(range(MANY)))) as pieces:
+    with prefetch_chunks(numbered(iter(range(MANY)))) as pieces:
         assert list(pieces) == list(numbered(iter(range(MANY))))
-    with ahead(iter(())) as pieces:
+    with prefetch_chunks(iter(())) as pieces:
         assert not list(pieces)
 
 
@@ -32,7 +32,7 @@ def test_an_error_comes_after_the_pieces_before_it() -> None:
         raise UnknownFact("the connection was lost")
 
     seen = []
-    with pytest.raises(UnknownFact, match="the connection was lost"), ahead(breaking()) as pieces:
+    with pytest.raises(UnknownFact, match="the connection was lost"), prefetch_chunks(breaking()) as pieces:
         for piece in pieces:
             seen.append(piece)
     assert len(seen) == MANY
@@ -40,18 +40,18 @@ def test_an_error_comes_after_the_pieces_before_it() -> None:
 
 def test_who_stops_early_does_not_read_the_rest() -> None:
     numbers = count()
-    with ahead(numbered(numbers)) as pieces:
+    with prefetch_chunks(numbered(numbers)) as pieces:
         assert next(pieces) == b"0"
-    assert next(numbers) <= AHEAD + 1
+    assert next(numbers) <= MAX_QUEUED_CHUNKS + 1
 
 
 def test_files_have_all_pieces(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(unpacked, "SYNCED", 7)
+    monkeypatch.setattr(file_writer, "FSYNC_INTERVAL_BYTES", 7)
     data, log = tmp_path / "data", tmp_path / "log"
-    with Files(Folders(str(data), str(log))) as files:
+    with DataFileWriter(TargetFolders(str(data), str(log))) as files:
         for path in ("version-2/snapshot.0", "version-2/log.1"):
             for piece in numbered(iter(range(MANY))):
-                files.write(path, piece)
+                files.append_to_file(path, piece)
     whole = b"".join(numbered(iter(range(MANY))))
     assert (data / "version-2/snapshot.0").read_bytes() == (log / "version-2/log.1").read_bytes() == whole
 
@@ -62,11 +62,11 @@ def test_a_full_disk_ends_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
     def full(descriptor: int, piece: bytes) -> int:
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
-    monkeypatch.setattr(unpacked.os, "write", full)
+    monkeypatch.setattr(file_writer.os, "write", full)
     for pieces in (1, MANY):
         with (
             pytest.raises(OSError, match="No space left"),
-            Files(Folders(*[str(tmp_path / str(pieces))] * 2)) as files,
+            DataFileWriter(TargetFolders(*[str(tmp_path / str(pieces))] * 2)) as files,
         ):
             for _ in range(pieces):
-                files.write("version-2/log.1", b"x")
+                files.append_to_file("version-2/log.1", b"x")

@@ -27,7 +27,7 @@ from zkboot.loop.lock import Busy, node_lock, wanted
 from zkboot.loop.say import Say, as_json, as_text
 from zkboot.loop.turn import Turn
 from zkboot.model import Action, Decision
-from zkboot.restore import whole
+from zkboot.restore import planning
 from zkboot.settings.keys import Aws, Settings
 from zkboot.world import World
 
@@ -159,7 +159,7 @@ def test_only_what_the_timer_repeats_goes_on_by_itself(argv: list[str], left: st
 def test_a_restore_that_is_ended_while_it_looks_for_its_backup_has_stopped_nobody(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(whole, "choose", lambda *_: signal.raise_signal(signal.SIGINT))
+    monkeypatch.setattr(planning, "plan_restore", lambda *_: signal.raise_signal(signal.SIGINT))
     assert main(["restore", "--confirm", "demo"]) == 128 + signal.SIGINT
     assert capsys.readouterr().err == "zkboot: ended by SIGINT; nothing was done\n"
 

@@ -16,9 +16,9 @@ from zkboot.backup.store import ReadOnlyStore
 from zkboot.cli import places
 from zkboot.errors import Damaged, UsageError
 from zkboot.model import ClusterIdentity
-from zkboot.restore import reach
-from zkboot.stream import point_in_time, search, segments, ship
-from zkboot.stream.tail import Batch
+from zkboot.restore import stream_continuity
+from zkboot.stream import log_shipping, point_in_time, search, segments
+from zkboot.stream.committed_log import RecordBatch
 
 WEEK = 7 * 86_400
 
@@ -44,13 +44,13 @@ def test_the_stream_stays_as_old_as_it_is(monkeypatch: pytest.MonkeyPatch) -> No
         for key, content in cluster.bucket.objects.items():
             if key.startswith(STREAMS):
                 records = [gzip.decompress(content)[16:]]
-                cluster.bucket.objects[key] = segments.pack(records, then)
-        ship.Shipper(cluster.bucket, SETTINGS, print)._flush(
-            ship.Served(ClusterIdentity("c", 1), 1, last, 0, 1), Batch(last, last, ())
+                cluster.bucket.objects[key] = segments.encode_segment(records, then)
+        log_shipping.LogShipper(cluster.bucket, SETTINGS, print)._upload_batch(
+            log_shipping.VoterStatus(ClusterIdentity("c", 1), 1, last, 0, 1), RecordBatch(last, last, ())
         )
     for bucket in (cluster.bucket, synced(cluster.bucket)):
         backups = node_backups(bucket, SETTINGS)
-        stream = reach.look(repository(bucket), ClusterIdentity("c", 1), last - 1)
+        stream = stream_continuity.read_stream_extent(repository(bucket), ClusterIdentity("c", 1), last - 1)
         for state in (backups.newest("c"), backups.reaching("c", last), stream):
             assert state and state.age == pytest.approx(WEEK, rel=0.01)
 
@@ -68,25 +68,25 @@ def test_marks_keep_their_times_and_their_order(monkeypatch: pytest.MonkeyPatch)
 def test_the_stream_is_found_beside_the_backups_or_its_lack_is_named() -> None:
     cluster, _, _ = backed_up_twice()
     bucket = synced(cluster.bucket, "zk/")
-    end = search.find(read_only(bucket, f"zk/{BACKUPS}"), point_in_time.END, "c")
-    assert (end.last, end.gap) == (cluster.history[-1].zxid, "")
+    end = search.find_restore_chain(read_only(bucket, f"zk/{BACKUPS}"), point_in_time.LATEST, "c")
+    assert (end.last_zxid, end.gap_reason) == (cluster.history[-1].zxid, "")
     bucket.delete_all([key for key in bucket.objects if STREAMS in key])
-    gap = search.find(read_only(bucket, f"zk/{BACKUPS}"), point_in_time.END, "c").gap
+    gap = search.find_restore_chain(read_only(bucket, f"zk/{BACKUPS}"), point_in_time.LATEST, "c").gap_reason
     assert gap == f"there is no stream under s3://b/streams/zk/{BACKUPS}c/ or s3://b/zk/{STREAMS}c/"
 
 
 @pytest.mark.parametrize("typed", ["backups/", f"{BACKUPS}*", f"{BACKUPS}20231114T221411Z.tar.gz/", "backups/tset/"])
 def test_a_wrong_prefix_names_the_right_one(typed: str) -> None:
-    with pytest.raises(search.TooEarly) as error:
-        search.find(read_only(backed_up_twice()[0].bucket, typed), point_in_time.END, "c")
+    with pytest.raises(search.NoBackupBeforeRestorePoint) as error:
+        search.find_restore_chain(read_only(backed_up_twice()[0].bucket, typed), point_in_time.LATEST, "c")
     assert str(error.value) == f"there is no backup under s3://b/{typed}; there are some under s3://b/{BACKUPS}"
 
 
 def test_a_segment_that_inflates_too_far_is_damaged(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(segments, "LARGEST", 2 << 20)
-    assert len(segments.inflated(gzip.compress(bytes(2 << 20)), "key")) == 2 << 20
+    monkeypatch.setattr(segments, "MAX_DECOMPRESSED_BYTES", 2 << 20)
+    assert len(segments.decompress_segment(gzip.compress(bytes(2 << 20)), "key")) == 2 << 20
     with pytest.raises(Damaged, match="key: it inflates to more than 2 MiB"):
-        segments.inflated(gzip.compress(bytes(3 << 20)), "key")
+        segments.decompress_segment(gzip.compress(bytes(3 << 20)), "key")
 
 
 def test_a_place_keeps_its_time(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -3,8 +3,8 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from zkboot.restore import difference
-from zkboot.restore.difference import Change, Plan
+from zkboot.restore import subtree_diff
+from zkboot.restore.subtree_diff import SubtreePlan, ZnodeChange
 from zkboot.zookeeper.data.session_reset import SEQUENCE_SKIP_PER_GENERATION
 from zkboot.zookeeper.file_formats.transactions import CONTAINER_OWNER, Acl
 from zkboot.zookeeper.file_formats.znode_tree import Stat, Znode
@@ -38,22 +38,22 @@ paths = st.lists(st.sampled_from("abc"), max_size=3).map(lambda names: "/".join(
 trees = st.dictionaries(paths, znodes, max_size=15).map(whole)
 
 
-def carried_out(plan: Plan, now: dict[str, Znode], limit: int) -> dict[str, Znode]:
+def carried_out(plan: SubtreePlan, now: dict[str, Znode], limit: int) -> dict[str, Znode]:
     """The tree after all transactions. Each is possible for a server when its turn comes."""
     tree = dict(now)
-    for acls in plan.acls:
-        tree[acls.path] = tree[acls.path]._replace(acl=acls.then)
-    for transaction in difference.transactions(plan.changes, limit):
+    for acls in plan.acl_changes:
+        tree[acls.path] = tree[acls.path]._replace(acl=acls.past)
+    for transaction in subtree_diff.batch_into_transactions(plan.ordered_changes, limit):
         for change in transaction:
-            if change.then is None:
+            if change.past is None:
                 assert not any(parent(path) == change.path for path in tree), f"{change.path} has children"
                 del tree[change.path]
-            elif change.now is None:
+            elif change.current is None:
                 assert change.path not in tree
                 assert change.path == "/a" or tree[parent(change.path)].kind != "ephemeral"
-                tree[change.path] = change.then
+                tree[change.path] = change.past
             else:
-                tree[change.path] = tree[change.path]._replace(data=change.then.data, data_is_null=change.then.data_is_null)
+                tree[change.path] = tree[change.path]._replace(data=change.past.data, data_is_null=change.past.data_is_null)
     return tree
 
 
@@ -68,20 +68,20 @@ def test_the_plan_leads_back(then: dict[str, Znode], now: dict[str, Znode], dele
     living = {path: znode for path, znode in now.items() if znode.kind == "ephemeral"}
     if any(parent(path) in living for path in lasting):
         return  # the server refuses this, as an ephemeral znode has no children
-    plan = difference.plan(then, now, delete_newer)
+    plan = subtree_diff.plan_subtree_restore(then, now, delete_newer)
     after = carried_out(plan, now, limit)
-    kept = {path: now[path] for path in plan.keep}
+    kept = {path: now[path] for path in plan.kept_paths}
     assert facts(after) == facts(lasting | living | kept)
-    assert difference.plan(then, after, delete_newer).changes == ()
+    assert subtree_diff.plan_subtree_restore(then, after, delete_newer).ordered_changes == ()
     if delete_newer:
         assert all(any(path.startswith(f"{one}/") for path in living) for one in kept), "only what living sessions use is kept"
 
 
-@given(changes=st.lists(st.builds(Change, paths, znodes, st.none())), limit=st.integers(1, 1000))
-def test_transactions_keep_the_order_and_the_limit(changes: list[Change], limit: int) -> None:
-    parts = list(difference.transactions(changes, limit))
+@given(changes=st.lists(st.builds(ZnodeChange, paths, znodes, st.none())), limit=st.integers(1, 1000))
+def test_transactions_keep_the_order_and_the_limit(changes: list[ZnodeChange], limit: int) -> None:
+    parts = list(subtree_diff.batch_into_transactions(changes, limit))
     assert [change for part in parts for change in part] == changes
-    assert all(len(part) == 1 or sum(change.size for change in part) <= limit for part in parts)
+    assert all(len(part) == 1 or sum(change.max_bytes for change in part) <= limit for part in parts)
 
 
 def counted(created: int, owner: int = 0) -> Znode:
@@ -90,8 +90,8 @@ def counted(created: int, owner: int = 0) -> Znode:
 
 def test_each_parent_counts_on_to_its_former_counter() -> None:
     then = {"/a": counted(9), "/a/drawn": counted(25), "/a/container": counted(5, CONTAINER_OWNER)}
-    assert difference.plan(then, {}, False).counters == (("/a", 9, 2), ("/a/drawn", 25, 0))
-    assert not difference.plan(then, {"/a": counted(8), "/a/drawn": counted(30)}, False).counters
+    assert subtree_diff.plan_subtree_restore(then, {}, False).counter_advances == (("/a", 9, 2), ("/a/drawn", 25, 0))
+    assert not subtree_diff.plan_subtree_restore(then, {"/a": counted(8), "/a/drawn": counted(30)}, False).counter_advances
 
 
 def test_a_plain_folder_does_not_count_what_a_generation_skipped() -> None:
@@ -101,21 +101,26 @@ def test_a_plain_folder_does_not_count_what_a_generation_skipped() -> None:
         "/a/jobs": counted(SEQUENCE_SKIP_PER_GENERATION + 1),
     }
     then[f"/a/jobs/{SEQUENCE_SKIP_PER_GENERATION:010}"] = counted(0)
-    assert [counter.path for counter in difference.plan(then, {}, False).counters] == ["/a/ids", "/a/jobs"]
+    assert [counter.path for counter in subtree_diff.plan_subtree_restore(then, {}, False).counter_advances] == [
+        "/a/ids",
+        "/a/jobs",
+    ]
 
 
 def test_a_transaction_is_filled_to_its_limit_and_data_and_acls_count() -> None:
-    large = Change("/a", Znode(bytes(1000), NOBODY, Stat(0, 0, 0, 0, 0, 0, 0, 0, 0)), None)
-    assert large.size > 1000 + len("digest" + "nobody:x")
-    assert [len(part) for part in difference.transactions([large] * 5, 2 * large.size)] == [2, 2, 1]
+    large = ZnodeChange("/a", Znode(bytes(1000), NOBODY, Stat(0, 0, 0, 0, 0, 0, 0, 0, 0)), None)
+    assert large.max_bytes > 1000 + len("digest" + "nobody:x")
+    assert [len(part) for part in subtree_diff.batch_into_transactions([large] * 5, 2 * large.max_bytes)] == [2, 2, 1]
 
 
 def test_each_znode_above_is_named_once() -> None:
-    assert sorted(difference.above(["/a/b/c", "/a/b/d", "/a/e"])) == ["/a", "/a/b"]
+    assert sorted(subtree_diff.list_ancestors(["/a/b/c", "/a/b/d", "/a/e"])) == ["/a", "/a/b"]
 
 
 def test_no_client_can_draw_a_number_below_a_new_parent_until_it_has_counted_on() -> None:
     queue = Znode(b"", EVERYBODY, Stat(0, 0, 0, 0, 0, 7, 0, 0, 0))
-    plan, (opening,) = difference.closing(difference.plan({"/queue": queue}, {}, delete_newer=False))
-    assert [acl.perms & difference.MAY_CREATE for acl in plan.create[0].then.acl] == [0]
-    assert (opening.path, opening.then) == ("/queue", EVERYBODY)
+    plan, (opening,) = subtree_diff.block_creates_while_counting(
+        subtree_diff.plan_subtree_restore({"/queue": queue}, {}, delete_newer=False)
+    )
+    assert [acl.perms & subtree_diff.CREATE_PERMISSION for acl in plan.creations[0].past.acl] == [0]
+    assert (opening.path, opening.past) == ("/queue", EVERYBODY)

@@ -4,13 +4,13 @@ import pytest
 
 from tests.lab.stream import STREAMS, repository
 from tests.unit.streams import Cluster
-from zkboot.restore import coverage
-from zkboot.stream import beginnings
+from zkboot.restore import stream_coverage
+from zkboot.stream import lineage_markers
 
 
-def read_zxids(cluster: Cluster) -> tuple[list[int], coverage.Coverage]:
-    covered = coverage.find(repository(cluster.bucket), "c")
-    return [record.zxid for record in covered.end.stream.records(covered.end.parts)], covered
+def read_zxids(cluster: Cluster) -> tuple[list[int], stream_coverage.StreamCoverage]:
+    covered = stream_coverage.find_stream_coverage(repository(cluster.bucket), "c")
+    return [record.zxid for record in covered.chain.stream.read_records(covered.chain.spans)], covered
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -26,8 +26,8 @@ def test_each_transaction_is_read_or_lies_in_a_gap(seed: int) -> None:
     cluster.bucket.delete_all(cluster.random.sample(keys, len(keys) * 2 // 3))
 
     zxids, covered = read_zxids(cluster)
-    wanted = [one.zxid for one in cluster.history if covered.end.manifest.last < one.zxid <= covered.end.last]
-    assert zxids == [zxid for zxid in wanted if not any(gap.after < zxid <= gap.last for gap in covered.gaps)]
+    wanted = [one.zxid for one in cluster.history if covered.chain.manifest.last < one.zxid <= covered.chain.last_zxid]
+    assert zxids == [zxid for zxid in wanted if not any(gap.after_zxid < zxid <= gap.last_zxid for gap in covered.gaps)]
 
 
 def test_what_a_restore_gave_up_is_not_read_although_the_new_generation_has_no_stream() -> None:
@@ -38,7 +38,9 @@ def test_what_a_restore_gave_up_is_not_read_although_the_new_generation_has_no_s
     cluster.back_up()
     cluster.ship()
     kept = [one.zxid for one in cluster.history[2:5]]
-    cluster.bucket.put(beginnings.key_of(STREAMS, "c", beginnings.Beginning(2, kept[-1], parent=1)), b"")
+    cluster.bucket.put(
+        lineage_markers.build_marker_key(STREAMS, "c", lineage_markers.LineageMarker(2, kept[-1], parent_generation=1)), b""
+    )
     cluster.put_backup(cluster.now + 60, 2, newest := (65_537 << 32) + 3)
 
     zxids, covered = read_zxids(cluster)

@@ -168,7 +168,7 @@ def test_damage_in_an_archive_is_named_by_the_archive(data: Path, tmp_path: Path
 
 
 def test_an_archive_that_is_larger_than_the_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(files, "room", lambda folder: import_files.SPARE + 100_000)
+    monkeypatch.setattr(files, "room", lambda folder: import_files.DISK_HEADROOM_BYTES + 100_000)
     packed = gzip.compress(LOG_HEADER + record(1) + bytes(10_000_000))
     (tmp_path / "log.1.gz").write_bytes(packed)
     for path in (archive(tmp_path, ("log.1", bytes(200_000))), tmp_path / "log.1.gz"):
@@ -177,7 +177,7 @@ def test_an_archive_that_is_larger_than_the_disk(tmp_path: Path, monkeypatch: py
 
 
 def test_a_compressed_file_that_cannot_be_loaded_here_fills_no_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(files, "room", lambda folder: import_files.SPARE + 20_000_000)
+    monkeypatch.setattr(files, "room", lambda folder: import_files.DISK_HEADROOM_BYTES + 20_000_000)
     packed = tmp_path / "snapshot.5.gz"
     packed.write_bytes(gzip.compress(write_snapshot(tmp_path / "plain", 5, data=bytes(10_000_000)).read_bytes(), 1))
     with pytest.raises(NoRoom):

@@ -42,11 +42,11 @@ from zkboot.model import (
     Server,
 )
 from zkboot.operator.preconditions import Refused
-from zkboot.restore import plans, whole
-from zkboot.restore.succession import NoEvidence
+from zkboot.restore import planning, plans
+from zkboot.restore.active_cluster import NoEvidence
 from zkboot.settings.keys import Aws, Backup, Node, Settings
-from zkboot.stream import beginnings, last_reports, segments
-from zkboot.stream.buckets import Buckets
+from zkboot.stream import lineage_markers, segments, shutdown_reports
+from zkboot.stream.buckets import BackupBuckets
 from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
 from zkboot.zookeeper.file_formats import data_files, transactions
 
@@ -94,24 +94,24 @@ THREE = voters(1, 1, 2, 3)
 def test_only_a_majority_of_each_possible_configuration_proves_an_end(reports: list[Report], ends: list[int]) -> None:
     bucket = Bucket()
     for report in reports:
-        last_reports.write(repository(bucket), report)
-    assert last_reports.ends(repository(bucket), OWN) == [END + zxid for zxid in ends]
+        shutdown_reports.write_shutdown_report(repository(bucket), report)
+    assert shutdown_reports.find_lossless_end_zxids(repository(bucket), OWN) == [END + zxid for zxid in ends]
 
 
 @pytest.mark.parametrize(
     "key",
     [
-        segments.key_of(STREAMS, ClusterIdentity("c", 3), 1, 2, 1),
-        beginnings.key_of(STREAMS, "c", beginnings.Beginning(3, END, 2)),
+        segments.build_segment_key(STREAMS, ClusterIdentity("c", 3), 1, 2, 1),
+        lineage_markers.build_marker_key(STREAMS, "c", lineage_markers.LineageMarker(3, END, 2)),
     ],
 )
 def test_a_later_generation_ends_the_proof(key: str) -> None:
     bucket = Bucket()
-    last_reports.write(repository(bucket), last(1, 7, voters(1, 1)))
-    bucket.put(beginnings.key_of(STREAMS, "c", beginnings.Beginning(2, 1, 1)), b"")
-    assert last_reports.ends(repository(bucket), OWN) == [END + 7]
+    shutdown_reports.write_shutdown_report(repository(bucket), last(1, 7, voters(1, 1)))
+    bucket.put(lineage_markers.build_marker_key(STREAMS, "c", lineage_markers.LineageMarker(2, 1, 1)), b"")
+    assert shutdown_reports.find_lossless_end_zxids(repository(bucket), OWN) == [END + 7]
     bucket.put(key, b"")
-    assert last_reports.ends(repository(bucket), OWN) == []
+    assert shutdown_reports.find_lossless_end_zxids(repository(bucket), OWN) == []
 
 
 class Away:
@@ -129,7 +129,7 @@ class Site:
         self.own, self.first = own, Bucket()
         self.settings = Settings("test", Aws("b"), node=node, backup=Backup(prefix=BACKUPS, bucket="b", copy_bucket="copies"))
         self.backups = node_backups(self.first, self.settings, copies)
-        self.buckets = Buckets.of(self.settings, self.first, copies)
+        self.buckets = BackupBuckets.from_settings(self.settings, self.first, copies)
         store = SimpleNamespace(get=lambda key: None, secret=lambda name: None)
         self.world: Any = SimpleNamespace(store=store, backups=self.backups)
         self.record: Any = SimpleNamespace(cluster_id=own, generation=3, source="", origin=None, created=())
@@ -166,7 +166,7 @@ def ran(bucket: Bucket, identity: ClusterIdentity, until: float, epoch: int = 5)
     )
     for key in (f"{BACKUPS}{name}{TARBALL_SUFFIX}", f"{BACKUPS}{name}{VERIFIED_SUFFIX}"):
         bucket.put(key, b"")
-    bucket.put(key := segments.key_of(STREAMS, identity, zxid, zxid, 1), segments.pack(()))
+    bucket.put(key := segments.build_segment_key(STREAMS, identity, zxid, zxid, 1), segments.encode_segment(()))
     bucket.written[key] = until
     return name
 
@@ -400,11 +400,11 @@ def test_a_node_keeps_what_the_copy_said_last(copies: Bucket, tmp_path: Path) ->
 def test_the_copy_counts_for_the_next_generation_and_for_a_halt(copies: Bucket, tmp_path: Path) -> None:
     backups = Site("c", copies, tmp_path).backups
     ran(copies, OWN, BEGAN)
-    copies.put(segments.key_of(STREAMS, ClusterIdentity("other", 99), 1, 2, 1), b"")
+    copies.put(segments.build_segment_key(STREAMS, ClusterIdentity("other", 99), 1, 2, 1), b"")
     assert backups.better_copy("c", END).startswith(f"`zkboot restore --from s3://copies/{BACKUPS} --of c` goes back to")
     assert backups.better_copy("c", END + 7) == ""
     assert "once the copy can be read" in Site("c", Away(), tmp_path).backups.better_copy("c", END)
-    copies.put(segments.key_of(STREAMS, ClusterIdentity("c", 66), 9 << 32, 9 << 32, 1), b"")
+    copies.put(segments.build_segment_key(STREAMS, ClusterIdentity("c", 66), 9 << 32, 9 << 32, 1), b"")
     assert backups.highest("c") == (66, 9)
 
 
@@ -419,7 +419,7 @@ def test_a_restore_without_the_copy_leaps_over_what_it_may_show(copies: Bucket, 
 def send(bucket: Bucket, zxid: int, kind: int) -> None:
     """Add one transaction of that kind to the stream."""
     record = data_files.encode_record(transactions.TXN_HEADER_STRUCT.pack(1, 1, zxid, BEGAN * 1000, kind) + struct.pack(">i", 0))
-    bucket.put(segments.key_of(STREAMS, OWN, zxid - 1, zxid, 1), segments.pack([record]))
+    bucket.put(segments.build_segment_key(STREAMS, OWN, zxid - 1, zxid, 1), segments.encode_segment([record]))
 
 
 def test_the_copy_is_ahead_only_by_writes_and_a_node_remembers_that(copies: Bucket, tmp_path: Path) -> None:
@@ -439,22 +439,33 @@ def test_the_copy_is_ahead_only_by_writes_and_a_node_remembers_that(copies: Buck
 
 
 def test_a_typed_restore_says_that_it_passes_over_the_copy(copies: Bucket, tmp_path: Path) -> None:
-    def choose(site: Site) -> plans.Chosen:
+    def choose(site: Site) -> plans.RestorePlan:
         ran(site.first, OWN, BEGAN)
-        return whole.choose(site.world, site.buckets.first, site.settings, plans.Asked(None, None, adopt=True), print)
+        return planning.plan_restore(
+            site.world, site.buckets.primary, site.settings, plans.RestoreRequest(None, None, allow_other_cluster=True), print
+        )
 
-    assert "WARNING: It is unknown whether the copy has later writes" in choose(Site("c", Away(), tmp_path)).done
+    assert "WARNING: It is unknown whether the copy has later writes" in choose(Site("c", Away(), tmp_path)).success_message
     ran(copies, OWN, BEGAN)
-    assert "WARNING" not in choose(Site("c", copies, tmp_path)).done
+    assert "WARNING" not in choose(Site("c", copies, tmp_path)).success_message
     send(copies, END + 8, transactions.SET_DATA)
     chosen = choose(Site("c", copies, tmp_path))
-    assert f"`zkboot restore --from s3://copies/{BACKUPS} --of c`" in chosen.effect
-    assert f"The copy has later writes, up to {END + 8:#x}" in chosen.done and "zkboot restore" not in chosen.done
+    assert f"`zkboot restore --from s3://copies/{BACKUPS} --of c`" in chosen.effect_description
+    assert (
+        f"The copy has later writes, up to {END + 8:#x}" in chosen.success_message
+        and "zkboot restore" not in chosen.success_message
+    )
 
 
-def choose_from(copies: Bucket, site: Site, planned: bool = False, as_of: int | None = None) -> plans.Chosen:
+def choose_from(copies: Bucket, site: Site, planned: bool = False, as_of: int | None = None) -> plans.RestorePlan:
     there = BackupRepository(ReadOnlyStore(copies), BackupLocation("copies", BACKUPS, as_of))
-    return whole.choose(site.world, there, site.settings, plans.Asked(None, None, True, of="c", planned=planned), print)
+    return planning.plan_restore(
+        site.world,
+        there,
+        site.settings,
+        plans.RestoreRequest(None, None, True, source_cluster_id="c", planned_move=planned),
+        print,
+    )
 
 
 def test_last_reports_in_a_copy_prove_nothing_without_the_operators_word(copies: Bucket, tmp_path: Path) -> None:
@@ -462,16 +473,16 @@ def test_last_reports_in_a_copy_prove_nothing_without_the_operators_word(copies:
     ran(copies, OWN, BEGAN)
     with pytest.raises(Refused, match="has no proof that cluster c has stopped"):
         choose_from(copies, site, planned=True)
-    last_reports.write(repository(copies), last(1, 7, voters(1, 1)))
+    shutdown_reports.write_shutdown_report(repository(copies), last(1, 7, voters(1, 1)))
     planned, unplanned = choose_from(copies, site, planned=True), choose_from(copies, site)
-    assert planned.whole and "; nothing was lost" in planned.done
-    assert not unplanned.whole and "add --planned-move" in unplanned.effect
+    assert planned.lossless and "; nothing was lost" in planned.success_message
+    assert not unplanned.lossless and "add --planned-move" in unplanned.effect_description
 
 
 def test_last_reports_prove_nothing_as_of_an_earlier_time_or_for_a_backup_that_differed(copies: Bucket, tmp_path: Path) -> None:
     site, name = Site("new", copies, tmp_path), ran(copies, OWN, BEGAN)
-    last_reports.write(repository(copies), last(1, 7, voters(1, 1)))
-    assert choose_from(copies, site, planned=True).whole
+    shutdown_reports.write_shutdown_report(repository(copies), last(1, 7, voters(1, 1)))
+    assert choose_from(copies, site, planned=True).lossless
     with pytest.raises(Refused, match="has no proof"):
         choose_from(copies, site, planned=True, as_of=BEGAN + 60)
     copies.put(f"{BACKUPS}{name}{DIFFERS_SUFFIX}", b"{}")

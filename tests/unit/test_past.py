@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from zkboot.cli import past
-from zkboot.restore.history import Event, History
+from zkboot.restore.history_reader import ZnodeEvent, ZnodeHistory
 from zkboot.zookeeper.file_formats.transactions import Acl
 from zkboot.zookeeper.file_formats.znode_tree import Stat, Znode
 
@@ -34,7 +34,7 @@ def test_no_control_character_reaches_the_terminal() -> None:
     long = past.show(past.seen("/b", AT, {"/b": znode(bytes(1_000_000))}))
     assert len(long) < 5000 and "--raw writes all" in long
     assert r"\xff\x00" in past.show(past.seen("/b", AT, {"/b": znode(b"\xff\0")})), "no text at all"
-    life = History(f"/a{CLEAR}", (Event(1, 5.0, "created", f"/a{CLEAR}", -1, 3),), AT)
+    life = ZnodeHistory(f"/a{CLEAR}", (ZnodeEvent(1, 5.0, "created", f"/a{CLEAR}", -1, 3),), AT)
     assert all(char.isprintable() or char == "\n" for char in past.format_history(life, below=True))
 
 

@@ -15,7 +15,7 @@ import pytest
 from tests.lab.zk_data import LOG_HEADER, own, record, text, tree, write_snapshot, znode
 from zkboot.backup import file_selection
 from zkboot.errors import Damaged
-from zkboot.restore import difference, top
+from zkboot.restore import subtree_diff, tree_usage
 from zkboot.zookeeper.file_formats import data_files, log_blocks, snapshot_parser, txnlog, znode_tree
 
 HEADER = struct.pack(">4siq", b"ZKSN", 2, -1)
@@ -130,11 +130,11 @@ SHAPES: dict[str, Callable[[int], list[str]]] = {
 def read_all(paths: list[str]) -> None:
     """Each znode is ephemeral, and then its session ends without naming it, as in the logs of ZooKeeper 3.5."""
     content = HEADER + tree(znode(""), *(znode(path, b"data", owner=100 + number) for number, path in enumerate(paths)))
-    counts, subtree = top.Counts(), znode_tree.Subtree("/")
-    counts.load(io.BytesIO(content), "")
-    counts.subtrees(lambda tally: (tally.znodes, tally.size), 10)
+    counts, subtree = tree_usage.UsageCounter(), znode_tree.Subtree("/")
+    counts.load_snapshot(io.BytesIO(content), "")
+    counts.rank_subtrees(lambda tally: (tally.znodes, tally.size), 10)
     subtree.load_snapshot(io.BytesIO(content), "")
-    difference.plan({}, subtree.znodes, delete_newer=True)
+    subtree_diff.plan_subtree_restore({}, subtree.znodes, delete_newer=True)
     for number in range(len(paths)):
         payload = struct.pack(">qiqqi", 100 + number, 1, number + 2, 0, data_files.CLOSE_SESSION)
         subtree.apply_transaction(data_files.LogEntry(number + 2, 0, 0, True, payload), "")
@@ -165,18 +165,20 @@ def test_twice_the_znodes_take_twice_the_work(shape: str) -> None:
 
 def test_top_sees_znodes_that_grow_and_shrink_in_place(monkeypatch: pytest.MonkeyPatch) -> None:
     """Also in a tree of which it remembers only a sample."""
-    for kept, error in ((top.KEPT, 0), (1000, 0.15)):
-        monkeypatch.setattr(top, "KEPT", kept)
+    for kept, error in ((tree_usage.MAX_SAMPLED_SIZES, 0), (1000, 0.15)):
+        monkeypatch.setattr(tree_usage, "MAX_SAMPLED_SIZES", kept)
         sizes = {"/cursors": (1, 1200), "/emptied": (900, 0), "/still": (500, 500)}
         paths = {parent: [f"{parent}/{number:04}" for number in range(2000)] for parent in sizes}
         below = (one for top_, (size, _) in sizes.items() for one in (znode(top_), *(znode(p, bytes(size)) for p in paths[top_])))
-        counts = top.Counts()
-        counts.load(io.BytesIO(HEADER + tree(znode(""), *below)), "")
-        counts.begin()
+        counts = tree_usage.UsageCounter()
+        counts.load_snapshot(io.BytesIO(HEADER + tree(znode(""), *below)), "")
+        counts.start_window()
         sets = [
             text(path) + text("x" * sizes[parent][1]) + bytes(4) for parent in ("/cursors", "/emptied") for path in paths[parent]
         ]
-        counts.follow(log_blocks.parse_blocks(b"".join(record(zxid, body, 5) for zxid, body in enumerate(sets, 2)), 0)[0][0])
+        counts.count_transactions(
+            log_blocks.parse_blocks(b"".join(record(zxid, body, 5) for zxid, body in enumerate(sets, 2)), 0)[0][0]
+        )
         for parent, (before, after) in sizes.items():
             tally = counts.paths[parent.encode()]
             assert tally.size == pytest.approx(2000 * (after + len(paths[parent][0])), rel=error)

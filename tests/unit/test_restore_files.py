@@ -29,13 +29,13 @@ from zkboot.model import (
     Server,
 )
 from zkboot.record import store as records
-from zkboot.restore import export, plans, restore_path, restore_point_parser, unpack, whole
-from zkboot.restore.unpacked import Files, Folders
-from zkboot.restore.verify import Verified, verify_stream
+from zkboot.restore import datadir_export, planning, plans, restore_point_parser, seed_files, subtree_restore
+from zkboot.restore.file_writer import DataFileWriter, TargetFolders
+from zkboot.restore.stream_verifier import StreamSize, verify_stream
 from zkboot.settings import sizing
 from zkboot.settings.keys import Aws, Backup, Node, Settings
-from zkboot.stream import last_reports, search, segments
-from zkboot.stream.point_in_time import END, Point
+from zkboot.stream import search, segments, shutdown_reports
+from zkboot.stream.point_in_time import LATEST, RestorePoint
 from zkboot.zookeeper.data import folder_contents
 from zkboot.zookeeper.data.generation_file import GenerationFile
 from zkboot.zookeeper.data.quarantine import Quarantine
@@ -66,8 +66,8 @@ class Site:
         )
 
     def stream(self, after: int, *logged: jute.Transaction, ending: str = "") -> None:
-        key = segments.key_of(STREAMS, IDENTITY, after, after + len(logged), 1)
-        self.bucket.put(key + ending, segments.pack(jute.records(after + 1, logged)))
+        key = segments.build_segment_key(STREAMS, IDENTITY, after, after + len(logged), 1)
+        self.bucket.put(key + ending, segments.encode_segment(jute.records(after + 1, logged)))
 
     def record(self, state: GenerationState = GenerationState.CREATED, source: str = "") -> None:
         scope = ClusterScope("1", "eu-west-1", "vpc", "group")
@@ -77,12 +77,14 @@ class Site:
     def replace_manifest(self, manifest: Manifest) -> None:
         self.bucket.put(f"{BACKUPS}{manifest.name}{MANIFEST_SUFFIX}", manifests.serialize_manifest(manifest))
 
-    def choose(self, before: Point | None = None, **more: Any) -> plans.Chosen:
-        return whole.choose(self.world, self.repository, self.settings, plans.Asked(None, before, True, **more), print)
+    def choose(self, before: RestorePoint | None = None, **more: Any) -> plans.RestorePlan:
+        return planning.plan_restore(
+            self.world, self.repository, self.settings, plans.RestoreRequest(None, before, True, **more), print
+        )
 
     def download(self, last: int | None) -> folder_contents.FolderContents:
-        download = unpack.find(self.repository, RestoreSource(BACKUPS, self.manifest.name, last))
-        unpack.to_archive(download, self.settings, "restored", NEXT, 1, print)
+        download = seed_files.resolve_source(self.repository, RestoreSource(BACKUPS, self.manifest.name, last))
+        seed_files.unpack(download, self.settings, "restored", NEXT, 1, print)
         return held_in(self.archives.entry_data_and_log_dirs("restored")[0])
 
 
@@ -101,8 +103,8 @@ def site(tmp_path: Path) -> Site:
 def test_the_stream_is_measured_before_it_is_restored(site: Site) -> None:
     creation, *others = map(len, jute.records(1, STREAMED))
     around = data_files.RECORD_HEADER_STRUCT.size + len(data_files.RECORD_END_BYTE)
-    state, measured = verify_stream(search.find(site.repository, END, IDENTITY.cluster_id))
-    assert (state.last, measured) == (LAST, Verified(creation + sum(others), creation - around, creation))
+    state, measured = verify_stream(search.find_restore_chain(site.repository, LATEST, IDENTITY.cluster_id))
+    assert (state.last_zxid, measured) == (LAST, StreamSize(creation + sum(others), creation - around, creation))
 
 
 def test_a_backup_that_this_server_would_damage_is_refused_before_its_archive_is_read(site: Site) -> None:
@@ -114,40 +116,40 @@ def test_a_backup_that_this_server_would_damage_is_refused_before_its_archive_is
 
 def test_a_transaction_in_the_stream_that_this_server_cannot_load_is_refused(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sizing, "longest_record", lambda jute_maxbuffer: 200)
-    assert site.choose(Point(zxid=BACKED_UP + 1)).last == BACKED_UP
+    assert site.choose(RestorePoint(zxid=BACKED_UP + 1)).last_zxid == BACKED_UP
     with pytest.raises(Unfit, match="jute_maxbuffer"):
         site.choose()
 
 
 def test_a_zxid_of_a_later_epoch_is_taken_for_a_typing_error(site: Site) -> None:
     with pytest.raises(UsageError, match="of a later epoch"):
-        site.choose(restore_point_parser.point_of("0x200000001"))
+        site.choose(restore_point_parser.parse_restore_point("0x200000001"))
 
 
 @pytest.mark.parametrize("last", [LAST - 1, LAST + 2], ids=["the stream has grown since", "it ends in a member's last log"])
 def test_a_repeated_restore_goes_to_the_transaction_that_the_interrupted_one_chose(site: Site, last: int) -> None:
-    site.stream(LAST, *[jute.set_data("/a", b"last")] * 3, ending=segments.REST)
+    site.stream(LAST, *[jute.set_data("/a", b"last")] * 3, ending=segments.LOG_TAIL_SUFFIX)
     site.record(GenerationState.RESTORING, str(RestoreSource(BACKUPS, site.manifest.name, last)))
-    assert site.choose().last == last
+    assert site.choose().last_zxid == last
 
 
 def test_a_confirmed_planned_move_goes_to_the_end_that_the_last_reports_prove(site: Site) -> None:
     """The operator confirmed that end on another machine, and only a member's last log has it."""
     end, alone = LAST + 1, Configuration(1, (Server(1, "10.0.0.1"),))
-    site.stream(LAST, jute.set_data("/a", b"last"), ending=segments.REST)
+    site.stream(LAST, jute.set_data("/a", b"last"), ending=segments.LOG_TAIL_SUFFIX)
     data = DiskData(1, 1, end, alone)
-    last_reports.write(
+    shutdown_reports.write_shutdown_report(
         site.repository,
         Report("i-1", "10.0.0.1", ReportedState.STOPPED, IDENTITY, 1, 1, data, (), ids=data.server_ids, is_shutdown_report=True),
     )
-    chosen = site.choose(end=Point(zxid=end + 1), planned=True)
-    assert (chosen.last, chosen.whole) == (end, True)
+    chosen = site.choose(end=RestorePoint(zxid=end + 1), planned=True)
+    assert (chosen.last_zxid, chosen.lossless) == (end, True)
 
 
 def test_a_path_is_read_as_it_was_in_the_recorded_cluster(site: Site) -> None:
     site.record()
-    past = restore_path.past_of(site.world, site.repository, site.settings, f"{LAST:#x}")("/a")
-    assert (past.tree["/a"].data, past.last, past.instant, past.backup) == (b"three", LAST - 1, jute.BEGAN + 4, "")
+    past = subtree_restore.make_past_subtree_reader(site.world, site.repository, site.settings, f"{LAST:#x}")("/a")
+    assert (past.tree["/a"].data, past.last_zxid, past.timestamp, past.backup_name) == (b"three", LAST - 1, jute.BEGAN + 4, "")
 
 
 # --- the files
@@ -164,9 +166,9 @@ def test_a_download_becomes_an_archive_from_which_the_seed_can_start(site: Site,
 def test_a_stream_that_does_not_fit_leaves_no_archive_and_blocks_no_shorter_restore(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    (needed,) = unpack.needs(site.manifest, site.settings).values()
+    (needed,) = seed_files.compute_needed_bytes_by_disk(site.manifest, site.settings).values()
     monkeypatch.setattr(files, "room", lambda folder: needed + len(jute.records(1, STREAMED)[0]))
-    with pytest.raises(unpack.DoesNotFit):
+    with pytest.raises(seed_files.SeedDiskTooSmall):
         site.download(LAST)
     assert not site.archives.list_complete_entries()
     assert site.download(BACKED_UP + 1).zxid == BACKED_UP + 1
@@ -175,22 +177,24 @@ def test_a_stream_that_does_not_fit_leaves_no_archive_and_blocks_no_shorter_rest
 @pytest.mark.parametrize("named", [False, True])
 def test_an_export_is_a_whole_data_folder(site: Site, tmp_path: Path, named: bool) -> None:
     folder, wanted = tmp_path / "export", BACKED_UP if named else LAST
-    last = export.write(site.repository, IDENTITY.cluster_id, site.manifest.name if named else None, None, str(folder), print)
+    last = datadir_export.export_datadir(
+        site.repository, IDENTITY.cluster_id, site.manifest.name if named else None, None, str(folder), print
+    )
     assert (last, held_in(folder).zxid, held_in(folder).damage) == (wanted, wanted, "")
-    assert export.is_untouched(f"{folder}/version-2")
+    assert datadir_export.is_unmodified_export(f"{folder}/version-2")
 
 
 def test_restored_files_and_their_names_survive_a_power_cut(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     folder, synced = tmp_path / "version-2", set()
-    with Files(Folders(str(tmp_path), str(tmp_path))) as written:
-        written.write("version-2/log.1", b"x")
+    with DataFileWriter(TargetFolders(str(tmp_path), str(tmp_path))) as written:
+        written.append_to_file("version-2/log.1", b"x")
         monkeypatch.setattr(os, "fsync", lambda descriptor: synced.add(os.fstat(descriptor).st_ino))
     assert synced == {folder.stat().st_ino, (folder / "log.1").stat().st_ino}
 
 
 def test_a_failed_download_keeps_no_file_open_which_would_hold_its_space(tmp_path: Path) -> None:
     before = set(os.listdir("/dev/fd"))
-    with pytest.raises(ConnectionError), Files(Folders(str(tmp_path), str(tmp_path))) as written:
-        written.write("version-2/log.1", b"x")
+    with pytest.raises(ConnectionError), DataFileWriter(TargetFolders(str(tmp_path), str(tmp_path))) as written:
+        written.append_to_file("version-2/log.1", b"x")
         raise ConnectionError
     assert set(os.listdir("/dev/fd")) <= before

@@ -10,14 +10,14 @@ from kazoo import exceptions
 from kazoo.protocol.states import ZnodeStat
 
 from zkboot.errors import Stale
-from zkboot.restore import difference, restore_path, subtree
-from zkboot.restore.difference import COUNTING, Change, Count
-from zkboot.restore.restore_path import Living, Past
+from zkboot.restore import live_subtree, subtree_diff, subtree_restore
+from zkboot.restore.subtree_diff import THROWAWAY_CHILD, CounterIncrement, ZnodeChange
+from zkboot.restore.subtree_restore import LiveEnsemble, PastSubtree
 from zkboot.zookeeper.file_formats.transactions import CREATE, DELETE, INT, SET_DATA
 from zkboot.zookeeper.file_formats.znode_tree import OPEN_ACL, parent_path
 from zkboot.zookeeper.protocol.client_session import Session
 
-EMPTY = COUNTING
+EMPTY = THROWAWAY_CHILD
 ROLLED_BACK, NOT_TRIED = exceptions.RolledBackError.code, exceptions.RuntimeInconsistency.code
 
 
@@ -67,10 +67,12 @@ class Client:
         self.acls[path] = acls
         return Answer()
 
-    def _call(self, request: subtree.Multi, answer: Answer) -> None:
+    def _call(self, request: live_subtree.MultiRequest, answer: Answer) -> None:
         codes = next(self.refusals, [])
-        results = b"".join(subtree.HEADER.pack(subtree.REFUSED, False, code) + INT.pack(code) for code in codes)
-        answer.value = request.deserialize(results + subtree.END, 0)
+        results = b"".join(
+            live_subtree.MULTI_HEADER.pack(live_subtree.ERROR_RESULT_TYPE, False, code) + INT.pack(code) for code in codes
+        )
+        answer.value = request.deserialize(results + live_subtree.MULTI_TERMINATOR, 0)
         if not codes:
             self.committed.append(request.serialize())
 
@@ -82,38 +84,43 @@ def session_of(client: Any, deadline: float = 0.0) -> Session:
 
 def test_a_znode_that_is_deleted_while_the_tree_is_read_hides_no_other() -> None:
     client = Client("/a", "/a/gone", "/a/kept", vanishing=["/a/gone"])
-    assert list(subtree.read(session_of(client), "/a")) == ["/a", "/a/kept"]
+    assert list(live_subtree.read_live_subtree(session_of(client), "/a")) == ["/a", "/a/kept"]
 
 
 def test_acls_are_set_also_at_the_end_of_a_long_restore() -> None:
     client = Client("/a")
-    subtree.set_acls(session_of(client), "/a", OPEN_ACL, 0)
+    live_subtree.set_acls(session_of(client), "/a", OPEN_ACL, 0)
     assert [acl.id.id for acl in client.acls["/a"]] == ["anyone"]
 
 
 def test_a_refused_transaction_names_the_znode_that_it_failed_for() -> None:
-    changes = [Count("/a/count", EMPTY, None), Change("/b", EMPTY, None), Change("/c", EMPTY, None), Change("/d", EMPTY, None)]
+    changes = [
+        CounterIncrement("/a/count", EMPTY, None),
+        ZnodeChange("/b", EMPTY, None),
+        ZnodeChange("/c", EMPTY, None),
+        ZnodeChange("/d", EMPTY, None),
+    ]
     client = Client(refusals=[[ROLLED_BACK] * 3 + [exceptions.NodeExistsError.code, NOT_TRIED]])
     with pytest.raises(Stale, match=r"^/c was created by a client meanwhile"):
-        subtree.commit(session_of(client), changes)
+        live_subtree.commit_transaction(session_of(client), changes)
 
 
 def test_room_under_a_quota_is_made_first_in_a_transaction_of_its_own() -> None:
     now = {"/a": EMPTY, "/a/new": EMPTY}
     client = Client(*now, refusals=[[ROLLED_BACK, ROLLED_BACK, exceptions.QuotaExceededError.code]])
-    plan = difference.plan({"/a": EMPTY._replace(data=b"more"), "/a/old": EMPTY}, now, delete_newer=True)
-    parts = list(restore_path.committed(session_of(client), plan, 1 << 20))
+    plan = subtree_diff.plan_subtree_restore({"/a": EMPTY._replace(data=b"more"), "/a/old": EMPTY}, now, delete_newer=True)
+    parts = list(subtree_restore.commit_in_batches(session_of(client), plan, 1 << 20))
     assert [[change.path for change in part] for part in parts] == [["/a/new"], ["/a", "/a/old"]]
     assert [INT.unpack_from(request)[0] for request in client.committed] == [DELETE, SET_DATA]
-    assert subtree.HEADER.pack(CREATE, False, -1) in client.committed[1]
+    assert live_subtree.MULTI_HEADER.pack(CREATE, False, -1) in client.committed[1]
 
 
 def test_missing_znodes_above_the_path_come_back_too() -> None:
     then = dict.fromkeys(["/a", "/a/b", "/a/b/c", "/a/b/other"], EMPTY)
 
-    def past(top: str) -> Past:
-        return Past({path: znode for path, znode in then.items() if path.startswith(top)}, 7, 0.0, "", "")
+    def past(top: str) -> PastSubtree:
+        return PastSubtree({path: znode for path, znode in then.items() if path.startswith(top)}, 7, 0.0, "", "")
 
-    living = Living(lambda: nullcontext(session_of(Client("/a"), deadline=float("inf"))), 1 << 20)
-    plan = restore_path.compare(living, past, "/a/b/c", delete_newer=False).plan
-    assert [change.path for change in plan.create] == ["/a/b", "/a/b/c"]
+    living = LiveEnsemble(lambda: nullcontext(session_of(Client("/a"), deadline=float("inf"))), 1 << 20)
+    plan = subtree_restore.compare_with_past(living, past, "/a/b/c", delete_newer=False).plan
+    assert [change.path for change in plan.creations] == ["/a/b", "/a/b/c"]

@@ -13,8 +13,8 @@ from zkboot.backup.restore_source import parse_restore_source
 from zkboot.backup.store import ObjectListing
 from zkboot.errors import Denied
 from zkboot.model import ClusterIdentity, GenerationOrigin
-from zkboot.stream import beginnings, point_in_time, search
-from zkboot.stream.beginnings import Beginning
+from zkboot.stream import lineage_markers, point_in_time, search
+from zkboot.stream.lineage_markers import LineageMarker
 
 E1, E2, E7 = (epoch << 32 for epoch in (1, 2, 7))
 
@@ -48,9 +48,12 @@ class Known(Cluster):
         self.write(3)
         self.ship()
 
-    def found(self, point: point_in_time.Point = point_in_time.END) -> tuple[str, list[int]]:
-        found = search.find(repository(self.bucket), point, "c")
-        return found.manifest.cluster_id, [found.manifest.last, *(record.zxid for record in point_in_time.records(found))]
+    def found(self, point: point_in_time.RestorePoint = point_in_time.LATEST) -> tuple[str, list[int]]:
+        found = search.find_restore_chain(repository(self.bucket), point, "c")
+        return found.manifest.cluster_id, [
+            found.manifest.last,
+            *(record.zxid for record in point_in_time.read_chain_records(found)),
+        ]
 
 
 @pytest.mark.parametrize("last", [E7 + 100, E1 + 4, E1 + 1], ids=["a later epoch", "a zxid of both", "before the backup"])
@@ -64,7 +67,7 @@ def test_an_import_and_the_writes_after_it_come_back(last: int) -> None:
     for again in (cluster.backups.backup(BACKUPS + newest.source_name), cluster.backups.reaching("c", end)):
         assert again is not None and again._replace(age=0) == newest._replace(age=0)
     assert parse_restore_source(BACKUPS + newest.source_name).backup_path == BACKUPS + name
-    assert cluster.found(point_in_time.Point("then", instant=until + 5)) == ("c", [E1 + 2, E1 + 3, E1 + 4, E1 + 5])
+    assert cluster.found(point_in_time.RestorePoint("then", timestamp=until + 5)) == ("c", [E1 + 2, E1 + 3, E1 + 4, E1 + 5])
 
 
 def test_a_restore_to_before_the_import_continues_the_first_history() -> None:
@@ -102,7 +105,7 @@ def test_a_member_that_has_lost_a_log_hides_no_writes(others_tell: bool) -> None
     if others_tell:
         cluster.ship()
     assert cluster.found()[1] == [E1 + 2, E1 + 3, E1 + 4, E1 + 5, *((E2 + 1, E2 + 2) if others_tell else ())]
-    assert bool(search.find(repository(cluster.bucket), point_in_time.END, "c").gap) != others_tell
+    assert bool(search.find_restore_chain(repository(cluster.bucket), point_in_time.LATEST, "c").gap_reason) != others_tell
 
 
 def test_a_stream_that_may_not_be_listed_is_not_empty(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -118,10 +121,13 @@ def test_a_stream_that_may_not_be_listed_is_not_empty(monkeypatch: pytest.Monkey
     monkeypatch.setattr(cluster.bucket, "list", refusing)
     newest = cluster.backups.newest("c")
     assert newest is not None and newest.age is None and "AccessDenied" in newest.stream_read_error
-    assert "AccessDenied" in search.find(repository(cluster.bucket), point_in_time.END, "c").gap
+    assert "AccessDenied" in search.find_restore_chain(repository(cluster.bucket), point_in_time.LATEST, "c").gap_reason
 
 
 def test_generations_of_older_versions_continue_the_one_before() -> None:
-    keys = [beginnings.key_of(STREAMS, "c", began) for began in (Beginning(3, 0), Beginning(5, E1, parent=2))]
-    known = beginnings.listed(keys, STREAMS, "c")
-    assert [beginnings.history_of(generation, known) for generation in range(1, 7)] == [0, 0, 3, 3, 0, 0]
+    keys = [
+        lineage_markers.build_marker_key(STREAMS, "c", began)
+        for began in (LineageMarker(3, 0), LineageMarker(5, E1, parent_generation=2))
+    ]
+    known = lineage_markers.parse_marker_keys(keys, STREAMS, "c")
+    assert [lineage_markers.find_lineage(generation, known) for generation in range(1, 7)] == [0, 0, 3, 3, 0, 0]

@@ -10,9 +10,9 @@ from zkboot.backup import catalogue, retention
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import DIFFERS_SUFFIX, MANIFEST_SUFFIX, VERIFIED_SUFFIX
 from zkboot.errors import UsageError
-from zkboot.restore import coverage, restore_point_parser
-from zkboot.restore.whole import moment_of
-from zkboot.stream import keep, point_in_time, search, segments
+from zkboot.restore import restore_point_parser, stream_coverage
+from zkboot.restore.planning import find_best_chain
+from zkboot.stream import compaction, point_in_time, search, segments
 from zkboot.upkeep import backup_copies, schedule
 
 
@@ -29,12 +29,12 @@ def life(seed: int) -> Cluster:
     return cluster
 
 
-def found_at(cluster: Cluster, point: point_in_time.Point) -> tuple[list[int], str]:
+def found_at(cluster: Cluster, point: point_in_time.RestorePoint) -> tuple[list[int], str]:
     """The zxids of the history up to that moment, from the backup on, and the gap."""
-    found = search.find(repository(cluster.bucket), point, "c")
-    zxids = [found.manifest.last, *(record.zxid for record in point_in_time.records(found))]
-    assert zxids[-1] == found.last
-    return zxids, found.gap
+    found = search.find_restore_chain(repository(cluster.bucket), point, "c")
+    zxids = [found.manifest.last, *(record.zxid for record in point_in_time.read_chain_records(found))]
+    assert zxids[-1] == found.last_zxid
+    return zxids, found.gap_reason
 
 
 def tail(history: list[Written], length: int) -> list[int]:
@@ -44,34 +44,34 @@ def tail(history: list[Written], length: int) -> list[int]:
 @pytest.mark.parametrize("seed", range(30))
 def test_every_moment_is_found_exactly(seed: int) -> None:
     cluster = life(seed)
-    zxids, gap = found_at(cluster, point_in_time.END)
+    zxids, gap = found_at(cluster, point_in_time.LATEST)
     assert (zxids, gap) == (tail(cluster.history, len(zxids)), "")
     for one, history, until_then in cluster.random.sample(cluster.states[6:], 8):
-        zxids, gap = found_at(cluster, restore_point_parser.point_of(hex(one.zxid)))
+        zxids, gap = found_at(cluster, restore_point_parser.parse_restore_point(hex(one.zxid)))
         assert (zxids, gap) == (tail(history, len(zxids)), ""), one
-        zxids, gap = found_at(cluster, point_in_time.Point("then", instant=one.instant))
+        zxids, gap = found_at(cluster, point_in_time.RestorePoint("then", timestamp=one.instant))
         assert (zxids, gap) == (tail(until_then, len(zxids)), ""), one
     for one, history, _ in {state.one.zxid >> 32: state for state in cluster.states}.values():  # the last one of each epoch
-        zxids, gap = found_at(cluster, restore_point_parser.up_to(hex(one.zxid)))
+        zxids, gap = found_at(cluster, restore_point_parser.parse_inclusive_restore_point(hex(one.zxid)))
         assert (zxids, gap) == (tail([*history, one], len(zxids)), ""), one
 
 
 @pytest.mark.parametrize("seed", range(20))
 def test_one_damaged_segment_loses_nothing_and_a_gap_is_told(seed: int) -> None:
     cluster = life(seed)
-    whole, _ = found_at(cluster, point_in_time.END)
-    sent = list(segments.listed(cluster.bucket.written.items(), STREAMS, "c"))
+    whole, _ = found_at(cluster, point_in_time.LATEST)
+    sent = list(segments.parse_segment_keys(cluster.bucket.written.items(), STREAMS, "c"))
     needed = [zxid for zxid in whole[1:] if zxid & 0xFFFFFFFF > 1]
     lost = cluster.random.choice(needed)
-    holding = [segment for segment in sent if segment.after < lost <= segment.last]
+    holding = [segment for segment in sent if segment.after_zxid < lost <= segment.last_zxid]
     damaged = cluster.random.choice(holding).key
     cluster.bucket.objects[damaged] = cluster.bucket.objects[damaged][:-20]
-    assert found_at(cluster, point_in_time.END) == (whole, "")
+    assert found_at(cluster, point_in_time.LATEST) == (whole, "")
     for segment in holding:
         cluster.bucket.delete(segment.key)
-    zxids, gap = found_at(cluster, point_in_time.END)
+    zxids, gap = found_at(cluster, point_in_time.LATEST)
     assert zxids == whole[: len(zxids)] and zxids[-1] < lost
-    if any(segment.last > lost for segment in sent if segment not in holding):
+    if any(segment.last_zxid > lost for segment in sent if segment not in holding):
         assert f"lacks the transactions after 0x{zxids[-1]:x}, up to 0x" in gap
 
 
@@ -87,15 +87,15 @@ def test_an_epoch_whose_beginning_only_a_new_member_sent_is_a_gap() -> None:
     cluster.epoch += 1
     cluster.write(5)
     cluster.put(4, cluster.epoch << 32, cluster.history[-5:])
-    zxids, gap = found_at(cluster, point_in_time.END)
+    zxids, gap = found_at(cluster, point_in_time.LATEST)
     assert zxids[-1] == sent
     last = cluster.history[-1].zxid
     assert gap.startswith(
         f"the stream lacks the transactions after 0x{sent:x}, up to 0x{last:x}; another member may still send them"
     )
     for key in cluster.bucket.written:
-        cluster.bucket.written[key] -= 2 * search.SETTLED
-    assert found_at(cluster, point_in_time.END)[1] == f"the stream lacks the transactions after 0x{sent:x}, up to 0x{last:x}"
+        cluster.bucket.written[key] -= 2 * search.UPLOAD_GRACE_SECONDS
+    assert found_at(cluster, point_in_time.LATEST)[1] == f"the stream lacks the transactions after 0x{sent:x}, up to 0x{last:x}"
 
 
 def test_what_a_restore_had_left_out_comes_back_with_a_later_backup() -> None:
@@ -110,9 +110,9 @@ def test_what_a_restore_had_left_out_comes_back_with_a_later_backup() -> None:
     cluster.generation, cluster.epoch, cluster.after = 2, 9, cluster.history[-1].zxid
     cluster.write(5)
     cluster.ship()
-    assert found_at(cluster, point_in_time.END)[0][-1] == cluster.history[-1].zxid
+    assert found_at(cluster, point_in_time.LATEST)[0][-1] == cluster.history[-1].zxid
     cluster.put_backup(time.time() + 60, 1, left_out)
-    assert found_at(cluster, point_in_time.END) == ([left_out], "")
+    assert found_at(cluster, point_in_time.LATEST) == ([left_out], "")
 
 
 def test_a_stream_without_its_backup_leaves_the_newest_backup_alone() -> None:
@@ -129,8 +129,8 @@ def test_a_stream_without_its_backup_leaves_the_newest_backup_alone() -> None:
     cluster.write(5)
     cluster.ship()
     cluster.bucket.delete(f"{BACKUPS}{first.name}{MANIFEST_SUFFIX}")
-    with pytest.raises(search.TooEarly, match="no backup is left from which the stream"):
-        search.find(repository(cluster.bucket), point_in_time.END, "c")
+    with pytest.raises(search.NoBackupBeforeRestorePoint, match="no backup is left from which the stream"):
+        search.find_restore_chain(repository(cluster.bucket), point_in_time.LATEST, "c")
     (second,) = catalogue.read_catalogue(cluster.bucket, BACKUPS).entries
     cluster.bucket.put(f"{BACKUPS}{second.name}{VERIFIED_SUFFIX}", b"")
     newest = node_backups(cluster.bucket, SETTINGS).newest("c")
@@ -142,28 +142,28 @@ def test_what_was_not_sent_yet_is_named_before_the_first_segment_too() -> None:
     cluster.write(5)
     cluster.back_up()
     last = cluster.history[-1].zxid
-    assert found_at(cluster, restore_point_parser.point_of(hex(last + 1))) == ([last], "")
-    assert "after 0x100000005 yet" in found_at(cluster, restore_point_parser.point_of(hex(last + 2)))[1]
+    assert found_at(cluster, restore_point_parser.parse_restore_point(hex(last + 1))) == ([last], "")
+    assert "after 0x100000005 yet" in found_at(cluster, restore_point_parser.parse_restore_point(hex(last + 2)))[1]
 
 
 def test_a_backup_gives_no_write_from_after_the_time_whatever_its_name_says() -> None:
     cluster, _, second = backed_up_twice()
     before, last = cluster.history[-2:]
     cluster.put_backup(last.instant - 5, 1, last.zxid)  # the leader's clock is ahead
-    assert found_at(cluster, point_in_time.Point("then", instant=last.instant))[0][-1] == before.zxid
+    assert found_at(cluster, point_in_time.RestorePoint("then", timestamp=last.instant))[0][-1] == before.zxid
     cluster.bucket.delete_all(list(cluster.bucket.list(STREAMS).objects))
     ended = manifests.start_time_from_name(second) + catalogue.load_manifest(cluster.bucket, BACKUPS, second).seconds
-    assert found_at(cluster, point_in_time.Point("then", instant=ended + 0.5))[0] == [cluster.history[4].zxid]
+    assert found_at(cluster, point_in_time.RestorePoint("then", timestamp=ended + 0.5))[0] == [cluster.history[4].zxid]
 
 
 @pytest.mark.parametrize("typed", ["2023-11-14 22:13:20 UTC", "2023-11-15T03:43:20+05:30", "20231114T221320Z", "1700000000"])
 def test_the_ways_to_write_a_time(typed: str) -> None:
-    assert restore_point_parser.point_of(typed).instant == BEGAN
+    assert restore_point_parser.parse_restore_point(typed).timestamp == BEGAN
 
 
 @pytest.mark.parametrize("typed", ["10m ago", "10m", "600s ago", "10 minutes ago"])
 def test_the_ways_to_write_how_long_ago(typed: str) -> None:
-    assert time.time() - 600 <= (restore_point_parser.point_of(typed).instant or 0) <= time.time() - 600
+    assert time.time() - 600 <= (restore_point_parser.parse_restore_point(typed).timestamp or 0) <= time.time() - 600
 
 
 def test_the_future_is_refused() -> None:
@@ -171,7 +171,7 @@ def test_the_future_is_refused() -> None:
     local = time.strftime("%Y-%m-%d %H:%M", time.gmtime(time.time() + 3600))
     for typed, why in ((local, "in the future: it is 20"), ("2400000000000", "in the future"), ("0x1000000007", "later epoch")):
         with pytest.raises(UsageError, match=why):
-            moment_of(repository(cluster.bucket), restore_point_parser.point_of(typed), "c")
+            find_best_chain(repository(cluster.bucket), restore_point_parser.parse_restore_point(typed), "c")
 
 
 def test_a_backup_that_differed_gives_way_to_the_older_one_and_the_stream() -> None:
@@ -180,11 +180,11 @@ def test_a_backup_that_differed_gives_way_to_the_older_one_and_the_stream() -> N
     bucket.put(f"{BACKUPS}{second}{DIFFERS_SUFFIX}", b"")
     newest = backups.newest("c")
     assert newest and (newest.name, newest.zxid) == (first, cluster.history[-1].zxid)
-    assert moment_of(repository(bucket), point_in_time.END, "c").entry.name == first
+    assert find_best_chain(repository(bucket), point_in_time.LATEST, "c").entry.name == first
     bucket.put(f"{BACKUPS}{first}{DIFFERS_SUFFIX}", b"")
     newest = backups.newest("c")
     assert newest and newest.age is None, "only an operator restores it"
-    assert moment_of(repository(bucket), point_in_time.END, "c").entry.name == second
+    assert find_best_chain(repository(bucket), point_in_time.LATEST, "c").entry.name == second
 
 
 def test_a_backup_that_differed_replaces_nothing_and_its_copy_and_successor_are_doubted() -> None:
@@ -194,10 +194,10 @@ def test_a_backup_that_differed_replaces_nothing_and_its_copy_and_successor_are_
     listed = catalogue.read_catalogue(bucket, BACKUPS)
     assert first in retention.select_backups_to_keep(listed.entries, retention.RetentionRules(keep_count=1), listed.listed_at)
     both = list(repository(bucket).iter_undamaged_backups(listed, "c"))[::-1]
-    bucket.delete_all(keep.outdated(bucket.list(STREAMS), STREAMS, 0, both, "c"))
-    assert found_at(cluster, point_in_time.END) == (tail(cluster.history, 11), "")
+    bucket.delete_all(compaction.find_expired_segment_keys(bucket.list(STREAMS), STREAMS, 0, both, "c"))
+    assert found_at(cluster, point_in_time.LATEST) == (tail(cluster.history, 11), "")
     backup_copies.copy_missing_backups(repository(bucket), repository(copy), "i-1", lambda: None, print)
-    assert search.find(repository(copy), point_in_time.END, "c").entry.name == first
+    assert search.find_restore_chain(repository(copy), point_in_time.LATEST, "c").entry.name == first
     cluster.back_up()
     assert (
         schedule.seconds_drill_overdue(listed, 3600)
@@ -223,28 +223,35 @@ def restored_to_the_seventh_of_ten() -> tuple[Cluster, int]:
 def test_a_later_backup_of_what_was_left_out_also_wins_over_a_merged_stream() -> None:
     """A merged segment does not tell when it was sent, so the time of its last transaction counts."""
     cluster, left_out = restored_to_the_seventh_of_ten()
-    cluster.put(segments.MERGED, cluster.after, cluster.log)
+    cluster.put(segments.MERGED_SERVER_ID, cluster.after, cluster.log)
     cluster.put_backup(cluster.now + 60, 1, left_out)
-    assert found_at(cluster, point_in_time.END) == ([left_out], "")
+    assert found_at(cluster, point_in_time.LATEST) == ([left_out], "")
 
 
 def test_a_zxid_behind_the_end_of_a_history_that_was_given_up_is_a_gap_only_within_its_epoch() -> None:
     cluster, left_out = restored_to_the_seventh_of_ten()
     cluster.ship()
-    zxids, gap = found_at(cluster, restore_point_parser.point_of(hex(left_out + 5)))
+    zxids, gap = found_at(cluster, restore_point_parser.parse_restore_point(hex(left_out + 5)))
     assert zxids[-1] == left_out and hex(left_out + 4) in gap
-    zxids, gap = found_at(cluster, restore_point_parser.point_of(hex((2 << 32) + 5)))
+    zxids, gap = found_at(cluster, restore_point_parser.parse_restore_point(hex((2 << 32) + 5)))
     assert (zxids[-1], gap) == (left_out, "")
 
 
 def test_the_earliest_backup_is_none_older_than_the_moment_needs_and_none_before_a_gap() -> None:
     cluster, first, second = backed_up_twice()
     there = repository(cluster.bucket)
-    assert coverage.earliest(there, "c").entry.name == first
-    assert coverage.earliest(there, "c", restore_point_parser.point_of(hex(cluster.history[-2].zxid))).entry.name == second
-    sent = segments.listed(cluster.bucket.written.items(), STREAMS, "c")
-    cluster.bucket.delete_all([segment.key for segment in sent if segment.after < cluster.history[5].zxid <= segment.last])
-    assert coverage.earliest(there, "c").entry.name == second
+    assert stream_coverage.find_longest_chain(there, "c").entry.name == first
+    assert (
+        stream_coverage.find_longest_chain(
+            there, "c", restore_point_parser.parse_restore_point(hex(cluster.history[-2].zxid))
+        ).entry.name
+        == second
+    )
+    sent = segments.parse_segment_keys(cluster.bucket.written.items(), STREAMS, "c")
+    cluster.bucket.delete_all(
+        [segment.key for segment in sent if segment.after_zxid < cluster.history[5].zxid <= segment.last_zxid]
+    )
+    assert stream_coverage.find_longest_chain(there, "c").entry.name == second
 
 
 def test_a_damaged_segment_that_was_written_at_that_very_time_is_a_gap() -> None:
@@ -257,7 +264,7 @@ def test_a_damaged_segment_that_was_written_at_that_very_time_is_a_gap() -> None
         cluster.put(1, history[begin - 1].zxid, history[begin : begin + 5])
     _, damaged, _ = sorted(bucket.list(STREAMS).objects)
     bucket.objects[damaged], bucket.written[damaged] = bucket.objects[damaged][:-20], history[14].instant + 2
-    zxids, gap = found_at(cluster, point_in_time.Point("then", instant=bucket.written[damaged]))
+    zxids, gap = found_at(cluster, point_in_time.RestorePoint("then", timestamp=bucket.written[damaged]))
     assert zxids[-1] == history[9].zxid and hex(history[14].zxid) in gap
 
 
@@ -284,7 +291,7 @@ def test_a_time_within_a_damaged_segment_without_a_copy_is_a_gap(count: int, dam
     cluster = streamed_in_segments(count)
     damage_segment(cluster, damaged)
     before, *inside = cluster.history[4 + 5 * damaged : 10 + 5 * damaged]
-    zxids, gap = found_at(cluster, point_in_time.Point("then", instant=inside[2].instant))
+    zxids, gap = found_at(cluster, point_in_time.RestorePoint("then", timestamp=inside[2].instant))
     assert zxids[-1] == before.zxid
     assert gap == f"the stream lacks the transactions after 0x{before.zxid:x}, up to 0x{inside[-1].zxid:x}"
 
@@ -294,5 +301,5 @@ def test_a_damaged_segment_is_a_gap_only_if_its_copy_ends_before_the_time(copied
     cluster = streamed_in_segments(2)
     damage_segment(cluster, 1)
     cluster.put(2, cluster.history[9].zxid, cluster.history[10 : 10 + copied])
-    zxids, gap = found_at(cluster, point_in_time.Point("then", instant=cluster.history[12].instant))
+    zxids, gap = found_at(cluster, point_in_time.RestorePoint("then", timestamp=cluster.history[12].instant))
     assert (zxids[-1], bool(gap)) == (cluster.history[last].zxid, has_gap)

@@ -14,7 +14,7 @@ from zkboot.backup.manifest import Manifest, backup_name_at
 from zkboot.backup.retention import DAY_SECONDS
 from zkboot.backup.store import ObjectListing
 from zkboot.model import ClusterIdentity
-from zkboot.stream import keep, segments
+from zkboot.stream import compaction, segments
 from zkboot.stream.replay import Span, Stream
 from zkboot.stream.segments import Segment
 
@@ -33,8 +33,8 @@ def backup(days: float, last: int, verified: bool, cluster_id: str = "c") -> tup
 def outdated(days: float, backups: list[tuple[BackupEntry, Manifest]], cluster_id: str = "c", own: str = "c") -> set[int]:
     """Return the days whose segments are deleted. Each day has one, and transaction 100 - N is the last one N days ago."""
     ensemble = ClusterIdentity(cluster_id, 1)
-    keys = {segments.key_of(STREAMS, ensemble, 99 - day, 100 - day, 1): NOW - day * DAY_SECONDS for day in range(60)}
-    found = keep.outdated(ObjectListing(keys, NOW), STREAMS, days, backups, own)
+    keys = {segments.build_segment_key(STREAMS, ensemble, 99 - day, 100 - day, 1): NOW - day * DAY_SECONDS for day in range(60)}
+    found = compaction.find_expired_segment_keys(ObjectListing(keys, NOW), STREAMS, days, backups, own)
     return {round((NOW - keys[key]) / DAY_SECONDS) for key in found}
 
 
@@ -61,7 +61,7 @@ class Killed(Exception):
 
 
 def test_merging_changes_no_transaction_and_can_end_at_any_moment(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(keep, "LONG", 2000)
+    monkeypatch.setattr(compaction, "MERGED_SEGMENT_BYTES", 2000)
     random.seed(5)
     bucket = Bucket()
     for server in (1, 2, 3):
@@ -70,13 +70,13 @@ def test_merging_changes_no_transaction_and_can_end_at_any_moment(monkeypatch: p
             last = min(after + random.randrange(9), E1 + 300)
             if not E1 + 100 <= after < E1 + 120:  # a gap
                 records = map(zk_data.record, range(after + 1, last + 1))
-                bucket.put(segments.key_of(STREAMS, ENSEMBLE, after, last, server), segments.pack(records))
+                bucket.put(segments.build_segment_key(STREAMS, ENSEMBLE, after, last, server), segments.encode_segment(records))
             after = last
-    spanning = segments.key_of(STREAMS, ENSEMBLE, E1 + 300, 2 * E1 + 1, 1)
-    bucket.put(spanning, segments.pack([zk_data.record(2 * E1 + 1)]))
+    spanning = segments.build_segment_key(STREAMS, ENSEMBLE, E1 + 300, 2 * E1 + 1, 1)
+    bucket.put(spanning, segments.encode_segment([zk_data.record(2 * E1 + 1)]))
     before = held(bucket)
     assert len(before) < 300
-    bucket.written = dict.fromkeys(bucket.written, time.time() - 2 * keep.SETTLED)
+    bucket.written = dict.fromkeys(bucket.written, time.time() - 2 * compaction.MERGE_AFTER_SECONDS)
     few, calls = len(bucket.objects), 0
 
     def confirm() -> None:
@@ -88,7 +88,7 @@ def test_merging_changes_no_transaction_and_can_end_at_any_moment(monkeypatch: p
     said: list[str] = []
     for _ in range(30):
         try:
-            keep.merge_small(repository(bucket), "c", confirm, said.append)
+            compaction.merge_small_segments(repository(bucket), "c", confirm, said.append)
         except Killed:
             assert held(bucket) == before
     assert held(bucket) == before and spanning in bucket.objects
@@ -100,25 +100,25 @@ def test_a_reader_finds_everything_although_its_segments_are_merged_meanwhile() 
     bucket = Bucket()
     for after in range(E1, E1 + 40, 10):
         records = map(zk_data.record, range(after + 1, after + 11))
-        bucket.put(segments.key_of(STREAMS, ENSEMBLE, after, after + 10, 1), segments.pack(records))
-    bucket.written = dict.fromkeys(bucket.written, time.time() - 2 * keep.SETTLED)
+        bucket.put(segments.build_segment_key(STREAMS, ENSEMBLE, after, after + 10, 1), segments.encode_segment(records))
+    bucket.written = dict.fromkeys(bucket.written, time.time() - 2 * compaction.MERGE_AFTER_SECONDS)
 
     def listed() -> list[Segment]:
-        return list(segments.listed(bucket.list(STREAMS).objects.items(), STREAMS, "c"))
+        return list(segments.parse_segment_keys(bucket.list(STREAMS).objects.items(), STREAMS, "c"))
 
     before = listed()
     for_all, for_one, for_instant = (Stream(bucket, before, listed) for _ in range(3))
-    instant = for_instant.instant(E1 + 15)
-    keep.merge_small(repository(bucket), "c", lambda: None, lambda text: None)
+    instant = for_instant.read_timestamp(E1 + 15)
+    compaction.merge_small_segments(repository(bucket), "c", lambda: None, lambda text: None)
     assert not set(before) & set(listed()), "all were merged"
-    assert [record.zxid for record in for_all.records([Span(E1, E1 + 40)])] == list(range(E1 + 1, E1 + 41))
-    assert [record.zxid for record in for_one.read(before[1])] == list(range(E1 + 11, E1 + 21))
-    assert instant is not None and for_instant.instant(E1 + 15) == instant
+    assert [record.zxid for record in for_all.read_records([Span(E1, E1 + 40)])] == list(range(E1 + 1, E1 + 41))
+    assert [record.zxid for record in for_one.read_segment(before[1])] == list(range(E1 + 11, E1 + 21))
+    assert instant is not None and for_instant.read_timestamp(E1 + 15) == instant
 
 
 def held(bucket: Bucket) -> set[int]:
     """Return the transactions of the first epoch that the reader of the stream finds."""
     listing = bucket.list(STREAMS)
-    stream = Stream(bucket, segments.listed(listing.objects.items(), STREAMS, "c"))
-    parts = keep.runs(sorted(s for s in stream.segments if keep.is_within_epoch(s)))
-    return {record.zxid for part in parts if part.after < part.last for record in stream.records([Span(*part)])}
+    stream = Stream(bucket, segments.parse_segment_keys(listing.objects.items(), STREAMS, "c"))
+    parts = compaction.find_contiguous_spans(sorted(s for s in stream.segments if compaction.is_within_epoch(s)))
+    return {record.zxid for part in parts if part.after_zxid < part.last_zxid for record in stream.read_records([Span(*part)])}

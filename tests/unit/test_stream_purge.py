@@ -7,8 +7,8 @@ import pytest
 from tests.lab import zk_data
 from zkboot.backup import file_selection
 from zkboot.settings.keys import Aws, Node, Settings
-from zkboot.stream import purge, sent
-from zkboot.stream.tail import Tail
+from zkboot.stream import local_purge, upload_progress
+from zkboot.stream.committed_log import CommittedLogReader
 from zkboot.zookeeper.data import folder_contents
 from zkboot.zookeeper.file_formats import data_files
 
@@ -32,8 +32,8 @@ class Disk:
         return self.others + len(list(self.folder.iterdir())) / 100
 
     def purge(self, shipped: int) -> str:
-        sent.write(self.settings.node.run_dir, shipped)
-        said, node = purge.purge(self.settings), self.settings.node
+        upload_progress.write_progress(self.settings.node.run_dir, shipped)
+        said, node = local_purge.purge_if_disk_is_filling(self.settings), self.settings.node
         found = folder_contents.DataFolderReader(node.data_dir, node.log_dir, 1000).read_contents()
         assert (found.zxid, found.damage) == (self.last, "")
         return said
@@ -45,7 +45,7 @@ class Disk:
 @pytest.fixture
 def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Disk:
     made = Disk(tmp_path)
-    monkeypatch.setattr(purge, "used", made.used)
+    monkeypatch.setattr(local_purge, "measure_disk_usage", made.used)
     return made
 
 
@@ -80,8 +80,8 @@ def test_proposals_that_were_never_committed_are_not_sent_after_a_purge(disk: Di
     zk_data.write_snapshot(disk.folder, disk.last)  # from the next leader
     disk.write(5)
     assert disk.purge(E1 + 5)
-    batch = Tail(str(disk.folder), str(disk.folder), E1 + 5, 1000).read(disk.last)
-    assert batch and (batch.after, batch.last) == (2 * E1, disk.last)
+    batch = CommittedLogReader(str(disk.folder), str(disk.folder), E1 + 5, 1000).read_batch(disk.last)
+    assert batch and (batch.after_zxid, batch.last_zxid) == (2 * E1, disk.last)
 
 
 @pytest.mark.parametrize("reached", [0, E1 + 12], ids=["a sender that starts again", "a sender that runs on"])
@@ -91,7 +91,7 @@ def test_a_purged_log_is_a_gap_and_not_the_end_of_its_epoch(disk: Disk, reached:
     disk.last = 2 * E1
     disk.write(3)
     assert "had not sent" in disk.purge(E1 + 12) and disk.has("log")[0] == E1 + 1
-    tail = Tail(str(disk.folder), str(disk.folder), reached, 1000)
-    tail.reached = reached or tail.beginning()
-    batch = tail.read(disk.last)
-    assert batch and batch.after == 2 * E1
+    tail = CommittedLogReader(str(disk.folder), str(disk.folder), reached, 1000)
+    tail.reached_zxid = reached or tail.find_zxid_before_oldest_log()
+    batch = tail.read_batch(disk.last)
+    assert batch and batch.after_zxid == 2 * E1

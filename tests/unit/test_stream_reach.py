@@ -22,12 +22,12 @@ from zkboot.backup.manifest import (
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ObjectListing
 from zkboot.model import ClusterIdentity, Unknown
-from zkboot.restore import reach
-from zkboot.restore.reach import Reach
+from zkboot.restore import stream_continuity
+from zkboot.restore.stream_continuity import StreamExtent
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import segments
-from zkboot.stream.buckets import Buckets
-from zkboot.stream.segments import MOST
+from zkboot.stream.buckets import BackupBuckets
+from zkboot.stream.segments import MAX_SEGMENT_TRANSACTIONS
 from zkboot.upkeep import backup_listing, tasks
 
 NOW = start_time_from_name("20261122T150000Z")
@@ -40,7 +40,7 @@ class Bucket:
     def __init__(self, *written: tuple[int, int, int, float]) -> None:
         self.contents: dict[str, bytes] = {}
         self.objects = {
-            segments.key_of("streams/orders/", ORDERS, a, last, server): NOW - ago for a, last, server, ago in written
+            segments.build_segment_key("streams/orders/", ORDERS, a, last, server): NOW - ago for a, last, server, ago in written
         }
         self.listed = 0
 
@@ -67,39 +67,49 @@ class Bucket:
 @pytest.mark.parametrize(
     ("written", "expected", "gap"),
     [
-        ([(5, 20, 1, 9.0), (12, 30, 2, 4.0)], Reach(30, 4.0), ""),
-        ([(5, 10, 1, 90.0), (10, 10, 1, 5.0)], Reach(10, 5.0), ""),
-        ([(5, 10, 1, 200.0), (10, 10, 1, 90.0)], Reach(10, 90.0), ""),
-        ([(5, 20, 1, 9.0), (25, 30, 2, 2.0)], Reach(20, 9.0), ""),  # the others are about to send it
-        ([(5, 20, 1, 90.0), (25, 30, 2, 70.0)], Reach(20, 90.0, 25), "the stream lacks the transactions after 0x14, up to 0x19"),
-        ([], Reach(10, None), "the stream has nothing after 0xa"),
-        ([(2, 8, 1, 30.0)], Reach(10, None), "the stream has nothing after 0xa"),
-        ([(5, 20, 1, 7200.0)], Reach(20, 7200.0), "the stream ends at 0x14, 2 h ago"),
-        ([(5, 20, segments.MERGED, 9.0)], Reach(20, None), "the stream has nothing after 0x14"),  # its parts are old
+        ([(5, 20, 1, 9.0), (12, 30, 2, 4.0)], StreamExtent(30, 4.0), ""),
+        ([(5, 10, 1, 90.0), (10, 10, 1, 5.0)], StreamExtent(10, 5.0), ""),
+        ([(5, 10, 1, 200.0), (10, 10, 1, 90.0)], StreamExtent(10, 90.0), ""),
+        ([(5, 20, 1, 9.0), (25, 30, 2, 2.0)], StreamExtent(20, 9.0), ""),  # the others are about to send it
+        (
+            [(5, 20, 1, 90.0), (25, 30, 2, 70.0)],
+            StreamExtent(20, 90.0, 25),
+            "the stream lacks the transactions after 0x14, up to 0x19",
+        ),
+        ([], StreamExtent(10, None), "the stream has nothing after 0xa"),
+        ([(2, 8, 1, 30.0)], StreamExtent(10, None), "the stream has nothing after 0xa"),
+        ([(5, 20, 1, 7200.0)], StreamExtent(20, 7200.0), "the stream ends at 0x14, 2 h ago"),
+        (
+            [(5, 20, segments.MERGED_SERVER_ID, 9.0)],
+            StreamExtent(20, None),
+            "the stream has nothing after 0x14",
+        ),  # its parts are old
     ],
 )
-def test_how_far_it_goes_on(written: list[tuple[int, int, int, float]], expected: Reach, gap: str) -> None:
-    found = reach.look(repository(Bucket(*written), "backups/orders/"), ORDERS, 10)
-    assert (found, found.gap) == (expected, gap)
+def test_how_far_it_goes_on(written: list[tuple[int, int, int, float]], expected: StreamExtent, gap: str) -> None:
+    found = stream_continuity.read_stream_extent(repository(Bucket(*written), "backups/orders/"), ORDERS, 10)
+    assert (found, found.gap_reason) == (expected, gap)
 
 
 @pytest.mark.parametrize("count", [1, 20])
 def test_the_volume_after_a_backup_is_that_of_its_unpacked_segments(count: int) -> None:
     bucket = Bucket(*((after, after + 1, 1, 60.0) for after in range(10, 10 + count)))
-    bucket.contents = dict.fromkeys(bucket.objects, segments.pack([bytes(1000)]))
+    bucket.contents = dict.fromkeys(bucket.objects, segments.encode_segment([bytes(1000)]))
     bucket.add_backup(7200)
     backups = repository(bucket, "backups/orders/")
-    assert reach.volume(backups, backups.read_manifest(backup_name_at(NOW - 7200))) == pytest.approx(count * 1000, rel=0.05)
+    assert stream_continuity.estimate_stream_bytes(backups, backups.read_manifest(backup_name_at(NOW - 7200))) == pytest.approx(
+        count * 1000, rel=0.05
+    )
 
 
 def test_the_segments_of_a_week_are_not_listed() -> None:
     """Only if none leads on from the backup, which may then be in one that is longer than all others."""
     week = [(at, at + 10, 1, 60.0) for at in range(0, 1_000_000, 10)]
     bucket = Bucket(*week)
-    assert reach.look(repository(bucket, "backups/orders/"), ORDERS, 900_000).last == 1_000_000
-    assert bucket.listed == (1_000_000 - 900_000 + MOST) // 10
+    assert stream_continuity.read_stream_extent(repository(bucket, "backups/orders/"), ORDERS, 900_000).last_zxid == 1_000_000
+    assert bucket.listed == (1_000_000 - 900_000 + MAX_SEGMENT_TRANSACTIONS) // 10
     merged = Bucket((0, 900_010, 1, 60.0), (900_010, 900_020, 1, 50.0))
-    assert reach.look(repository(merged, "backups/orders/"), ORDERS, 900_000).last == 900_020
+    assert stream_continuity.read_stream_extent(repository(merged, "backups/orders/"), ORDERS, 900_000).last_zxid == 900_020
 
 
 @pytest.mark.parametrize(
@@ -121,7 +131,7 @@ def test_a_gap_makes_a_backup_due_each_hour(
         metadata=SimpleNamespace(terminating=lambda: True), group=SimpleNamespace(wait=lambda hook: None)
     )
     told: list[str] = []
-    tasks.run_scheduled_backup(leaving, Buckets.of(settings, bucket), settings, told.append)
+    tasks.run_scheduled_backup(leaving, BackupBuckets.from_settings(settings, bucket), settings, told.append)
     assert told[-1] == said
     assert (f"{gap}: a new backup goes on from there" in told) == bool(gap)
     known = age_file.read_newest_backup(node.state_dir)
@@ -140,7 +150,7 @@ def test_a_gap_in_the_second_bucket_makes_one_due_too(tmp_path: Path) -> None:
     )
     told: list[str] = []
     settings = Settings("orders", Aws("b"), node, backup=backup)
-    tasks.run_scheduled_backup(leaving, Buckets.of(settings, first, second), settings, told.append)
+    tasks.run_scheduled_backup(leaving, BackupBuckets.from_settings(settings, first, second), settings, told.append)
     gap = "in copies, the stream lacks the transactions after 0x14, up to 0x19"
     assert told == [
         "no backup is due: the next one in 22 h",
@@ -154,12 +164,12 @@ def test_a_gap_in_the_second_bucket_makes_one_due_too(tmp_path: Path) -> None:
 def test_the_list_of_backups_says_how_far_the_stream_goes_on() -> None:
     bucket: Any = Bucket((5, 20, 1, 9.0))
     bucket.add_backup(7200)
-    listed = backup_listing.read_listing(repository(bucket, "backups/orders/"))._replace(stream_coverage=Reach(20, 9.0))
+    listed = backup_listing.read_listing(repository(bucket, "backups/orders/"))._replace(stream_coverage=StreamExtent(20, 9.0))
     assert backup_listing.format_listing_as_text(listed).endswith(
         "\nthe stream goes on from the newest verified one to 0x14, 9.0 s ago"
     )
     assert json.loads(backup_listing.format_listing_as_json(listed))["stream"] == {"zxid": "0x14", "age": 9.0, "gap": None}
-    broken = listed._replace(stream_coverage=Reach(10, None))
+    broken = listed._replace(stream_coverage=StreamExtent(10, None))
     assert backup_listing.format_listing_as_text(broken).endswith("\nthe stream has nothing after 0xa: a new backup is due")
     assert backup_listing.format_listing_as_text(listed._replace(stream_coverage=Unknown("no answer"))).endswith(
         "\nthe stream is unknown: no answer"
@@ -173,7 +183,9 @@ def test_the_list_does_not_look_for_the_stream_of_an_import() -> None:
     listed = backup_listing.read_listing(repository(bucket, "backups/orders/"))
     settings = Settings("orders", Aws("b"), backup=Backup(prefix="backups/orders/", bucket="b"))
     listed = listed._replace(
-        stream_coverage=reach.of_backups(BackupRepository.from_settings(bucket, settings), listed.backups_with_all_writes)
+        stream_coverage=stream_continuity.find_extent_after_newest_backup(
+            BackupRepository.from_settings(bucket, settings), listed.backups_with_all_writes
+        )
     )
     assert backup_listing.format_listing_as_text(listed).endswith(
         "\nthe stream goes on from the newest verified one to 0x14, 9.0 s ago"

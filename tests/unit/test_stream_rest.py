@@ -9,8 +9,8 @@ from tests.lab.stream import BACKUPS, STREAMS, node_backups
 from tests.unit.streams import SETTINGS, backed_up_twice
 from zkboot.model import ClusterIdentity
 from zkboot.settings.keys import Node
-from zkboot.stream import ship
-from zkboot.stream.tail import Tail
+from zkboot.stream import log_shipping
+from zkboot.stream.committed_log import CommittedLogReader
 
 E1, SEEDED = 1 << 32, 70_000 << 32
 
@@ -39,8 +39,10 @@ def test_a_seed_sends_what_the_former_stream_lacks_and_hardly_more(tmp_path: Pat
     zk_data.write_snapshot(tmp_path, SEEDED + 1)  # a leader writes one before it serves
     served = SEEDED + E1 + 1
     zk_data.write_log(tmp_path, [served])
-    tail = Tail(str(tmp_path), str(tmp_path), 0, 1000)
-    ship.unsent(tail, lambda *asked: sorted(bucket.list(*asked).objects.items()), STREAMS, ClusterIdentity("c", 2))
-    batch, both = tail.read(served), E1 + min(kept, 15)
-    assert batch and both - 6 < batch.after <= both and batch.last == served
-    assert len(batch.payloads) == E1 + kept - batch.after + 2
+    tail = CommittedLogReader(str(tmp_path), str(tmp_path), 0, 1000)
+    log_shipping.seek_to_first_unsent(
+        tail, lambda *asked: sorted(bucket.list(*asked).objects.items()), STREAMS, ClusterIdentity("c", 2)
+    )
+    batch, both = tail.read_batch(served), E1 + min(kept, 15)
+    assert batch and both - 6 < batch.after_zxid <= both and batch.last_zxid == served
+    assert len(batch.payloads) == E1 + kept - batch.after_zxid + 2

@@ -6,20 +6,20 @@ from pathlib import Path
 import pytest
 
 from tests.lab.zk_data import write_log, write_snapshot
-from zkboot.stream.tail import Tail
+from zkboot.stream.committed_log import CommittedLogReader
 
 E1, E2, E3 = (epoch << 32 for epoch in (1, 2, 3))
 
 
-def tail(folder: Path, reached: int = 0) -> Tail:
-    return Tail(str(folder), str(folder), reached, 1 << 20)
+def tail(folder: Path, reached: int = 0) -> CommittedLogReader:
+    return CommittedLogReader(str(folder), str(folder), reached, 1 << 20)
 
 
-def read(tail: Tail, served: int) -> list[tuple[int, int]]:
+def read(tail: CommittedLogReader, served: int) -> list[tuple[int, int]]:
     """Return the beginning and the end of each batch."""
     found = []
-    while batch := tail.read(served):
-        found.append((batch.after, batch.last))
+    while batch := tail.read_batch(served):
+        found.append((batch.after_zxid, batch.last_zxid))
     return found
 
 
@@ -75,12 +75,12 @@ def test_a_server_that_rejoined_goes_on_after_the_snapshot(tmp_path: Path) -> No
     assert read(live, E1 + 7) == []
     write_log(tmp_path, of(E1, range(8, 10)))
     assert read(live, E1 + 9) == [(E1 + 7, E1 + 9)]
-    assert tail(tmp_path).beginning() == E1 + 7
+    assert tail(tmp_path).find_zxid_before_oldest_log() == E1 + 7
 
 
 @pytest.mark.timeout(60)
 def test_a_zxid_that_is_logged_twice_is_read_once(tmp_path: Path) -> None:
     """A leader logs the error of a malformed request under the zxid of the write before it."""
     write_log(tmp_path, [*of(E1, (1, 2, 3, 3, 4)), E2 + 1])
-    batch = tail(tmp_path, E1 + 1).read(E2 + 1)
-    assert batch and (batch.after, batch.last, len(batch.payloads)) == (E1 + 1, E2 + 1, 4)
+    batch = tail(tmp_path, E1 + 1).read_batch(E2 + 1)
+    assert batch and (batch.after_zxid, batch.last_zxid, len(batch.payloads)) == (E1 + 1, E2 + 1, 4)

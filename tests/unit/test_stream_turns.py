@@ -11,7 +11,7 @@ import pytest
 from tests.lab.zk_data import write_log
 from zkboot.model import ClusterIdentity
 from zkboot.settings.keys import Aws, Node, Settings
-from zkboot.stream import sent, ship
+from zkboot.stream import log_shipping, upload_progress
 
 
 def test_after_a_long_turn_the_next_one_is_not_later(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -23,50 +23,61 @@ def test_after_a_long_turn_the_next_one_is_not_later(tmp_path: Path, monkeypatch
         now += seconds
         return len(turns) == 4
 
-    def send(served: ship.Served) -> bool:
+    def send(served: log_shipping.VoterStatus) -> bool:
         nonlocal now
         turns.append(now)
         now += 5
         return True
 
-    monkeypatch.setattr(ship, "time", SimpleNamespace(time=lambda: now))
-    monkeypatch.setattr(ship, "look", lambda settings: ship.Served(ClusterIdentity("c", 1), 1, 1, 0, 3))
-    monkeypatch.setattr(ship, "Shipper", lambda *_: SimpleNamespace(ship=send))
+    monkeypatch.setattr(log_shipping, "time", SimpleNamespace(time=lambda: now))
+    monkeypatch.setattr(
+        log_shipping, "query_voter_status", lambda settings: log_shipping.VoterStatus(ClusterIdentity("c", 1), 1, 1, 0, 3)
+    )
+    monkeypatch.setattr(log_shipping, "LogShipper", lambda *_: SimpleNamespace(ship=send))
     stop: Any = SimpleNamespace(wait=wait)
     bucket: Any = None
-    ship.run(Settings("demo", Aws("b"), node=Node(run_dir=str(tmp_path))), [bucket], lambda text: None, stop)
-    assert turns[:4] == [ship.AWAIT, *(ship.INTERVAL * number for number in (1, 2, 3))]
+    log_shipping.ship_until_stopped(
+        Settings("demo", Aws("b"), node=Node(run_dir=str(tmp_path))), [bucket], lambda text: None, stop
+    )
+    assert turns[:4] == [
+        log_shipping.SERVER_POLL_SECONDS,
+        *(log_shipping.FOLLOWER_INTERVAL_SECONDS * number for number in (1, 2, 3)),
+    ]
 
 
 def test_a_second_bucket_that_hangs_does_not_delay_the_first(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     turns, third_turn, answers, stop = list[int](), Event(), Event(), Event()
 
-    def to_first(served: ship.Served) -> bool:
+    def to_first(served: log_shipping.VoterStatus) -> bool:
         turns.append(served.zxid)
         if len(turns) == 3:
             third_turn.set()
         return True
 
-    monkeypatch.setattr(ship, "pause", lambda now, served: 0.01)
-    monkeypatch.setattr(ship, "look", lambda settings: ship.Served(ClusterIdentity("c", 1), 1, 7, 0, 3))
-    monkeypatch.setattr(ship, "Shipper", lambda bucket, *_: SimpleNamespace(ship=bucket))
+    monkeypatch.setattr(log_shipping, "seconds_until_next_upload", lambda now, served: 0.01)
+    monkeypatch.setattr(
+        log_shipping, "query_voter_status", lambda settings: log_shipping.VoterStatus(ClusterIdentity("c", 1), 1, 7, 0, 3)
+    )
+    monkeypatch.setattr(log_shipping, "LogShipper", lambda bucket, *_: SimpleNamespace(ship=bucket))
     buckets: Any = [to_first, lambda served: answers.wait()]
     run_dir = f"{tmp_path}/run"
     with ThreadPoolExecutor() as threads:
-        running = threads.submit(ship.run, Settings("demo", Aws("b"), node=Node(run_dir=run_dir)), buckets, print, stop)
-        in_time, meanwhile = third_turn.wait(30), sent.last(run_dir)
+        running = threads.submit(
+            log_shipping.ship_until_stopped, Settings("demo", Aws("b"), node=Node(run_dir=run_dir)), buckets, print, stop
+        )
+        in_time, meanwhile = third_turn.wait(30), upload_progress.read_last_uploaded_zxid(run_dir)
         answers.set()
         stop.set()
         running.result()
     assert in_time and meanwhile == 0, "a log is kept until every bucket has it"
-    assert sent.last(run_dir) == 7
+    assert upload_progress.read_last_uploaded_zxid(run_dir) == 7
 
 
 @pytest.mark.parametrize("voters", [1, 2, 3, 5])
 def test_the_leader_alone_sends_every_three_seconds(voters: int) -> None:
     """So it does not matter which other voters are dead."""
-    leader = ship.Served(ClusterIdentity("c", 1), 1, 1, voters - 1, voters, leads=True)
-    assert max(ship.pause(now / 4, leader) for now in range(100)) <= 3
+    leader = log_shipping.VoterStatus(ClusterIdentity("c", 1), 1, 1, voters - 1, voters, is_leader=True)
+    assert max(log_shipping.seconds_until_next_upload(now / 4, leader) for now in range(100)) <= 3
 
 
 @pytest.mark.parametrize(
@@ -75,11 +86,11 @@ def test_the_leader_alone_sends_every_three_seconds(voters: int) -> None:
 def test_a_new_leader_or_generation_does_not_wait_for_its_turn(
     monkeypatch: pytest.MonkeyPatch, change: dict[str, Any], seconds: int
 ) -> None:
-    follower, waited = ship.Served(ClusterIdentity("c", 1), 1, 1, 0, 3), list[float]()
-    monkeypatch.setattr(ship, "time", SimpleNamespace(time=lambda: sum(waited)))
-    monkeypatch.setattr(ship, "look", lambda settings: follower._replace(**change))
+    follower, waited = log_shipping.VoterStatus(ClusterIdentity("c", 1), 1, 1, 0, 3), list[float]()
+    monkeypatch.setattr(log_shipping, "time", SimpleNamespace(time=lambda: sum(waited)))
+    monkeypatch.setattr(log_shipping, "query_voter_status", lambda settings: follower._replace(**change))
     stop: Any = SimpleNamespace(wait=waited.append)
-    ship.wait_for_turn(Settings("demo", Aws("b")), follower, stop)
+    log_shipping.wait_for_next_upload(Settings("demo", Aws("b")), follower, stop)
     assert sum(waited) == seconds
 
 
@@ -88,7 +99,10 @@ def test_a_log_that_stands_still_beside_writes_does_not_count_as_sent(tmp_path: 
     write_log(tmp_path / "version-2", [(1 << 32) + 1])
     bucket: Any = SimpleNamespace(bucket="b", put=lambda key, body: None, list=lambda prefix, after: iter(()))
     said = list[str]()
-    shipper = ship.Shipper(bucket, Settings("demo", Aws("b"), node=Node(data_dir=str(tmp_path))), said.append)
-    sends = [shipper.ship(ship.Served(ClusterIdentity("c", 1), 1, (1 << 32) + served, 0, 3)) for served in (1, 5, 5, 6)]
+    shipper = log_shipping.LogShipper(bucket, Settings("demo", Aws("b"), node=Node(data_dir=str(tmp_path))), said.append)
+    sends = [
+        shipper.ship_committed(log_shipping.VoterStatus(ClusterIdentity("c", 1), 1, (1 << 32) + served, 0, 3))
+        for served in (1, 5, 5, 6)
+    ]
     assert sends == [True, True, True, False], "a server that got a snapshot logs nothing until the next write"
     assert "its log does not lead on from 0x100000001" in said[-1]

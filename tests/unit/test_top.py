@@ -6,22 +6,22 @@ import struct
 import pytest
 
 from tests.lab import zk_data
-from zkboot.restore import top
+from zkboot.restore import tree_usage
 from zkboot.zookeeper.file_formats import log_blocks
 from zkboot.zookeeper.file_formats.transactions import DELETE, SET_DATA
 
 
 def test_many_small_parents_and_one_large_znode(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(top, "MOST", 40)
+    monkeypatch.setattr(tree_usage, "MAX_TALLIES", 40)
     topics = [f"/brokers/topics/{number}{below}" for number in range(500) for below in ("", "/partitions", "/partitions/0")]
     znodes = [*map(zk_data.znode, ["", "/brokers", "/brokers/topics", *topics, "/small"]), zk_data.znode("/blob", bytes(900_000))]
-    counts = top.Counts()
-    counts.load(io.BytesIO(struct.pack(">4siq", b"ZKSN", 2, -1) + zk_data.tree(*znodes)), "snapshot")
+    counts = tree_usage.UsageCounter()
+    counts.load_snapshot(io.BytesIO(struct.pack(">4siq", b"ZKSN", 2, -1) + zk_data.tree(*znodes)), "snapshot")
     assert len(counts.paths) <= 40
-    _, blob, many = counts.subtrees(lambda tally: (tally.znodes, tally.size), 3)
-    assert (blob.name, blob.size, many.name, many.number) == ("/blob", 900_000, "/brokers/topics", 1500)
-    counts.begin()
+    _, blob, many = counts.rank_subtrees(lambda tally: (tally.znodes, tally.size), 3)
+    assert (blob.name, blob.size, many.name, many.quantity) == ("/blob", 900_000, "/brokers/topics", 1500)
+    counts.start_window()
     grow = zk_data.text("/small") + zk_data.text("x" * 50_000) + bytes(4)
     log = zk_data.record(1, zk_data.text("/blob"), DELETE) + zk_data.record(2, grow, SET_DATA) + zk_data.record(3, grow, SET_DATA)
-    counts.follow(log_blocks.parse_blocks(log, 0)[0][0])
-    assert counts.subtrees(lambda tally: (0, tally.size - tally.size_before), 3) == [("/small", 0, 50_000)]
+    counts.count_transactions(log_blocks.parse_blocks(log, 0)[0][0])
+    assert counts.rank_subtrees(lambda tally: (0, tally.size - tally.size_before), 3) == [("/small", 0, 50_000)]

@@ -4,14 +4,14 @@ import pytest
 
 from zkboot.cli.log_search import instant_of
 from zkboot.errors import UsageError
-from zkboot.restore.restore_point_parser import point_of
+from zkboot.restore.restore_point_parser import parse_restore_point
 
 
 @pytest.mark.parametrize(
     "typed", ["2023-11-14 22:13:20.25 UTC", "2023-11-15T03:43:20.25+05:30", "1700000000.25", "@1700000000.25", "1700000000250"]
 )
 def test_a_time_means_the_same_for_the_logs_and_for_the_backups(typed: str) -> None:
-    assert (point_of(typed).instant, instant_of(typed, 0)) == (1700000000.25, 1700000000250)
+    assert (parse_restore_point(typed).timestamp, instant_of(typed, 0)) == (1700000000.25, 1700000000250)
 
 
 @pytest.mark.parametrize("typed", ["10m", "10m ago", "10 Minutes ago"])
@@ -21,7 +21,7 @@ def test_the_logs_take_how_long_ago(typed: str) -> None:
 
 @pytest.mark.parametrize("zxid", [0x100000000, 0x100000A31, 0xFF00000001, 0x1000200000007])
 def test_a_zxid_may_be_decimal_as_clients_show_it(zxid: int) -> None:
-    assert point_of(str(zxid))[1:] == point_of(hex(zxid))[1:] == (zxid, None)
+    assert parse_restore_point(str(zxid))[1:] == parse_restore_point(hex(zxid))[1:] == (zxid, None)
     with pytest.raises(UsageError, match="is a transaction, not a time"):
         instant_of(str(zxid), 0)
 
@@ -29,4 +29,4 @@ def test_a_zxid_may_be_decimal_as_clients_show_it(zxid: int) -> None:
 @pytest.mark.parametrize("typed", ["", "4294969905.5", "@4294969905", "9" * 5000, "9" * 400 + "d"], ids=lambda text: text[:12])
 def test_what_is_neither_is_refused(typed: str) -> None:
     with pytest.raises(UsageError, match="is no time and no transaction"):
-        point_of(typed)
+        parse_restore_point(typed)

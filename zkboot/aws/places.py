@@ -16,7 +16,7 @@ from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ObjectListing, ReadOnlyStore
 from zkboot.errors import Damaged, UnknownFact, UsageError
 from zkboot.settings.keys import Settings
-from zkboot.stream.buckets import Buckets
+from zkboot.stream.buckets import BackupBuckets
 from zkboot.text import instant
 
 
@@ -104,9 +104,9 @@ class BucketAsOf(Versions):
             raise
 
 
-def buckets(settings: Settings, quick: bool = False) -> Buckets:
+def buckets(settings: Settings, quick: bool = False) -> BackupBuckets:
     """Open the cluster's backup and copy buckets. With `fail_fast`, a call to the copy bucket gives up after some seconds."""
-    return Buckets.of(settings, S3Backups(settings), S3Backups.of_copies(settings, quick))
+    return BackupBuckets.from_settings(settings, S3Backups(settings), S3Backups.of_copies(settings, quick))
 
 
 def read_only(settings: Settings, place: BackupLocation) -> BackupRepository:

@@ -69,7 +69,7 @@ def backups(options: Namespace) -> int:
     cannot be read.
     """
     from zkboot.loop.unknown_facts import learn
-    from zkboot.restore import reach
+    from zkboot.restore import stream_continuity
     from zkboot.upkeep import backup_listing
 
     settings, repository = opened(options)
@@ -77,7 +77,11 @@ def backups(options: Namespace) -> int:
     cluster_id = of_several(options, settings, repository, listed.writer_cluster_ids)
     listed = listed.filter_by_cluster(options.of) if options.of else listed._replace(selected_cluster_id=cluster_id)
     if listed.selected_cluster_id or len(listed.writer_cluster_ids) < 2:
-        listed = listed._replace(stream_coverage=learn(lambda: reach.of_backups(repository, listed.backups_with_all_writes)))
+        listed = listed._replace(
+            stream_coverage=learn(
+                lambda: stream_continuity.find_extent_after_newest_backup(repository, listed.backups_with_all_writes)
+            )
+        )
     if not listed.rows and repository.read_only and not options.of and not options.json:
         print(repository.no_backup_error())
     else:
@@ -124,7 +128,7 @@ def verify(options: Namespace) -> int:
         if options.scheduled:
             tasks.run_scheduled_drill(world(settings), repository, settings, speaker(options))
         elif options.drill:
-            drill.drill(repository, settings, _to_verify(options, settings, repository), by, speaker(options))
+            drill.run_drill(repository, settings, _to_verify(options, settings, repository), by, speaker(options))
         else:
             verify.verify_and_mark_backup(repository, _to_verify(options, settings, repository), by, speaker(options))
     return DONE
@@ -132,7 +136,7 @@ def verify(options: Namespace) -> int:
 
 def _to_verify(options: Namespace, settings: Settings, repository: "BackupRepository") -> "Manifest":
     """Return the named backup, or else the latest one. If several clusters have backups, return the selected cluster's latest."""
-    from zkboot.restore.source_selection import not_one
+    from zkboot.restore.source_selection import refuse_none_or_many_clusters
 
     writers = {} if options.name else repository.manifests_by_cluster_id()
     if options.name or (len(writers) < 2 and options.of is None):
@@ -141,8 +145,8 @@ def _to_verify(options: Namespace, settings: Settings, repository: "BackupReposi
     if cluster_id in writers:
         return writers[cluster_id][0]
     if options.of:
-        raise not_one(repository, {}, f" of cluster {options.of}")
-    raise not_one(repository, writers, "")
+        raise refuse_none_or_many_clusters(repository, {}, f" of cluster {options.of}")
+    raise refuse_none_or_many_clusters(repository, writers, "")
 
 
 @command(
@@ -161,7 +165,7 @@ def prune(options: Namespace) -> int:
     from zkboot.upkeep import backup_listing, prune, tasks
 
     settings = settings_of(options)
-    repository = buckets_of(settings).first
+    repository = buckets_of(settings).primary
     if options.dry_run:
         print_as(
             options,

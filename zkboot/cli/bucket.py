@@ -71,9 +71,9 @@ def restore(options: Namespace) -> int:
     written in one transaction; of a larger subtree, the earlier parts stay written.
     """
     from zkboot.cli import moves, question
-    from zkboot.restore import whole
-    from zkboot.restore.restore_point_parser import point_of
-    from zkboot.stream.point_in_time import Point
+    from zkboot.restore import planning
+    from zkboot.restore.restore_point_parser import parse_restore_point
+    from zkboot.stream.point_in_time import RestorePoint
 
     if options.clients_stay_here and (options.to is not None or options.path is not None or options.abort):
         raise UsageError("--clients-stay-here does not work with --to, --path or --abort")
@@ -91,61 +91,64 @@ def restore(options: Namespace) -> int:
         return new_generation(options, "restore", "")
     if moves.only_marks(options):
         return moves.mark_competitors(options, settings)
-    end = Point(zxid=point_of(getattr(options, "end", None)).zxid)
-    before = point_of(options.before)
+    end = RestorePoint(zxid=parse_restore_point(getattr(options, "end", None)).zxid)
+    before = parse_restore_point(options.before)
     adopt = options.adopt_cluster_id or options.place is not None
     with nothing_done(), advice_on_damage("nothing was done; zkboot backups lists the other backups"):
         _, repository = opened(options)
         moves.expect_restore_is_meant(options, world(settings), settings)
-        asked = plans.Asked(options.name, before, adopt, end, meant(options, repository), options.planned_move)
-        chosen = whole.choose(world(settings), repository, settings, asked, speaker(options))
-        effect = question.of_restore(options, world(settings), buckets_of(settings).first, settings, chosen)
+        asked = plans.RestoreRequest(options.name, before, adopt, end, meant(options, repository), options.planned_move)
+        chosen = planning.plan_restore(world(settings), repository, settings, asked, speaker(options))
+        effect = question.of_restore(options, world(settings), buckets_of(settings).primary, settings, chosen)
     if options.dry_run:
         speaker(options)(f"without --dry-run, this command {effect}")
         return DONE
-    pinned_zxid = None if options.name else chosen.last  # a backup's name fixes the restore point already
-    confirm(options, settings, effect, f"{chosen.manifest.cluster_id} {chosen.last}", pinned_zxid)
+    pinned_zxid = None if options.name else chosen.last_zxid  # a backup's name fixes the restore point already
+    confirm(options, settings, effect, f"{chosen.manifest.cluster_id} {chosen.last_zxid}", pinned_zxid)
 
     def restore_and_settle(here: "World", own_settings: Settings, say: "Say") -> int:
-        code = execution.restore(here, own_settings, say, chosen, options.replace_live)
+        code = execution.execute_restore_plan(here, own_settings, say, chosen, options.replace_live)
         if code == DONE:
             moves.settle_after_restore(options, here, own_settings, chosen)
         return code
 
-    return with_first_backup(options, restore_and_settle, chosen.done)
+    return with_first_backup(options, restore_and_settle, chosen.success_message)
 
 
 def _restore_to(options: Namespace) -> int:
-    from zkboot.restore import export
+    from zkboot.restore import datadir_export
 
     others = ("path", "delete_newer", "reuse_numbers", "dry_run", "abort", "replace_live", "planned_move", "instance")
     if not options.to or any(getattr(options, name) for name in others):
         raise UsageError("--to needs a folder, and works only with a backup's name, --latest or --before")
-    point = restore_point_parser.point_of(options.before)
+    point = restore_point_parser.parse_restore_point(options.before)
     _, repository, cluster_id = open_cluster_backups(options)
-    export.write(repository, cluster_id, options.name, point, options.to, speaker(options))
+    datadir_export.export_datadir(repository, cluster_id, options.name, point, options.to, speaker(options))
     return DONE
 
 
 def _restore_path(options: Namespace, settings: Settings) -> int:
-    from zkboot.restore import restore_path
+    from zkboot.restore import subtree_restore
 
     if options.before is None or options.abort or options.replace_live or options.adopt_cluster_id:
         raise UsageError("--path needs --before, and does not work with --abort, --replace-live or --adopt-cluster-id")
     if options.place is not None or options.as_of is not None or options.of is not None or options.planned_move:
         raise UsageError("--path uses the cluster's own backups:", "remove --from, --as-of, --of and --planned-move")
-    path = restore_path.checked(options.path)
+    path = subtree_restore.validate_path(options.path)
     here = world(settings)
     with nothing_done():
-        living = restore_path.Living.of(here, settings)
-        past = restore_path.past_of(here, buckets_of(settings).first, settings, options.before)
-        found = restore_path.compare(living, past, path, options.delete_newer, options.reuse_numbers)
-    print_as(options, found, restore_path.as_text, restore_path.as_json)
-    if found.plan.empty or options.dry_run:
+        living = subtree_restore.LiveEnsemble.from_settings(here, settings)
+        past = subtree_restore.make_past_subtree_reader(here, buckets_of(settings).primary, settings, options.before)
+        found = subtree_restore.compare_with_past(living, past, path, options.delete_newer, options.reuse_numbers)
+    print_as(options, found, subtree_restore.format_comparison, subtree_restore.format_comparison_json)
+    if found.plan.is_empty or options.dry_run:
         return DONE
-    paths = [[one.path for one in part] for part in (found.plan.create, found.plan.change, found.plan.acls, found.plan.delete)]
+    paths = [
+        [one.path for one in part]
+        for part in (found.plan.creations, found.plan.data_changes, found.plan.acl_changes, found.plan.deletions)
+    ]
     effect = "writes this into the ensemble, which keeps serving"
-    confirm(options, settings, effect, f"{found.past.last} {paths}", found.past.last)
-    restore_path.write(living, found.plan, speaker(options))
-    speaker(options)(f"{path} is back {restore_path.moment_of(found.past)}")
+    confirm(options, settings, effect, f"{found.past.last_zxid} {paths}", found.past.last_zxid)
+    subtree_restore.apply_subtree_plan(living, found.plan, speaker(options))
+    speaker(options)(f"{path} is back {subtree_restore.describe_restore_point(found.past)}")
     return DONE

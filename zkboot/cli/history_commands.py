@@ -31,11 +31,11 @@ def history(options: Namespace) -> int:
     the stream, with --json on stderr. If it finds no change, the exit code is 1; it is 3 if a gap may hide one.
     """
     from zkboot.cli import past
-    from zkboot.restore import history
+    from zkboot.restore import history_reader
 
-    since = restore_point_parser.point_of(options.since)
+    since = restore_point_parser.parse_restore_point(options.since)
     _, repository, cluster_id = open_cluster_backups(options)
-    told = history.read(repository, cluster_id, options.path, options.below, since)
+    told = history_reader.read_znode_history(repository, cluster_id, options.path, options.below, since)
     print_as(options, told, lambda told: past.format_history(told, options.below, place_of(options)), past.history_json)
     if options.json and not told.is_complete:
         print(*past.history_limits(told), sep="\n", file=sys.stderr)
@@ -62,23 +62,27 @@ def show(options: Namespace) -> int:
     is 1 if the znode did not exist; it is 3 if the bucket does not reach that moment, and the znode did not exist before.
     """
     from zkboot.cli import past
-    from zkboot.restore import moment
+    from zkboot.restore import past_znodes
     from zkboot.zookeeper.file_formats.znode_tree import SubtreeDepth
 
-    point = restore_point_parser.point_of(options.before) if options.at is None else restore_point_parser.up_to(options.at)
+    point = (
+        restore_point_parser.parse_restore_point(options.before)
+        if options.at is None
+        else restore_point_parser.parse_inclusive_restore_point(options.at)
+    )
     _, repository, cluster_id = open_cluster_backups(options)
-    found = search.find(repository, point, cluster_id)
+    found = search.find_restore_chain(repository, point, cluster_id)
     depth = SubtreeDepth.ZNODE_ONLY if options.raw else SubtreeDepth.CHILD_NAMES
-    told = past.seen(options.path, found, moment.znodes_at(repository, found, options.path, depth))
+    told = past.seen(options.path, found, past_znodes.read_znodes_at(repository, found, options.path, depth))
     if not options.raw:
         print_as(options, told, past.show, past.show_json)
     elif told.znode is None:
-        raise (UnknownFact if found.gap else ZkbootError)(past.show(told))
+        raise (UnknownFact if found.gap_reason else ZkbootError)(past.show(told))
     else:
         sys.stdout.buffer.write(told.znode.data)
     if told.znode:
         return DONE
-    return WAITING if found.gap else FAILED
+    return WAITING if found.gap_reason else FAILED
 
 
 @command(Group.LOOK, "zkboot top --since '30m ago'", SINCE, *PLACE, OF, *FROM_ANYWHERE)
@@ -90,9 +94,9 @@ def top(options: Namespace) -> int:
     hour, as far as the newest backup reaches back. Sizes are estimates.
     """
     from zkboot.cli import past
-    from zkboot.restore import top
+    from zkboot.restore import tree_usage
 
-    since = restore_point_parser.point_of(options.since)
+    since = restore_point_parser.parse_restore_point(options.since)
     settings, repository, cluster_id = open_cluster_backups(options)
-    print_as(options, top.read(repository, settings, cluster_id, since), past.top, past.top_json)
+    print_as(options, tree_usage.build_usage_report(repository, settings, cluster_id, since), past.top, past.top_json)
     return DONE

@@ -14,7 +14,7 @@ from zkboot.errors import UnknownFact, UsageError
 from zkboot.monitoring.logs.journal import METRICS
 from zkboot.remote import discovery
 from zkboot.remote.progress import UNIT as REQUEST
-from zkboot.restore import when
+from zkboot.restore import time_parser
 from zkboot.settings.keys import Aws
 from zkboot.settings.loading import load
 from zkboot.text import instant_in_ms, readable
@@ -84,7 +84,7 @@ def of_options(options: argparse.Namespace) -> Asked:
 
 def instant_of(text: str, now: float) -> int:
     """Return the time that the operator typed, in milliseconds since 1970, and never negative. Raises UsageError."""
-    return max(round(when.read_time(text, now) * 1000), 0)
+    return max(round(time_parser.parse_time(text, now) * 1000), 0)
 
 
 def tell(asked: Asked) -> Iterator[StoredEvent]:

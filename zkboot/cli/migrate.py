@@ -171,7 +171,7 @@ def import_(options: Namespace) -> int:
     os.nice(BESIDE_A_SERVER)
     asked = snapshot_conversion.ImportRequest(options.path, options.data_log_dir)
     with backup_lock(options, settings), nothing_done():
-        made = backup_import.import_as_backup(world(settings), buckets_of(settings).first, settings, asked, speak)
+        made = backup_import.import_as_backup(world(settings), buckets_of(settings).primary, settings, asked, speak)
     restore_line = f"zkboot restore {made.name} --adopt-cluster-id"
     hint = f"{restore_line} --cluster {settings.cluster}" if remote else f"sudo {restore_line}"
     speak(f"imported {options.path} as backup {made.name}; to continue from it, type: {hint}", backup=made.name)

@@ -1,4 +1,4 @@
-"""The part of `zkboot restore` that settles which of two clusters is active. `zkboot.restore.succession` has the rules."""
+"""The part of `zkboot restore` that settles which of two clusters is active. `zkboot.restore.active_cluster` has the rules."""
 
 from argparse import Namespace
 from collections.abc import Callable
@@ -12,10 +12,10 @@ from zkboot.model import ClusterRecord, GenerationState
 from zkboot.operator import preconditions
 from zkboot.operator.preconditions import Refused
 from zkboot.record import store as records
-from zkboot.restore import succession
-from zkboot.restore.plans import Chosen
+from zkboot.restore import active_cluster
+from zkboot.restore.plans import RestorePlan
 from zkboot.settings.keys import Settings
-from zkboot.stream.buckets import Buckets
+from zkboot.stream.buckets import BackupBuckets
 from zkboot.world import World
 
 # With one of these options, `--clients-stay-here` is part of a restore. Without them, it only writes markers.
@@ -39,8 +39,8 @@ def mark_competitors(options: Namespace, settings: Settings) -> int:
         record, _ = records.read(here.store, settings.cluster) or (None, "")
         if record is None:
             raise Refused(f"cluster {settings.cluster} has no record: nothing was done", "to restore it too, add --from")
-        named = meant(options, buckets.first)
-        competitors = succession.find_competitors(buckets, settings, record, named)
+        named = meant(options, buckets.primary)
+        competitors = active_cluster.find_competitors(buckets, settings, record, named)
     if named is not None and named not in competitors:
         problem = "is this cluster" if named == record.cluster_id else "has no backup in this cluster's buckets"
         raise Refused(f"{named} {problem}: nothing was done", "--of takes the id of the other cluster")
@@ -82,7 +82,7 @@ def expect_restore_is_meant(options: Namespace, here: World, settings: Settings)
         )
 
 
-def settle_after_restore(options: Namespace, here: World, settings: Settings, chosen: Chosen) -> None:
+def settle_after_restore(options: Namespace, here: World, settings: Settings, chosen: RestorePlan) -> None:
     """Mark the inactive cluster as moved once the restored cluster serves, and tell the operator the result.
 
     The member that completed the generation has tried this once. But that member does not wait for the source's stream, and it
@@ -96,15 +96,15 @@ def settle_after_restore(options: Namespace, here: World, settings: Settings, ch
         record, _ = records.read(here.store, settings.cluster) or (None, "")
         if record is None:
             raise UnknownFact("the record is missing")
-        source_id = succession.source_cluster_id(
+        source_id = active_cluster.find_competing_cluster_id(
             parse_restore_source(chosen.source), chosen.manifest, record.cluster_id, settings
         )
         with if_ended(unfinished):
             if source_id and (options.clients_stay_here or options.planned_move):
-                _keep_clients_here(here, buckets, record, {source_id: chosen.last}, speak)
+                _keep_clients_here(here, buckets, record, {source_id: chosen.last_zxid}, speak)
             elif source_id:
                 _announce_when_known(here, buckets, settings, record, source_id, speak)
-            elif options.clients_stay_here and (competitors := succession.find_competitors(buckets, settings, record, None)):
+            elif options.clients_stay_here and (competitors := active_cluster.find_competitors(buckets, settings, record, None)):
                 _keep_clients_here(here, buckets, record, competitors, speak)
     except UnknownFact as error:
         speak(f"WARNING: the restored cluster serves, but {error}")
@@ -114,31 +114,31 @@ def settle_after_restore(options: Namespace, here: World, settings: Settings, ch
 
 
 def _keep_clients_here(
-    here: World, buckets: Buckets, record: ClusterRecord, competitors: dict[str, int], speak: Callable[[str], None]
+    here: World, buckets: BackupBuckets, record: ClusterRecord, competitors: dict[str, int], speak: Callable[[str], None]
 ) -> None:
-    succession.keep_clients_here(buckets, record.cluster_id, competitors)
+    active_cluster.mark_competitors_moved(buckets, record.cluster_id, competitors)
     here.backups.moved(record.cluster_id)  # this node's alarm ends at once
-    where = " and ".join(str(repository.location) for repository in buckets.both)
+    where = " and ".join(str(repository.location) for repository in buckets.repositories)
     speak(f"the clients stay here: cluster {' and '.join(sorted(competitors))} is marked as moved in {where}")
 
 
 def _announce_when_known(
-    here: World, buckets: Buckets, settings: Settings, record: ClusterRecord, source_id: str, speak: Callable[[str], None]
+    here: World, buckets: BackupBuckets, settings: Settings, record: ClusterRecord, source_id: str, speak: Callable[[str], None]
 ) -> None:
     """Announce the restore as soon as it is known whether the source cluster still runs, or warn that this stays unknown.
 
     The wait lasts as long as a running source may write nothing to its stream, and a little longer in case the bucket fails.
     """
-    deadline = here.clock.monotonic() + succession.longest_silence(settings) + 2 * settings.timing.turn_pause
+    deadline = here.clock.monotonic() + active_cluster.max_seconds_between_segments(settings) + 2 * settings.timing.turn_pause
     while True:
         try:
-            here.backups.announce(record, buckets.first.list_objects().listed_at, speak)
+            here.backups.announce(record, buckets.primary.list_objects().listed_at, speak)
             return
         except UnknownFact as error:
-            if isinstance(error, succession.NoEvidence) or here.clock.monotonic() >= deadline:
+            if isinstance(error, active_cluster.NoEvidence) or here.clock.monotonic() >= deadline:
                 speak(
                     f"WARNING: it is unknown whether cluster {source_id} still runs ({error.problem}), so it is not marked as "
-                    f"moved. If the clients stay here, type {succession.command_to_stay(source_id)}, which restores nothing"
+                    f"moved. If the clients stay here, type {active_cluster.format_clients_stay_command(source_id)}, which restores nothing"
                 )
                 return
         here.clock.sleep(settings.timing.turn_pause)

@@ -8,10 +8,10 @@ import json
 from typing import NamedTuple
 
 from zkboot.cli.hints import AS_SAID, Hints
-from zkboot.restore.coverage import Gap
-from zkboot.restore.history import Event, History
-from zkboot.restore.top import Top
-from zkboot.stream.point_in_time import Moment, missing
+from zkboot.restore.history_reader import ZnodeEvent, ZnodeHistory
+from zkboot.restore.stream_coverage import StreamGap
+from zkboot.restore.tree_usage import UsageReport
+from zkboot.stream.point_in_time import RestoreChain, describe_gap
 from zkboot.text import for_shell, instant_in_ms, mib, readable, span, table
 from zkboot.zookeeper.file_formats.znode_tree import Znode
 
@@ -24,20 +24,20 @@ class Seen(NamedTuple):
     """A znode at a restore point. `znode` is None if the znode did not exist then. `children` has names, not paths."""
 
     path: str
-    moment: Moment
+    moment: RestoreChain
     znode: Znode | None
     children: tuple[str, ...]
 
 
-def seen(path: str, found: Moment, tree: dict[str, Znode]) -> Seen:
+def seen(path: str, found: RestoreChain, tree: dict[str, Znode]) -> Seen:
     below = path.rstrip("/") + "/"
     children = (name.removeprefix(below) for name in tree if name.startswith(below) and name != path)
     return Seen(path, found, tree.get(path), tuple(sorted(name for name in children if "/" not in name)))
 
 
-def format_history(told: History, below: bool, place: Hints = AS_SAID) -> str:
+def format_history(told: ZnodeHistory, below: bool, place: Hints = AS_SAID) -> str:
     path = readable(told.path)
-    backup = told.whole.manifest.name
+    backup = told.chain.manifest.name
     if not told.events:
         if told.since.text:
             answer = f"No change of {path} is known since {told.since.text} (read from backup {backup} on)."
@@ -55,11 +55,11 @@ def format_history(told: History, below: bool, place: Hints = AS_SAID) -> str:
     if last.session is not None:
         audit = "With the audit log on (docs/security.md#who-changed-a-znode)"
         lines.append(f"{audit}, `session={_session(last.session)}` in `zkboot logs --all` has the user and address.")
-    if last.what != "created":
+    if last.action != "created":
         zxid = last.zxid
         change = "the last change"
-        if told.cleared:
-            zxid, count = told.cleared
+        if told.recursive_delete:
+            zxid, count = told.recursive_delete
             noun = "znodes" if count > 1 else "znode"
             change = f"that session deleted it and {count:,} {noun} below it"
         again = f"zkboot show {for_shell(last.path)} --before 0x{zxid:x}"
@@ -67,43 +67,45 @@ def format_history(told: History, below: bool, place: Hints = AS_SAID) -> str:
     return "\n".join(lines)
 
 
-def history_limits(told: History) -> list[str]:
+def history_limits(told: ZnodeHistory) -> list[str]:
     """Return the sentences that say which changes were read, and which may be missing."""
     lines = [f"GAP: {_describe_gap(gap)}. Changes in it may be missing here." for gap in told.gaps]
     if deleted := told.deleted_in_gaps:
         more = f" and {len(deleted) - 1:,} more" if len(deleted) > 1 else ""
         lines.append(f"Deleted in a gap, because the next backup lacks it: {readable(deleted[0])}{more}.")
-    if told.unread_backups:
-        lines.append(f"Older backups ({told.unread_backups}) were not read, because the stream does not reach back to them.")
-    until = f"The bucket has all {'other ' if told.gaps else ''}changes up to {span(told.whole.age)} ago."
-    return [*lines, f"{until} Nothing later is known, because {told.whole.gap}." if told.whole.gap else until]
+    if told.unread_backup_count:
+        lines.append(f"Older backups ({told.unread_backup_count}) were not read, because the stream does not reach back to them.")
+    until = f"The bucket has all {'other ' if told.gaps else ''}changes up to {span(told.chain.age_seconds)} ago."
+    return [*lines, f"{until} Nothing later is known, because {told.chain.gap_reason}." if told.chain.gap_reason else until]
 
 
-def _describe_gap(gap: Gap) -> str:
-    times = [f"{word} {instant_in_ms(time)}" for word, time in (("after", gap.began), ("before", gap.ended)) if time is not None]
-    return missing(gap.after, gap.last) + (f" (made {' and '.join(times)})" if times else "")
+def _describe_gap(gap: StreamGap) -> str:
+    times = [
+        f"{word} {instant_in_ms(time)}" for word, time in (("after", gap.began_at), ("before", gap.ended_at)) if time is not None
+    ]
+    return describe_gap(gap.after_zxid, gap.last_zxid) + (f" (made {' and '.join(times)})" if times else "")
 
 
-def _cells(event: Event, below: bool) -> tuple[str, ...]:
+def _cells(event: ZnodeEvent, below: bool) -> tuple[str, ...]:
     by = "" if event.session is None else f"session {_session(event.session)}"
     size = "" if event.size is None else f"{event.size} bytes"
     path = (readable(event.path),) if below else ()
-    return instant_in_ms(event.instant), f"0x{event.zxid:x}", event.what, *path, size, by
+    return instant_in_ms(event.timestamp), f"0x{event.zxid:x}", event.action, *path, size, by
 
 
 def _session(number: int) -> str:
     return f"0x{number & (1 << 64) - 1:x}"
 
 
-def history_json(told: History) -> str:
+def history_json(told: ZnodeHistory) -> str:
     """Format each event as one JSON object on its own line."""
     return "\n".join(
         json.dumps(
             {
                 "path": event.path,
-                "time": instant_in_ms(event.instant),
+                "time": instant_in_ms(event.timestamp),
                 "zxid": f"0x{event.zxid:x}",
-                "event": event.what,
+                "event": event.action,
                 "session": None if event.session is None else _session(event.session),
                 "size": event.size,
             }
@@ -113,10 +115,10 @@ def history_json(told: History) -> str:
 
 
 def show(told: Seen) -> str:
-    when = f" of {instant_in_ms(told.moment.instant)}" if told.moment.instant is not None else ""
-    gap = f"\nNothing later is known, because {told.moment.gap}." if told.moment.gap else ""
+    when = f" of {instant_in_ms(told.moment.last_timestamp)}" if told.moment.last_timestamp is not None else ""
+    gap = f"\nNothing later is known, because {told.moment.gap_reason}." if told.moment.gap_reason else ""
     path = readable(told.path)
-    at = f"after transaction 0x{told.moment.last:x}{when}{gap}"
+    at = f"after transaction 0x{told.moment.last_zxid:x}{when}{gap}"
     if told.znode is None:
         return f"{path} did not exist {at}"
     stat = told.znode.stat
@@ -146,13 +148,13 @@ def rights(perms: int) -> str:
 def show_json(told: Seen) -> str:
     """Format the znode as JSON, with `data` in base64. If the znode did not exist, its data and its other fields are null."""
     znode = told.znode
-    when = told.moment.instant
+    when = told.moment.last_timestamp
     return json.dumps(
         {
             "path": told.path,
-            "zxid": f"0x{told.moment.last:x}",
+            "zxid": f"0x{told.moment.last_zxid:x}",
             "time": None if when is None else instant_in_ms(when),
-            "gap": told.moment.gap,
+            "gap": told.moment.gap_reason,
             "data": base64.b64encode(znode.data).decode() if znode else None,
             "children": told.children if znode else None,
             "acl": [acl._asdict() for acl in znode.acl] if znode else None,
@@ -164,11 +166,11 @@ def show_json(told: Seen) -> str:
     )
 
 
-def top(told: Top) -> str:
-    end = told.end
-    gap = f" Nothing later is known, because {told.end.gap}." if told.end.gap else ""
+def top(told: UsageReport) -> str:
+    end = told.chain
+    gap = f" Nothing later is known, because {told.chain.gap_reason}." if told.chain.gap_reason else ""
     lines = [
-        f"About {told.whole.number:,} znodes, {mib(told.whole.size)}, {span(end.age)} ago (transaction 0x{end.last:x}).{gap}"
+        f"About {told.total.quantity:,} znodes, {mib(told.total.size)}, {span(end.age_seconds)} ago (transaction 0x{end.last_zxid:x}).{gap}"
     ]
     if told.period:
         began, ended = told.period
@@ -176,30 +178,30 @@ def top(told: Top) -> str:
     for heading, found in (
         (("znodes", "size", "largest subtrees", ""), told.largest),
         (("znodes", "size", "fastest-growing subtrees", ""), told.growing),
-        (("writes", "size", "subtrees that are written most", ""), told.paths),
-        (("writes", "size", "sessions that write most", ""), told.sessions),
+        (("writes", "size", "subtrees that are written most", ""), told.busiest_paths),
+        (("writes", "size", "sessions that write most", ""), told.busiest_sessions),
     ):
-        rows = [(f"{number:,}", mib(size), readable(name), told.addresses.get(name, "")) for name, number, size in found]
+        rows = [(f"{number:,}", mib(size), readable(name), told.session_addresses.get(name, "")) for name, number, size in found]
         lines += ["", *table([heading, *rows])] if rows else []
     return "\n".join(lines)
 
 
-def top_json(told: Top) -> str:
+def top_json(told: UsageReport) -> str:
     since, until = map(instant_in_ms, told.period) if told.period else (None, None)
     return json.dumps(
         {
-            "zxid": f"0x{told.end.last:x}",
-            "gap": told.end.gap,
+            "zxid": f"0x{told.chain.last_zxid:x}",
+            "gap": told.chain.gap_reason,
             "since": since,
             "until": until,
-            "znodes": told.whole.number,
-            "size": told.whole.size,
+            "znodes": told.total.quantity,
+            "size": told.total.size,
             "largest": [{"path": path, "znodes": number, "size": size} for path, number, size in told.largest],
             "growing": [{"path": path, "znodes": number, "size": size} for path, number, size in told.growing],
-            "written": [{"path": path, "writes": number, "size": size} for path, number, size in told.paths],
+            "written": [{"path": path, "writes": number, "size": size} for path, number, size in told.busiest_paths],
             "sessions": [
-                {"session": name, "writes": number, "size": size, "address": told.addresses.get(name)}
-                for name, number, size in told.sessions
+                {"session": name, "writes": number, "size": size, "address": told.session_addresses.get(name)}
+                for name, number, size in told.busiest_sessions
             ],
         }
     )

@@ -39,14 +39,14 @@ def open_cluster_backups(options: Namespace) -> tuple[Settings, "BackupRepositor
 
     If the command has a znode path, this also normalizes that path in `options`.
     """
-    from zkboot.restore.source_selection import whose
+    from zkboot.restore.source_selection import find_default_cluster_id
     from zkboot.zookeeper.file_formats.znode_tree import parse_znode_path
 
     if getattr(options, "path", None) is not None:
         options.path = parse_znode_path(options.path)
     show_progress(options)
     settings, repository = opened(options)
-    return settings, repository, meant(options, repository) or whose(world(settings), repository, settings)
+    return settings, repository, meant(options, repository) or find_default_cluster_id(world(settings), repository, settings)
 
 
 def meant(options: Namespace, repository: "BackupRepository") -> str | None:
@@ -54,7 +54,7 @@ def meant(options: Namespace, repository: "BackupRepository") -> str | None:
 
     Raises CommandRefused.
     """
-    from zkboot.restore.source_selection import only_writer
+    from zkboot.restore.source_selection import find_only_cluster_id
 
     if options.of is not None:
         if not forms.NAME.fits(options.of):
@@ -64,7 +64,7 @@ def meant(options: Namespace, repository: "BackupRepository") -> str | None:
         return None
     if name := getattr(options, "name", None):
         return repository.read_named_or_latest_manifest(name, os.uname().nodename).cluster_id
-    return only_writer(repository)
+    return find_only_cluster_id(repository)
 
 
 def of_several(options: Namespace, settings: Settings, repository: "BackupRepository", writers: Collection[str]) -> str | None:
@@ -72,19 +72,19 @@ def of_several(options: Namespace, settings: Settings, repository: "BackupReposi
 
     That is the cluster in --of, or else the own cluster if there are several writers. The result is None if no choice is known.
     """
-    from zkboot.restore.source_selection import own_id
+    from zkboot.restore.source_selection import read_own_cluster_id
 
     if options.of is not None:
         return meant(options, repository)
-    return own_id(world(settings), settings) if len(writers) > 1 and options.place is None else None
+    return read_own_cluster_id(world(settings), settings) if len(writers) > 1 and options.place is None else None
 
 
 def _second_of(text: str | None) -> int | None:
-    from zkboot.restore.when import read_time
+    from zkboot.restore.time_parser import parse_time
 
     if text is None:
         return None
-    instant = read_time(text)
+    instant = parse_time(text)
     if instant < 0:
         raise UsageError(f"--as-of {text!r}: write a time, such as 2026-11-22T10:47:00Z or '2h ago'")
     return int(instant)

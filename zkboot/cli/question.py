@@ -10,7 +10,7 @@ from zkboot.model import ClusterRecord, GenerationState, Observation
 from zkboot.operator import preconditions
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.data_loss import backup_is_lossless
-from zkboot.restore.plans import Chosen
+from zkboot.restore.plans import RestorePlan
 from zkboot.settings.keys import Settings
 from zkboot.stream import point_in_time, search
 from zkboot.world import World
@@ -54,23 +54,23 @@ def _expect_possible(world: World, settings: Settings, seen: Observation | None,
         raise preconditions.Refused(f"{serving}: nothing was done. To replace it anyway, add --replace-live")
 
 
-def of_restore(options: Namespace, world: World, repository: BackupRepository, settings: Settings, chosen: Chosen) -> str:
+def of_restore(options: Namespace, world: World, repository: BackupRepository, settings: Settings, chosen: RestorePlan) -> str:
     """Describe the effect of a restore, and which data is lost by it. Raises CommandRefused."""
-    if not chosen.recorded or (_is_answered(options, settings) and not options.dry_run):
-        return chosen.effect
+    if not chosen.cluster_has_record or (_is_answered(options, settings) and not options.dry_run):
+        return chosen.effect_description
     seen = _look(world, settings)
     if not options.dry_run:
         _expect_possible(world, settings, seen, options.replace_live)
     if seen is None or not isinstance(seen.record, ClusterRecord):
-        return f"{chosen.effect}. It is unknown how many later transactions are lost; {SESSIONS}"
+        return f"{chosen.effect_description}. It is unknown how many later transactions are lost; {SESSIONS}"
     if (parse_restore_source(chosen.source).stream_cluster_id or chosen.manifest.cluster_id) != seen.record.cluster_id:
-        return f"{chosen.effect}. All present data leaves the ensemble, and {SESSIONS}"
+        return f"{chosen.effect_description}. All present data leaves the ensemble, and {SESSIONS}"
     if _is_proved_whole(world, seen, chosen):
-        return f"{chosen.effect}. No write is lost"
-    return f"{chosen.effect}. {_later(repository, seen.record.cluster_id, chosen.last)}, and {SESSIONS}"
+        return f"{chosen.effect_description}. No write is lost"
+    return f"{chosen.effect_description}. {_later(repository, seen.record.cluster_id, chosen.last_zxid)}, and {SESSIONS}"
 
 
-def _is_proved_whole(world: World, seen: Observation, chosen: Chosen) -> bool:
+def _is_proved_whole(world: World, seen: Observation, chosen: RestorePlan) -> bool:
     try:
         return backup_is_lossless(ClusterView(seen), world.backups.backup(chosen.source))
     except UnknownFact:
@@ -80,14 +80,14 @@ def _is_proved_whole(world: World, seen: Observation, chosen: Chosen) -> bool:
 def _later(repository: BackupRepository, cluster_id: str, last: int) -> str:
     """Describe the transactions after `last_zxid`. Their count is a lower bound, because the bucket may lack the newest ones."""
     try:
-        end = search.find(repository, point_in_time.END, cluster_id, differed=True)
-        way = end.stream.way(last, end.last) if last < end.last else []
+        end = search.find_restore_chain(repository, point_in_time.LATEST, cluster_id, allow_failed_drill=True)
+        way = end.stream.find_spans_between(last, end.last_zxid) if last < end.last_zxid else []
     except ZkbootError as error:
         return f"All later transactions leave the ensemble (their number is unknown: {error.problem})"
     if way is None:
         return "All transactions of the present history since then leave the ensemble"
     # A span that ends at counter 0 is the jump to a new epoch, and holds no transactions.
-    count = sum(part.last - part.after for part in way if part.last & COUNTER)
+    count = sum(part.last_zxid - part.after_zxid for part in way if part.last_zxid & COUNTER)
     if not count:
         return "Writes that have not reached the bucket leave the ensemble"
     return f"At least {count:,} later {'transaction leaves' if count == 1 else 'transactions leave'} the ensemble"

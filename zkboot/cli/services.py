@@ -104,7 +104,7 @@ def stream(options: Namespace) -> int:
     """
     from zkboot.aws.backups import of_second_bucket
     from zkboot.aws.segments import Segments
-    from zkboot.stream import ship
+    from zkboot.stream import log_shipping
 
     settings = settings_of(options)
     speak = speaker(options)
@@ -116,7 +116,7 @@ def stream(options: Namespace) -> int:
     if settings.backup.copy_bucket:
         buckets.append(Segments(of_second_bucket(settings)))
     speak(f"sending transactions to {' and '.join(found.bucket for found in buckets)}")
-    ship.run(settings, buckets, speak, stop)
+    log_shipping.ship_until_stopped(settings, buckets, speak, stop)
     return DONE
 
 

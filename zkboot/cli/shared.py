@@ -24,7 +24,7 @@ from zkboot.settings.loading import DEFAULT_PATH, load_with_origins
 
 if TYPE_CHECKING:
     from zkboot.loop.turn import Turn
-    from zkboot.stream.buckets import Buckets
+    from zkboot.stream.buckets import BackupBuckets
     from zkboot.world import World
 
 T = TypeVar("T")
@@ -69,10 +69,10 @@ def world(settings: Settings) -> "World":
 
 
 def bucket_of(settings: Settings) -> ObjectStore:
-    return buckets_of(settings).first.store
+    return buckets_of(settings).primary.store
 
 
-def buckets_of(settings: Settings) -> "Buckets":
+def buckets_of(settings: Settings) -> "BackupBuckets":
     from zkboot.aws import places
 
     return places.buckets(settings)

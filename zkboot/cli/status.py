@@ -23,7 +23,7 @@ from zkboot.model import ClusterRecord, Mode, ProbeResult, Quorum, Server, Unkno
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terms import failure_tolerance
 from zkboot.settings.keys import Settings
-from zkboot.stream import sent
+from zkboot.stream import upload_progress
 from zkboot.text import span
 from zkboot.tls import wish
 from zkboot.tls.problems import find_auth_problem
@@ -163,7 +163,7 @@ def streamed(settings: Settings) -> Stream | None:
     if settings.backup.stream == "off":
         return None
     known = age_file.read_newest_backup(settings.node.state_dir)
-    return Stream(sent.age(settings.node.run_dir), known.gap if known else None)
+    return Stream(upload_progress.read_seconds_since_upload(settings.node.run_dir), known.gap if known else None)
 
 
 def ask(servers: Iterable[Server], timeout: float) -> dict[int, Figures]:

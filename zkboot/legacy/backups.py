@@ -15,13 +15,22 @@ from zkboot.cli.hints import Hints
 from zkboot.legacy.arguments import extend_constructor, overloaded, renamed
 from zkboot.migrate import backup_import
 from zkboot.model import ClusterIdentity
-from zkboot.restore import coverage, history, moment, node_backups, reach, restore_path, source_selection, whole
 from zkboot.restore import drill as drills
-from zkboot.restore.plans import Asked, Chosen
+from zkboot.restore import (
+    history_reader,
+    node_backups,
+    past_znodes,
+    planning,
+    source_selection,
+    stream_continuity,
+    stream_coverage,
+    subtree_restore,
+)
+from zkboot.restore.plans import RestorePlan, RestoreRequest
 from zkboot.settings.keys import Settings
-from zkboot.stream import keep, replay, search
-from zkboot.stream.buckets import Buckets
-from zkboot.stream.point_in_time import END, Point
+from zkboot.stream import compaction, replay, search
+from zkboot.stream.buckets import BackupBuckets
+from zkboot.stream.point_in_time import LATEST, RestorePoint
 from zkboot.upkeep import backup_copies, backup_creation, backup_listing, inventory, quarantine_cleanup, tasks
 from zkboot.upkeep import due_checks as dues
 from zkboot.upkeep import prune as pruning
@@ -49,9 +58,9 @@ def _repositories(given: dict[str, Any], wanted: Container[str]) -> dict[str, An
     if "settings" not in given:
         return {"repository": _under(given["store"], given["prefix"] if "prefix" in given else given["backups"])}
     store: Any = given.get("store", given.get("first"))
-    buckets = Buckets.of(given["settings"], store, given.get("second"))
-    names = {"self": buckets.first, "repository": buckets.first, "second": buckets.copy, "buckets": buckets}
-    return names if "repository" in wanted else names | {"first": buckets.first}
+    buckets = BackupBuckets.from_settings(given["settings"], store, given.get("second"))
+    names = {"self": buckets.primary, "repository": buckets.primary, "second": buckets.copy, "buckets": buckets}
+    return names if "repository" in wanted else names | {"first": buckets.primary}
 
 
 def _under(store: ObjectStore, prefix: str) -> BackupRepository:
@@ -71,8 +80,8 @@ copy_backup = _former(backup_copies.copy_backup, "first second settings manifest
 copy_over = _former(backup_copies.try_copy_missing_backups, "first second settings node held tell")
 copies_of = _former(backup_copies.list_own_copies, "listed second settings tell")
 gap_in_any = _former(backup_copies.find_stream_gap_in_either_bucket, "store second settings listed copied tell")
-drill = _former(drills.drill, "store settings manifest by tell")
-unpack = _former(drills.unpack, "store settings manifest data_dir")
+drill = _former(drills.run_drill, "store settings manifest by tell")
+unpack = _former(drills.extract_backup_timed, "store settings manifest data_dir")
 already_backed_up = _former(backup_creation.confirm_existing_backup_suffices, "store settings node begun found tell")
 begin = _former(backup_creation.capture_backup_start, "store settings")
 copy = _former(backup_creation.upload_backup, "store settings node found begun held tell")
@@ -98,15 +107,15 @@ make_now = _former(tasks.run_manual_backup, "world store settings tell second=")
 prune_now = _former(tasks.run_manual_prune, "world store settings tell")
 scheduled = _former(tasks.run_scheduled_backup, "world store settings tell second= locked=")
 bring = _former(backup_import.import_as_backup, "world store settings asked tell")
-whose = _former(source_selection.whose, "world store settings")
-past_of = _former(restore_path.past_of, "world store settings before")
-read_history = _former(history.read, "store settings cluster_id path below since=")
-earliest = _former(coverage.earliest, "store settings cluster_id since=")
-find = _former(search.find, "store settings point cluster_id differed=")
-subtree_of = _former(moment.subtree_of, "store settings manifest path depth=")
-znodes_at = _former(moment.znodes_at, "store settings found path depth=")
-of_backups = _former(reach.of_backups, "store settings listed")
-read_stream = _former(replay.stream_of, "store backups cluster_id since= rests=")
+whose = _former(source_selection.find_default_cluster_id, "world store settings")
+past_of = _former(subtree_restore.make_past_subtree_reader, "world store settings before")
+read_history = _former(history_reader.read_znode_history, "store settings cluster_id path below since=")
+earliest = _former(stream_coverage.find_longest_chain, "store settings cluster_id since=")
+find = _former(search.find_restore_chain, "store settings point cluster_id differed=")
+subtree_of = _former(past_znodes.read_subtree_from_backup, "store settings manifest path depth=")
+znodes_at = _former(past_znodes.read_znodes_at, "store settings found path depth=")
+of_backups = _former(stream_continuity.find_extent_after_newest_backup, "store settings listed")
+read_stream = _former(replay.list_stream, "store backups cluster_id since= rests=")
 
 
 def mark(store: ObjectStore, settings: Settings, name: str, kind: str, **facts: object) -> None:
@@ -121,26 +130,28 @@ def delete(store: ObjectStore, stem: str) -> None:
     pruning.delete_backup(_under(store, stem[:-NAME_LENGTH]), stem[-NAME_LENGTH:])
 
 
-def look(store: ObjectStore, prefix: str, ensemble: ClusterIdentity, begin: int) -> reach.Reach:
-    return reach.look(_of_stream(store, prefix), ensemble, begin)
+def look(store: ObjectStore, prefix: str, ensemble: ClusterIdentity, begin: int) -> stream_continuity.StreamExtent:
+    return stream_continuity.read_stream_extent(_of_stream(store, prefix), ensemble, begin)
 
 
 def merge(store: ObjectStore, prefix: str, cluster_id: str, confirm: Callable[[], None], tell: verifying.LogCallback) -> None:
-    keep.merge_small(_of_stream(store, prefix), cluster_id, confirm, tell)
+    compaction.merge_small_segments(_of_stream(store, prefix), cluster_id, confirm, tell)
 
 
 def mark_segments(store: ObjectStore, damage: replay.DamagedStream) -> None:
-    damage.mark(_under(store, ""))
+    damage.mark_segments_damaged(_under(store, ""))
 
 
-def _pick_of_0_9(backups: BackupRepository, settings: Settings, asked: Asked, own: str | None, by: str) -> BackupWithManifest:
-    return source_selection.pick(backups, backups.list_backups(), asked, own, by)
+def _pick_of_0_9(
+    backups: BackupRepository, settings: Settings, asked: RestoreRequest, own: str | None, by: str
+) -> BackupWithManifest:
+    return source_selection.select_backup(backups, backups.list_backups(), asked, own, by)
 
 
-pick = overloaded(_former(source_selection.pick, "store settings listed asked own by"), _pick_of_0_9)
+pick = overloaded(_former(source_selection.select_backup, "store settings listed asked own by"), _pick_of_0_9)
 
 
-class AskedAtPlace(Asked):
+class AskedAtPlace(RestoreRequest):
     """A request of 0.9.0 that names the place of its backups. Today the repository knows its place."""
 
     place: BackupLocation | None = None
@@ -149,24 +160,26 @@ class AskedAtPlace(Asked):
 def _asked_of_0_9(
     cls: type,
     name: str | None,
-    before: Point | None,
+    before: RestorePoint | None,
     adopt: bool,
-    end: Point = END,
+    end: RestorePoint = LATEST,
     of: str | None = None,
     place: BackupLocation | None = None,
-) -> Asked:
+) -> RestoreRequest:
     asked = AskedAtPlace(name, before, adopt, end, of)
     asked.place = place
     return asked
 
 
-def choose(world: World, store: ObjectStore, settings: Settings, asked: Asked, tell: verifying.LogCallback) -> Chosen:
+def choose(
+    world: World, store: ObjectStore, settings: Settings, asked: RestoreRequest, tell: verifying.LogCallback
+) -> RestorePlan:
     repository = BackupRepository.from_settings(store, settings)
     if isinstance(asked, AskedAtPlace) and asked.place is not None:
         repository = BackupRepository(
             store if repository.read_only else ReadOnlyStore(store), asked.place, repository.stream_enabled
         )
-    return whole.choose(world, repository, settings, asked, tell)
+    return planning.plan_restore(world, repository, settings, asked, tell)
 
 
 def _chosen_of_0_9(
@@ -182,21 +195,21 @@ def _chosen_of_0_9(
     recorded: bool,
     warning: str = "",
     whole: bool = False,
-) -> Chosen:
-    return Chosen(source, manifest, last, instant, gap, age, had_all, differed, recorded, warning, whole=whole)
+) -> RestorePlan:
+    return RestorePlan(source, manifest, last, instant, gap, age, had_all, differed, recorded, warning, lossless=whole)
 
 
 def _chosen_of_0_1(
     cls: type, source: str, manifest: Manifest, age: float, had_all: bool, differed: bool, recorded: bool
-) -> Chosen:
-    return Chosen(source, manifest, manifest.last, None, "", age, had_all, differed, recorded)
+) -> RestorePlan:
+    return RestorePlan(source, manifest, manifest.last, None, "", age, had_all, differed, recorded)
 
 
-extend_constructor(Asked, _asked_of_0_9)
-extend_constructor(Chosen, _chosen_of_0_9, _chosen_of_0_1)
+extend_constructor(RestoreRequest, _asked_of_0_9)
+extend_constructor(RestorePlan, _chosen_of_0_9, _chosen_of_0_1)
 
 
-def _history_of_0_8(told: history.History, below: bool, cluster: str | None = None) -> str:
+def _history_of_0_8(told: history_reader.ZnodeHistory, below: bool, cluster: str | None = None) -> str:
     return past.format_history(told, below, Hints(cluster or ""))
 
 
@@ -205,4 +218,4 @@ format_history = overloaded(past.format_history, _history_of_0_8)
 
 class NodeBackups(node_backups.NodeBackups):
     def __init__(self, store: ObjectStore, settings: Settings, copy: Callable[[verifying.LogCallback], None]) -> None:
-        super().__init__(Buckets.of(settings, store, S3Backups.of_copies(settings, quick=True)), settings, copy)
+        super().__init__(BackupBuckets.from_settings(settings, store, S3Backups.of_copies(settings, quick=True)), settings, copy)

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 from keyword import iskeyword
 
 from zkboot.backup.restore_source import parse_restore_source
-from zkboot.restore import difference, subtree
-from zkboot.restore.restore_point_parser import point_of
+from zkboot.restore import live_subtree, subtree_diff
+from zkboot.restore.restore_point_parser import parse_restore_point
 from zkboot.settings.properties import REFUSED
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.file_formats.data_files import LogEntry
@@ -50,7 +50,7 @@ def split(source: str) -> tuple[str, str]:
 
 def instant_of(text: str | None) -> float | None:
     """The typed time in seconds since 1970. Raises UsageError."""
-    return point_of(text).instant
+    return parse_restore_point(text).timestamp
 
 
 def function_of(command: str) -> str:
@@ -62,8 +62,10 @@ def left(done: int, total: int) -> str:
 
 
 def count_on(session: Session, path: str, more: int) -> None:
-    for part in difference.transactions(difference.counting([difference.Counter(path, more, 0)], "zkboot-counts"), 1 << 19):
-        subtree.commit(session, part)
+    for part in subtree_diff.batch_into_transactions(
+        subtree_diff.generate_counter_increments([subtree_diff.CounterAdvance(path, more, 0)], "zkboot-counts"), 1 << 19
+    ):
+        live_subtree.commit_transaction(session, part)
 
 
 def as_log(records: Iterable[LogEntry]) -> Iterator[Piece]:

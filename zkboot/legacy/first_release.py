@@ -23,10 +23,10 @@ from zkboot.model import Action, ClusterRecord, DiskState, Mode, Observation, Qu
 from zkboot.monitoring.logs import batches
 from zkboot.operator import commands, member_stop, preconditions
 from zkboot.policy import reports, table
-from zkboot.restore import drill, whole
+from zkboot.restore import drill, planning
 from zkboot.settings import problems, sizing
 from zkboot.settings.keys import Aws, Settings
-from zkboot.stream.point_in_time import Point
+from zkboot.stream.point_in_time import RestorePoint
 from zkboot.upkeep import inventory
 from zkboot.world import World
 from zkboot.zookeeper.file_formats.transactions import CREATE, DELETE, TransactionEffect, TreeDigest, ZnodeChange
@@ -55,24 +55,24 @@ settle_light = _with_words(turning.allow_quick_checks)
 bytes_of = overloaded(sizing.bytes_of, renamed(sizing.bytes_of, size="heap"))
 
 
-@_also(drill.compare)
+@_also(drill.require_equal_trees)
 def compare(manifest: Manifest, wanted: TreeSummary, found: TreeSummary) -> None:
-    drill.compare(manifest, wanted, found, manifest.last)
+    drill.require_equal_trees(manifest, wanted, found, manifest.last)
 
 
-@_also(drill.expected)
+@_also(drill.compute_expected_tree)
 def expected(manifest: Manifest, data_dir: str) -> TreeSummary:
-    return drill.expected(data_dir)
+    return drill.compute_expected_tree(data_dir)
 
 
-@_also(drill.loaded)
+@_also(drill.read_loaded_tree)
 def loaded(manifest: Manifest, data_dir: str) -> TreeSummary:
-    return drill.loaded(manifest, data_dir, manifest.last)
+    return drill.read_loaded_tree(manifest, data_dir, manifest.last)
 
 
-@_also(drill.sentence)
-def sentence(manifest: Manifest, wanted: TreeSummary, found: TreeSummary, took: drill.Took, age: float) -> str:
-    return drill.sentence(manifest, None, wanted, found, took, age)
+@_also(drill.describe_passed_drill)
+def sentence(manifest: Manifest, wanted: TreeSummary, found: TreeSummary, took: drill.DrillTimings, age: float) -> str:
+    return drill.describe_passed_drill(manifest, None, wanted, found, took, age)
 
 
 @_also(backups.due)
@@ -115,9 +115,9 @@ def status_json(turn: Turn) -> str:
     return output.status_json(Status(turn))
 
 
-@_also(whole.passed_over)
+@_also(planning.list_skipped_backups)
 def passed_over(listed: Catalogue, chosen: BackupEntry, before: float | int | None) -> list[str]:
-    return whole.passed_over(listed, chosen, Point(instant=before))
+    return planning.list_skipped_backups(listed, chosen, RestorePoint(timestamp=before))
 
 
 @_also(problems.of_extra)

@@ -26,7 +26,7 @@ from zkboot.node_protocols import Peer
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
 from zkboot.settings.loading import load
-from zkboot.stream.purge import purge
+from zkboot.stream.local_purge import purge_if_disk_is_filling
 from zkboot.tls.problems import read_secret_failure
 from zkboot.tls.status import is_late
 from zkboot.zookeeper.config import dynamic_config, tls_files
@@ -70,7 +70,7 @@ def healthy(settings: Settings) -> str:
     try:
         # The purge runs here because a full disk must be purged even if no cycle gets as far as its housekeeping.
         with suppress(OSError):
-            if purged := purge(settings):
+            if purged := purge_if_disk_is_filling(settings):
                 print(purged, file=sys.stderr)
         facts = _gather(settings)
         with suppress(ZkbootError):  # the next full check reports the error

@@ -61,7 +61,7 @@ def import_as_backup(
         )
         try:
             backup_creation.commit_manifest(repository, manifest, held_lease, lambda: None)
-            drill.drill(repository, settings, manifest, me.instance_id, log)
+            drill.run_drill(repository, settings, manifest, me.instance_id, log)
         except (drill.LostAcls, drill.DigestMismatch) as fault:  # the source had this fault; a refusal repairs nothing
             log(f"WARNING: {fault}")
         except BaseException:

@@ -21,8 +21,8 @@ from zkboot.aws.session import asking, clients, get_object
 from zkboot.backup import progress
 from zkboot.backup.manifest import PIECE_BYTES, is_data_file_path
 from zkboot.errors import Damaged, Denied, NoRoom, UsageError, ZkbootError
-from zkboot.restore import export
-from zkboot.restore.unpack import SPARE
+from zkboot.restore import datadir_export
+from zkboot.restore.seed_files import DISK_HEADROOM_BYTES
 from zkboot.settings.forms import BUCKET
 from zkboot.settings.keys import Settings
 from zkboot.text import mib
@@ -57,7 +57,7 @@ class ImportFolders(NamedTuple):
     @property
     def is_zkboot_export(self) -> bool:
         """Whether the folder has all the files of a `zkboot restore --to`, and no others."""
-        return self.snapshot_dir == self.log_dir and export.is_untouched(self.snapshot_dir)
+        return self.snapshot_dir == self.log_dir and datadir_export.is_unmodified_export(self.snapshot_dir)
 
 
 def locate_or_extract_files(path: str, log_dir: str | None, work_dir: str) -> ImportFolders:
@@ -219,7 +219,10 @@ def _extract_tar(path: str, stream: BinaryIO, target: "_ExtractionFolder") -> No
             if count > MAX_TAR_MEMBERS:
                 raise ZkbootError(f"{path} holds more than {MAX_TAR_MEMBERS} files: unpack it yourself, and name the data folder")
             folder, name = os.path.split(member.name)
-            if not (is_data_file_path(f"version-2/{name}") or name in (CURRENT_EPOCH_FILE, export.EXPORTED)) or member.isdir():
+            if (
+                not (is_data_file_path(f"version-2/{name}") or name in (CURRENT_EPOCH_FILE, datadir_export.INVENTORY_FILE))
+                or member.isdir()
+            ):
                 continue
             if not member.isreg():
                 raise ZkbootError(
@@ -263,7 +266,7 @@ class _ExtractionFolder:
     def require_space(self, size: int) -> None:
         """Raise NoRoom if a file of `size` bytes does not fit."""
         free = files.room(self._folder)
-        if free < size + SPARE:
+        if free < size + DISK_HEADROOM_BYTES:
             raise NoRoom(
                 f"{self._source_path} needs more room than {self._folder} has ({mib(free)} free): nothing was done. Add"
                 " --set node.state_dir=... with a folder on a larger disk"

@@ -20,7 +20,7 @@ from zkboot.errors import Damaged, NoRoom, UnknownFact, ZkbootError
 from zkboot.migrate import gap_detection, import_files, required_settings
 from zkboot.migrate.import_files import ImportFolders
 from zkboot.model import ClusterIdentity
-from zkboot.restore import drill, scratch
+from zkboot.restore import drill, scratch_server
 from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
@@ -53,7 +53,10 @@ def convert_to_snapshot(settings: Settings, request: ImportRequest, log: LogCall
 
     Raises Damaged, NoRoom, UnknownFact, ZkbootError with the reason why a server cannot load the files.
     """
-    with scratch.emptied(scratch.Scratch(settings, sizing.SMALLEST_HEAP)) as workspace, files.unknown_on_error():
+    with (
+        scratch_server.clean_up_before_and_after(scratch_server.ScratchServer(settings, sizing.SMALLEST_HEAP)) as workspace,
+        files.unknown_on_error(),
+    ):
         path = (
             import_files.download_from_s3(settings, request.path, f"{workspace.folder}/s3")
             if request.path.startswith("s3://")
@@ -86,7 +89,7 @@ def convert_to_snapshot(settings: Settings, request: ImportRequest, log: LogCall
 
 
 def _rewrite_and_verify_snapshot(
-    settings: Settings, path: str, folders: ImportFolders, workspace: scratch.Scratch, log: LogCallback
+    settings: Settings, path: str, folders: ImportFolders, workspace: scratch_server.ScratchServer, log: LogCallback
 ) -> tuple[str, list[str]]:
     """Return the path of a new snapshot with all data of the files, and warnings that a file may be missing. Raises Damaged."""
     if not import_files.list_data_file_names(folders.snapshot_dir, data_files.SNAPSHOT_PREFIX):
@@ -104,32 +107,34 @@ def _rewrite_and_verify_snapshot(
     expected_tree = tree_summary.summarize_snapshot_and_logs(copies[0], copies[1:], max_loadable_record_bytes(settings))
     new_snapshot = _run_server_for_snapshot(server, f"{workspace.folder}/new")
     actual_tree = tree_summary.summarize_snapshot(new_snapshot)
-    if startup_digest_check.has_only_harmless_mismatches(server.data):
+    if startup_digest_check.has_only_harmless_mismatches(server.data_dir):
         expected_tree = expected_tree._replace(digest=None)
     if expected_tree.digest is None or actual_tree.digest is None:
         warnings += gap_detection.check_gaps_between_epochs(copies[0], copies[1:])
-    if difference := drill.difference(expected_tree, actual_tree):
+    if difference := drill.describe_tree_difference(expected_tree, actual_tree):
         raise Damaged(f"a file of {path} is missing or wrong: {difference}")
     return new_snapshot, warnings
 
 
 def _copy_to_scratch_server(
     settings: Settings, path: str, folders: ImportFolders
-) -> tuple[scratch.Scratch, list[str], list[str]]:
+) -> tuple[scratch_server.ScratchServer, list[str], list[str]]:
     """Copy the snapshot and the logs after it to a scratch server. Return the server, the paths of the copies, and warnings."""
     with open_consistent_files(
         DataFolders(folders.snapshot_dir, folders.log_dir, max_loadable_record_bytes(settings)), -1
     ) as file_set:
         size = sum(part.size for part in file_set.files)
         warnings = list(gap_detection.check_for_missing_newest_data(folders, file_set.last_zxid))
-        heap = scratch.heap_of(settings, size, [part.path for part in file_set.files], sizing.memory_of_machine())
-        server = scratch.Scratch(settings, heap)
+        heap = scratch_server.compute_heap_for_files(
+            settings, size, [part.path for part in file_set.files], sizing.memory_of_machine()
+        )
+        server = scratch_server.ScratchServer(settings, heap)
         _require_disk_and_memory(server.folder, size, heap)
-        files.make_folder(f"{server.data}/version-2")
+        files.make_folder(f"{server.data_dir}/version-2")
         copies = []
         with progress.show_progress_bar(f"copying {os.path.basename(path)}", size) as advance:
             for part in file_set.files:
-                copies.append(f"{server.data}/{part.path}")
+                copies.append(f"{server.data_dir}/{part.path}")
                 with os.fdopen(files.create(copies[-1]), "wb") as file:
                     while piece := os.pread(part.descriptor, min(PIECE_BYTES, part.size - file.tell()), file.tell()):
                         file.write(piece)
@@ -138,7 +143,11 @@ def _copy_to_scratch_server(
         **settings.zookeeper.extra,
         "extendedTypesEnabled": _needs_extended_types(path, copies, max_loadable_record_bytes(settings)),
     }
-    return scratch.Scratch(settings._replace(zookeeper=settings.zookeeper._replace(extra=extra)), heap), copies, warnings
+    return (
+        scratch_server.ScratchServer(settings._replace(zookeeper=settings.zookeeper._replace(extra=extra)), heap),
+        copies,
+        warnings,
+    )
 
 
 def _needs_extended_types(path: str, copies: Sequence[str], max_record_bytes: int) -> bool:
@@ -190,14 +199,14 @@ def _repair_torn_logs(folders: ImportFolders, folder: str, max_record_bytes: int
 def _require_disk_and_memory(folder: str, size: int, heap: int) -> None:
     """Raise NoRoom if the disk, or UnknownFact if the memory, is too small to load files of `size` bytes."""
     free = files.room(folder)
-    needed_disk = 2 * size + scratch.BESIDE_THE_FILES
+    needed_disk = 2 * size + scratch_server.DISK_HEADROOM_BYTES
     if free < needed_disk:
         raise NoRoom(
             f"loading the files needs {mib(needed_disk)} of disk, {folder} has {mib(free)} free: nothing was done. Add"
             " --set node.state_dir=... with a folder on a larger disk"
         )
     available = sizing.available_memory()
-    needed_memory = heap + scratch.BESIDE_THE_HEAP
+    needed_memory = heap + scratch_server.JVM_OVERHEAD_BYTES
     if available < needed_memory:
         raise UnknownFact(
             f"loading the files needs {mib(needed_memory)} of memory, {mib(available)} are available: nothing was done",
@@ -205,12 +214,12 @@ def _require_disk_and_memory(folder: str, size: int, heap: int) -> None:
         )
 
 
-def _run_server_for_snapshot(server: scratch.Scratch, folder: str) -> str:
+def _run_server_for_snapshot(server: scratch_server.ScratchServer, folder: str) -> str:
     """Start and stop the server, and return a link in `folder` to the snapshot that the server wrote before it served."""
     with step("start scratch server"):
         server.start()
     server.stop()
-    snapshots = data_files.list_data_files(f"{server.data}/version-2", data_files.SNAPSHOT_PREFIX)
+    snapshots = data_files.list_data_files(f"{server.data_dir}/version-2", data_files.SNAPSHOT_PREFIX)
     # The given snapshot may have the same zxid, and another compression.
     newest = max(snapshots, key=lambda snapshot: (snapshot.zxid, os.path.getmtime(snapshot.path))).path
     files.make_folder(folder)
@@ -224,12 +233,12 @@ def _iter_znodes(snapshot: str, only_path: bytes | None = None) -> Iterator[tupl
         yield from znode_tree.read_snapshot_znodes(file, snapshot, lambda path: only_path in (None, path))
 
 
-def _create_empty_snapshot_dir(folders: ImportFolders, server: scratch.Scratch) -> str:
+def _create_empty_snapshot_dir(folders: ImportFolders, server: scratch_server.ScratchServer) -> str:
     """Return a folder with the snapshot of an empty tree, which replaces the operator's folder of snapshots."""
-    files.make_folder(f"{server.data}/version-2")
+    files.make_folder(f"{server.data_dir}/version-2")
     server.start()
     server.stop()
     folder = f"{server.folder}/empty"
-    os.rename(f"{server.data}/version-2", folder)
+    os.rename(f"{server.data_dir}/version-2", folder)
     files.write(f"{folder}/{CURRENT_EPOCH_FILE}", files.read_text(f"{folders.snapshot_dir}/{CURRENT_EPOCH_FILE}") or "")
     return folder

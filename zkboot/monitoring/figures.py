@@ -24,7 +24,7 @@ from zkboot.model import SERVING_MODES, Mode
 from zkboot.monitoring import metrics
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
-from zkboot.stream import sent
+from zkboot.stream import upload_progress
 from zkboot.tls.problems import find_auth_problem
 from zkboot.zookeeper.config import dynamic_config
 from zkboot.zookeeper.config import tls_files as certificates
@@ -265,7 +265,7 @@ def _stream(settings: Settings, server: Mapping[str, str]) -> Iterator[tuple[str
         return
     try:
         known = age_file.read_newest_backup(settings.node.state_dir)
-        age = sent.age(settings.node.run_dir)
+        age = upload_progress.read_seconds_since_upload(settings.node.run_dir)
     except OSError:
         return
     silent = clock.NodeClock().monotonic() if age is None else age

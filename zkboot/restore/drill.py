@@ -19,21 +19,21 @@ from zkboot.backup.repository import BackupRepository
 from zkboot.backup.sequence_verifier import require_compatible_settings
 from zkboot.backup.verify import LogCallback, format_size_and_rate
 from zkboot.errors import Damaged, UnknownFact, ZkbootError
-from zkboot.restore.scratch import Scratch, TooSmall, scratch
-from zkboot.restore.unpacked import Files, Folders
-from zkboot.restore.verify import NO_STREAM, verify_stream
+from zkboot.restore.file_writer import DataFileWriter, TargetFolders
+from zkboot.restore.scratch_server import InsufficientResources, ScratchServer, provision_scratch_server
+from zkboot.restore.stream_verifier import NO_STREAM, verify_stream
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.stream import search
-from zkboot.stream.point_in_time import END, Moment
+from zkboot.stream.point_in_time import LATEST, RestoreChain
 from zkboot.text import readable, span
 from zkboot.zookeeper.data import acl_repair, startup_digest_check
 from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
 from zkboot.zookeeper.file_formats import data_files, tree_summary, txnlog
 from zkboot.zookeeper.file_formats.transactions import decode_effect
 
-FAILED = "drill-failed"  # in node.state_dir; a failure that may not be the backup's fault leaves no marker
-SHOWN = 10  # in an error message; the drill's log has all paths
+FAILURE_FILE = "drill-failed"  # in node.state_dir; a failure that may not be the backup's fault leaves no marker
+MAX_PATHS_SHOWN = 10  # in an error message; the drill's log has all paths
 
 
 class LostAcls(ZkbootError):
@@ -44,18 +44,18 @@ class DigestMismatch(ZkbootError):
     """The backup can be restored and counts as drilled, but its tree does not match the digests in its transaction log."""
 
 
-class Took(NamedTuple):
+class DrillTimings(NamedTuple):
     """The durations of a drill's phases."""
 
-    unpacking: float  # includes download, verification and the end of the sessions
-    start: float
+    unpack_seconds: float  # includes download, verification and the end of the sessions
+    start_seconds: float
 
     @property
-    def restore(self) -> float:
-        return self.unpacking + self.start
+    def total_seconds(self) -> float:
+        return self.unpack_seconds + self.start_seconds
 
 
-def drill(repository: BackupRepository, settings: Settings, manifest: Manifest, by: str, tell: LogCallback) -> None:
+def run_drill(repository: BackupRepository, settings: Settings, manifest: Manifest, node_name: str, log: LogCallback) -> None:
     """Extract and verify a backup, start a server from it, and compare the data. The results are stored as the backup's markers.
 
     If the stream continues the backup, the server also gets all transactions of the stream, as in a restore.
@@ -64,197 +64,216 @@ def drill(repository: BackupRepository, settings: Settings, manifest: Manifest, 
     does not start or has other data. That may be the fault of this machine, so the backup stays valid. It also stays valid after
     LostAcls and DigestMismatch.
     """
-    note = f"{settings.node.state_dir}/{FAILED}"
+    failure_file = f"{settings.node.state_dir}/{FAILURE_FILE}"
     try:
-        _with_stream(repository, settings, manifest, by, tell)
+        _drill_with_stream_if_possible(repository, settings, manifest, node_name, log)
     except UnknownFact:
         raise
     except ZkbootError as error:
         with suppress(OSError, UnknownFact):
-            files.write(note, f"{repository.list_backups().listed_at} {error}")
+            files.write(failure_file, f"{repository.list_backups().listed_at} {error}")
         raise
     with suppress(OSError):
-        files.remove(note)
+        files.remove(failure_file)
 
 
-def failure(settings: Settings, passed: float) -> str:
+def read_last_failure(settings: Settings, last_passed_at: float) -> str:
     """Return why this node's last drill failed; "" if it did not, or if a drill has passed since. Raises OSError.
 
     `last_passed_at` is by S3's clock.
     """
-    when, _, why = (files.read_text(f"{settings.node.state_dir}/{FAILED}") or "0").partition(" ")
-    return why if float(when) >= passed else ""
+    failed_at, _, reason = (files.read_text(f"{settings.node.state_dir}/{FAILURE_FILE}") or "0").partition(" ")
+    return reason if float(failed_at) >= last_passed_at else ""
 
 
-def _with_stream(repository: BackupRepository, settings: Settings, manifest: Manifest, by: str, tell: LogCallback) -> None:
+def _drill_with_stream_if_possible(
+    repository: BackupRepository, settings: Settings, manifest: Manifest, node_name: str, log: LogCallback
+) -> None:
     """Drill the backup with its stream. If the stream does not fit or gives other data, drill the backup alone."""
     require_compatible_settings(manifest, settings)
-    stream = _after(repository, manifest)
-    if stream is None:
-        return _drill(repository, settings, manifest, by, tell)
+    chain = _find_chain_from_backup(repository, manifest)
+    if chain is None:
+        return _drill_once(repository, settings, manifest, node_name, log)
     try:
-        _drill(repository, settings, manifest, by, tell, stream)
-    except TooSmall as short:
-        tell(f"the backup is drilled without the stream, and a restore takes longer than this drill; with it, {short.problem}")
-        _drill(repository, settings, manifest, by, tell)
-    except OtherData as difference:
-        tell(f"{difference}; the backup is drilled again without the stream")
-        _drill(repository, settings, manifest, by, tell)
+        _drill_once(repository, settings, manifest, node_name, log, chain)
+    except InsufficientResources as shortage:
+        log(f"the backup is drilled without the stream, and a restore takes longer than this drill; with it, {shortage.problem}")
+        _drill_once(repository, settings, manifest, node_name, log)
+    except StreamDataMismatch as mismatch:
+        log(f"{mismatch}; the backup is drilled again without the stream")
+        _drill_once(repository, settings, manifest, node_name, log)
         raise ZkbootError(
-            f"the backup {manifest.name} is good, but the stream after it is not: {difference}. If zkboot status names a tree"
+            f"the backup {manifest.name} is good, but the stream after it is not: {mismatch}. If zkboot status names a tree"
             " that differs, repair that first. Make a new backup, from which the stream continues: zkboot backup"
-        ) from difference
+        ) from mismatch
 
 
-def _after(repository: BackupRepository, manifest: Manifest) -> Moment | None:
+def _find_chain_from_backup(repository: BackupRepository, manifest: Manifest) -> RestoreChain | None:
     """Return the chain to the latest transaction, if it begins with this backup and has transactions of the stream; else None."""
-    with suppress(search.TooEarly):
-        end = search.find(repository, END, manifest.cluster_id)
-        if end.manifest.name == manifest.name and end.parts:
-            return end
+    with suppress(search.NoBackupBeforeRestorePoint):
+        chain = search.find_restore_chain(repository, LATEST, manifest.cluster_id)
+        if chain.manifest.name == manifest.name and chain.spans:
+            return chain
     return None
 
 
-class OtherData(Exception):
+class StreamDataMismatch(Exception):
     """A server that started from a backup and the stream has other data than the ensemble had."""
 
 
-def _drill(
-    repository: BackupRepository, settings: Settings, manifest: Manifest, by: str, tell: LogCallback, stream: Moment | None = None
+def _drill_once(
+    repository: BackupRepository,
+    settings: Settings,
+    manifest: Manifest,
+    node_name: str,
+    log: LogCallback,
+    chain: RestoreChain | None = None,
 ) -> None:
-    listed = repository.list_backups()
-    age = listed.listed_at - listed.require_backup(manifest.name).complete_as_of
-    last = manifest.last
-    needed = NO_STREAM
-    if stream is not None:
-        stream, needed = verify_stream(stream)
-        age = stream.age
-        last = stream.last
-        stream = stream if stream.parts else None
-    with scratch(settings, manifest, needed) as server:
+    listing = repository.list_backups()
+    age = listing.listed_at - listing.require_backup(manifest.name).complete_as_of
+    last_zxid = manifest.last
+    stream_size = NO_STREAM
+    if chain is not None:
+        chain, stream_size = verify_stream(chain)
+        age = chain.age_seconds
+        last_zxid = chain.last_zxid
+        chain = chain if chain.spans else None
+    with provision_scratch_server(settings, manifest, stream_size) as server:
         try:
-            unpacking = unpack(repository, manifest, server.data)
+            unpack_seconds = extract_backup_timed(repository, manifest, server.data_dir)
         except Damaged as damage:
-            repository.mark_damaged(manifest.name, by, damage)
+            repository.mark_damaged(manifest.name, node_name, damage)
             raise
         with step("mark verified"):
-            repository.write_marker(manifest.name, VERIFIED_SUFFIX, by=by, sha256=manifest.sha256, seconds=round(unpacking, 3))
-        if stream is not None:
-            unpacking += add(stream, server.data)
+            repository.write_marker(
+                manifest.name, VERIFIED_SUFFIX, by=node_name, sha256=manifest.sha256, seconds=round(unpack_seconds, 3)
+            )
+        if chain is not None:
+            unpack_seconds += append_stream_timed(chain, server.data_dir)
         try:
-            wanted, found, took, lost, mismatch = _restore(server, manifest, last, unpacking)
-        except Damaged as difference:
-            if stream is not None:
-                raise OtherData(difference) from difference
+            expected_tree, loaded_tree, timings, lost_acls, mismatch_zxid = _start_server_and_check_tree(
+                server, manifest, last_zxid, unpack_seconds
+            )
+        except Damaged as error:
+            if chain is not None:
+                raise StreamDataMismatch(error) from error
             with step("mark drilled"):
-                repository.write_marker(manifest.name, DIFFERS_SUFFIX, by=by, difference=str(difference))
+                repository.write_marker(manifest.name, DIFFERS_SUFFIX, by=node_name, difference=str(error))
             raise ZkbootError(
-                f"{difference}. The backup's files are intact. Check that this node has the ensemble's ZooKeeper version and"
+                f"{error}. The backup's files are intact. Check that this node has the ensemble's ZooKeeper version and"
                 f" settings, then repeat the drill on another node: zkboot verify {manifest.name} --drill"
-            ) from difference
-    if lost:
-        for path in lost:
-            tell(f"lost ACL: {readable(path)}")
+            ) from error
+    if lost_acls:
+        for path in lost_acls:
+            log(f"lost ACL: {readable(path)}")
         raise LostAcls(
-            f"the backup {manifest.name} can be restored, but {len(lost)} znodes have lost their ACLs, so that only the super"
-            f" user can use them: {_some_of(lost)}",
+            f"the backup {manifest.name} can be restored, but {len(lost_acls)} znodes have lost their ACLs, so that only the super"
+            f" user can use them: {_format_first_paths(lost_acls)}",
             "set their ACLs again, as docs/damaged-acls.md describes",
         )
     facts = {
-        "nodes": found.znode_count,
-        "digest": found.digest.value if found.digest and wanted.digest else None,
+        "nodes": loaded_tree.znode_count,
+        "digest": loaded_tree.digest.value if loaded_tree.digest and expected_tree.digest else None,
         "age": round(age),
     }
-    seconds = {"unpacking": round(took.unpacking, 3), "start": round(took.start, 3), "seconds": round(took.restore, 3)}
+    seconds = {
+        "unpacking": round(timings.unpack_seconds, 3),
+        "start": round(timings.start_seconds, 3),
+        "seconds": round(timings.total_seconds, 3),
+    }
     with step("mark drilled"):
-        repository.write_marker(manifest.name, DRILLED_SUFFIX, by=by, **facts, **seconds)
-    tell(sentence(manifest, stream, wanted, found, took, age))
-    if mismatch:
+        repository.write_marker(manifest.name, DRILLED_SUFFIX, by=node_name, **facts, **seconds)
+    log(describe_passed_drill(manifest, chain, expected_tree, loaded_tree, timings, age))
+    if mismatch_zxid:
         raise DigestMismatch(
-            f"the backup {manifest.name} can be restored, but from transaction 0x{mismatch:x} on, its tree does not match the"
+            f"the backup {manifest.name} can be restored, but from transaction 0x{mismatch_zxid:x} on, its tree does not match the"
             " digests of the ensemble",
             'that can be harmless: see "A drill failed, or a tree differs" in docs/backup-and-recovery.md',
         )
 
 
-class Restored(NamedTuple):
+class DrillResult(NamedTuple):
     """The result of a restore to a scratch server. `loaded_tree` has the ensemble's digest if the server's tree matched it."""
 
-    wanted: tree_summary.TreeSummary
-    found: tree_summary.TreeSummary
-    took: Took
+    expected_tree: tree_summary.TreeSummary
+    loaded_tree: tree_summary.TreeSummary
+    timings: DrillTimings
     lost_acls: list[str]
-    mismatch: int | None  # the first transaction whose digest did not match
+    digest_mismatch_zxid: int | None  # the first transaction whose digest did not match
 
 
-def _restore(server: Scratch, manifest: Manifest, last: int, unpacking: float) -> Restored:
+def _start_server_and_check_tree(server: ScratchServer, manifest: Manifest, last_zxid: int, unpack_seconds: float) -> DrillResult:
     """Start the server from its extracted files as a seed starts, and check its tree. Raises Damaged if the tree differs."""
-    folder = f"{server.data}/version-2"
-    wanted = expected(server.data)
+    folder = f"{server.data_dir}/version-2"
+    expected_tree = compute_expected_tree(server.data_dir)
     began = time.monotonic()
-    server.disk.rewind(max(manifest.epoch, last >> 32) + EPOCHS_PER_GENERATION)
-    unpacking += time.monotonic() - began
+    server.disk.rewind(max(manifest.epoch, last_zxid >> 32) + EPOCHS_PER_GENERATION)
+    unpack_seconds += time.monotonic() - began
     with files.unknown_on_error():
-        wanted, rewound = _after_rewind(wanted, folder, last)
+        expected_tree, rewound_zxid = _apply_rewind_to_expected_tree(expected_tree, folder, last_zxid)
         (snapshot,) = data_files.list_data_files(folder, data_files.SNAPSHOT_PREFIX)
     with step("start scratch server"):
-        took = Took(unpacking, server.start())
+        timings = DrillTimings(unpack_seconds, server.start())
     server.stop()  # the check of the ACLs may need the server's memory
     # The rewind has changed the tree, so its digest can no longer be the ensemble's. The server has compared them before that.
-    found = loaded(manifest, server.data, rewound)._replace(digest=None)
-    compare(manifest, wanted, found, last)
+    loaded_tree = read_loaded_tree(manifest, server.data_dir, rewound_zxid)._replace(digest=None)
+    require_equal_trees(manifest, expected_tree, loaded_tree, last_zxid)
     with files.unknown_on_error():
-        wanted_acls = acl_repair.compute_expected_acls(snapshot, folder, rewound)
+        expected_acls = acl_repair.compute_expected_acls(snapshot, folder, rewound_zxid)
         findings = acl_repair.verify_loaded_acls(
-            data_files.list_data_files(folder, data_files.SNAPSHOT_PREFIX)[-1].path, wanted_acls
+            data_files.list_data_files(folder, data_files.SNAPSHOT_PREFIX)[-1].path, expected_acls
         )
         if findings.mismatched_paths:
             raise Damaged(
                 f"{manifest.name}: a server that starts from it has other ACLs than its files, for {len(findings.mismatched_paths)} znodes:"
-                f" {_some_of(findings.mismatched_paths)}"
+                f" {_format_first_paths(findings.mismatched_paths)}"
             )
-        mismatch = startup_digest_check.find_mismatch_zxid(server.data, server.data)
-        last_digest_matched = (files.read_text(f"{server.data}/{startup_digest_check.TRACE_FILE}") or "").endswith(
+        mismatch_zxid = startup_digest_check.find_mismatch_zxid(server.data_dir, server.data_dir)
+        last_digest_matched = (files.read_text(f"{server.data_dir}/{startup_digest_check.TRACE_FILE}") or "").endswith(
             f"m{startup_digest_check.LOADED_TOKEN}"
         )
-        if not mismatch and last_digest_matched:
-            found = found._replace(digest=wanted.digest)
-    return Restored(wanted, found, took, findings.lost_paths, mismatch)
+        if not mismatch_zxid and last_digest_matched:
+            loaded_tree = loaded_tree._replace(digest=expected_tree.digest)
+    return DrillResult(expected_tree, loaded_tree, timings, findings.lost_paths, mismatch_zxid)
 
 
-def _after_rewind(wanted: tree_summary.TreeSummary, folder: str, last: int) -> tuple[tree_summary.TreeSummary, int]:
+def _apply_rewind_to_expected_tree(
+    expected_tree: tree_summary.TreeSummary, folder: str, last_zxid: int
+) -> tuple[tree_summary.TreeSummary, int]:
     """Return the expected tree without the ephemeral znodes that the rewind's log deletes, and the last zxid in that log."""
     growth = 0
-    for log in [log for log in data_files.list_data_files(folder, data_files.LOG_PREFIX) if log.zxid > last]:
-        for record in txnlog.read_log(log.path, data_files.MAX_LENGTH_BYTES):
-            growth += sum(1 if created else -1 for _, created in decode_effect(record, log.path).created_and_deleted_paths)
-            last = record.zxid
-    if wanted.znode_count is not None:
-        wanted = wanted._replace(znode_count=wanted.znode_count + growth)
-    return wanted, last
+    for log_file in [
+        log_file for log_file in data_files.list_data_files(folder, data_files.LOG_PREFIX) if log_file.zxid > last_zxid
+    ]:
+        for record in txnlog.read_log(log_file.path, data_files.MAX_LENGTH_BYTES):
+            growth += sum(1 if created else -1 for _, created in decode_effect(record, log_file.path).created_and_deleted_paths)
+            last_zxid = record.zxid
+    if expected_tree.znode_count is not None:
+        expected_tree = expected_tree._replace(znode_count=expected_tree.znode_count + growth)
+    return expected_tree, last_zxid
 
 
-def _some_of(paths: list[str]) -> str:
-    return ", ".join(map(readable, sorted(paths)[:SHOWN])) + (" and others" if len(paths) > SHOWN else "")
+def _format_first_paths(paths: list[str]) -> str:
+    return ", ".join(map(readable, sorted(paths)[:MAX_PATHS_SHOWN])) + (" and others" if len(paths) > MAX_PATHS_SHOWN else "")
 
 
-def unpack(repository: BackupRepository, manifest: Manifest, data_dir: str) -> float:
+def extract_backup_timed(repository: BackupRepository, manifest: Manifest, data_dir: str) -> float:
     """Extract the tarball's files below `data_dir`, and verify every byte. Return how many seconds that took."""
     began = time.monotonic()
-    with files.unknown_on_error(), Files(Folders(data_dir, data_dir)) as written, step("unpack"):
-        written.unpack(manifest, repository.read_tarball(manifest.name), "unpacking", zlib)  # as gzip would
+    with files.unknown_on_error(), DataFileWriter(TargetFolders(data_dir, data_dir)) as writer, step("unpack"):
+        writer.extract_backup(manifest, repository.read_tarball(manifest.name), "unpacking", zlib)  # as gzip would
     return time.monotonic() - began
 
 
-def add(stream: Moment, data_dir: str) -> float:
+def append_stream_timed(chain: RestoreChain, data_dir: str) -> float:
     """Write the stream's transactions as further logs. Return how many seconds that took."""
     began = time.monotonic()
-    with files.unknown_on_error(), Files(Folders(data_dir, data_dir)) as written, step("add stream"):
-        written.add(stream.stream.blocks(stream.parts, "adding"))
+    with files.unknown_on_error(), DataFileWriter(TargetFolders(data_dir, data_dir)) as writer, step("add stream"):
+        writer.write_blocks_as_logs(chain.stream.read_blocks(chain.spans, "adding"))
     return time.monotonic() - began
 
 
-def expected(data_dir: str) -> tree_summary.TreeSummary:
+def compute_expected_tree(data_dir: str) -> tree_summary.TreeSummary:
     """Return the tree that a server should have, computed from the files that it starts from."""
     folder = f"{data_dir}/version-2"
     with files.unknown_on_error():
@@ -266,47 +285,53 @@ def expected(data_dir: str) -> tree_summary.TreeSummary:
         )
 
 
-def loaded(manifest: Manifest, data_dir: str, last: int) -> tree_summary.TreeSummary:
+def read_loaded_tree(manifest: Manifest, data_dir: str, last_zxid: int) -> tree_summary.TreeSummary:
     """Return the tree that the server has loaded, from the snapshot that it wrote before it served.
 
     Raises Damaged if this snapshot does not end with `last_zxid`.
     """
     with files.unknown_on_error():
         newest = data_files.list_data_files(f"{data_dir}/version-2", data_files.SNAPSHOT_PREFIX)[-1]
-        if newest.zxid != last:
-            raise Damaged(f"{manifest.name}: a server that starts from it reaches 0x{newest.zxid:x}, not 0x{last:x}")
+        if newest.zxid != last_zxid:
+            raise Damaged(f"{manifest.name}: a server that starts from it reaches 0x{newest.zxid:x}, not 0x{last_zxid:x}")
         return tree_summary.summarize_snapshot(newest.path)
 
 
-def compare(manifest: Manifest, wanted: tree_summary.TreeSummary, found: tree_summary.TreeSummary, last: int) -> None:
+def require_equal_trees(
+    manifest: Manifest, expected_tree: tree_summary.TreeSummary, loaded_tree: tree_summary.TreeSummary, last_zxid: int
+) -> None:
     """Raise Damaged if the two trees differ. A value that is missing on one side is not a difference."""
-    if differ := difference(wanted, found):
-        raise Damaged(f"{manifest.name}: {differ} (at 0x{last:x})")
+    if description := describe_tree_difference(expected_tree, loaded_tree):
+        raise Damaged(f"{manifest.name}: {description} (at 0x{last_zxid:x})")
 
 
-def difference(wanted: tree_summary.TreeSummary, found: tree_summary.TreeSummary) -> str:
+def describe_tree_difference(expected_tree: tree_summary.TreeSummary, loaded_tree: tree_summary.TreeSummary) -> str:
     """Return how the tree that a server loaded differs from the tree in its files; "" if the two do not differ."""
-    if wanted.znode_count is not None and wanted.znode_count != found.znode_count:
-        return f"a server that starts from it has {found.znode_count} znodes, its files have {wanted.znode_count}"
-    if wanted.digest is None or found.digest is None or wanted.digest.version != found.digest.version:
+    if expected_tree.znode_count is not None and expected_tree.znode_count != loaded_tree.znode_count:
+        return f"a server that starts from it has {loaded_tree.znode_count} znodes, its files have {expected_tree.znode_count}"
+    if expected_tree.digest is None or loaded_tree.digest is None or expected_tree.digest.version != loaded_tree.digest.version:
         return ""
-    if wanted.digest == found.digest:
+    if expected_tree.digest == loaded_tree.digest:
         return ""
-    digests = f"has the digest {found.digest.value:x}, the ensemble's had {wanted.digest.value:x}"
+    digests = f"has the digest {loaded_tree.digest.value:x}, the ensemble's had {expected_tree.digest.value:x}"
     return f"the tree of a server that starts from it {digests}"
 
 
-def sentence(
+def describe_passed_drill(
     manifest: Manifest,
-    stream: Moment | None,
-    wanted: tree_summary.TreeSummary,
-    found: tree_summary.TreeSummary,
-    took: Took,
-    age: float,
+    chain: RestoreChain | None,
+    expected_tree: tree_summary.TreeSummary,
+    loaded_tree: tree_summary.TreeSummary,
+    timings: DrillTimings,
+    age_seconds: float,
 ) -> str:
-    more = f" and from {stream.transactions} transactions of the stream" if stream else ""
-    digest = f"digest {found.digest.value:x} as the ensemble's was" if found.digest and wanted.digest else "no digest confirmed"
+    stream_clause = f" and from {chain.transaction_count} transactions of the stream" if chain else ""
+    digest = (
+        f"digest {loaded_tree.digest.value:x} as the ensemble's was"
+        if loaded_tree.digest and expected_tree.digest
+        else "no digest confirmed"
+    )
     return (
-        f"drilled {manifest.name}: a server started from it{more} holds {found.znode_count} znodes, {digest}; restoring took"
-        f" {span(took.restore)} ({span(took.start)} to start; {format_size_and_rate(manifest, took.unpacking)}), the data is {span(age)} old"
+        f"drilled {manifest.name}: a server started from it{stream_clause} holds {loaded_tree.znode_count} znodes, {digest}; restoring took"
+        f" {span(timings.total_seconds)} ({span(timings.start_seconds)} to start; {format_size_and_rate(manifest, timings.unpack_seconds)}), the data is {span(age_seconds)} old"
     )

@@ -10,12 +10,12 @@ from zkboot.loop.turn import Say, Turn
 from zkboot.operator import commands
 from zkboot.record import store as records
 from zkboot.restore import first_record
-from zkboot.restore.plans import Chosen
+from zkboot.restore.plans import RestorePlan
 from zkboot.settings.loading import Settings
 from zkboot.world import World
 
 
-def restore(world: World, settings: Settings, say: Say, chosen: Chosen, live: bool) -> int:
+def execute_restore_plan(world: World, settings: Settings, log: Say, plan: RestorePlan, replace_live: bool) -> int:
     """Restore the cluster as planned, and return the exit code.
 
     Raises Refused before anything was changed, and Halted if members do not stop in time. The caller marks the inactive cluster,
@@ -25,18 +25,18 @@ def restore(world: World, settings: Settings, say: Say, chosen: Chosen, live: bo
 
     def log_and_remember(cycle: Turn) -> None:
         last_cycle[:] = [cycle]
-        say(cycle)
+        log(cycle)
 
-    if chosen.recorded:
-        exit_code = commands.replace(world, settings, log_and_remember, "restore", live, chosen.source)
+    if plan.cluster_has_record:
+        exit_code = commands.replace(world, settings, log_and_remember, "restore", replace_live, plan.source)
     else:
-        first_record.begin(world, settings, chosen.source, chosen.whole)
+        first_record.create_record_for_restore(world, settings, plan.source, plan.lossless)
         exit_code = bootstrap(world, settings, log_and_remember)
     if exit_code != DONE:
         return exit_code
     stored = records.read(world.store, settings.cluster)
-    if stored is None or stored[0].source != chosen.source:
+    if stored is None or stored[0].source != plan.source:
         fallback = "the ensemble continues with the newest data of its members"
-        say(last_cycle[0]._replace(sentence=f"not restored: {chosen.told} could not be used, and {fallback}"))
+        log(last_cycle[0]._replace(sentence=f"not restored: {plan.source_description} could not be used, and {fallback}"))
         return FAILED
     return DONE

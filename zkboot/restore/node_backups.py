@@ -14,45 +14,45 @@ from zkboot.backup.restore_source import RestoreSource, parse_restore_source
 from zkboot.backup.verify import LogCallback
 from zkboot.errors import Damaged, UnknownFact, ZkbootError
 from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationOrigin, Report
-from zkboot.restore import succession, traces, unpack
-from zkboot.restore.unpack import of_manifest, streamed
+from zkboot.restore import active_cluster, leftover_backups, seed_files
+from zkboot.restore.seed_files import summarize_backup, summarize_backup_with_stream
 from zkboot.settings.loading import Settings
-from zkboot.stream import log_tails, replay, search, ship
-from zkboot.stream.beginnings import Beginning
-from zkboot.stream.buckets import Buckets
-from zkboot.stream.point_in_time import END, Moment
+from zkboot.stream import log_shipping, log_tails, replay, search
+from zkboot.stream.buckets import BackupBuckets
+from zkboot.stream.committed_log import CommittedLogReader
+from zkboot.stream.lineage_markers import LineageMarker
+from zkboot.stream.point_in_time import LATEST, RestoreChain
 from zkboot.stream.replay import DamagedStream
-from zkboot.stream.search import TooEarly
-from zkboot.stream.tail import Tail
+from zkboot.stream.search import NoBackupBeforeRestorePoint
 from zkboot.text import span
 from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
 
 # The margin of generations for a bucket that cannot be read. An earlier restore may have skipped generations there, and its
 # cluster may have begun more since.
-UNSEEN = 2 * LEAP
+UNREADABLE_BUCKET_GENERATIONS = 2 * LEAP
 
 
 class NodeBackups:
     """The implementation of `BackupsApi` on a cluster's buckets."""
 
-    def __init__(self, buckets: Buckets, settings: Settings, back_up: Callable[[LogCallback], None]) -> None:
+    def __init__(self, buckets: BackupBuckets, settings: Settings, back_up: Callable[[LogCallback], None]) -> None:
         """`back_up` makes a backup of this node's data."""
         self._buckets = buckets
-        self._first = buckets.first
+        self._primary = buckets.primary
         self._settings = settings
         self._back_up = back_up
 
     # What the buckets have
 
     def traces(self) -> str:
-        return traces.in_buckets(self._buckets, self._settings)
+        return leftover_backups.describe_leftover_backups(self._buckets, self._settings)
 
     def newest(self, cluster_id: str) -> BackupSummary | None:
-        return newest_in(self._first, cluster_id)
+        return find_newest_restorable(self._primary, cluster_id)
 
     def reaching(self, cluster_id: str, zxid: int) -> BackupSummary | None:
-        end = log_tails.reaching(self._first, cluster_id, zxid)
-        return of_moment(end) if end is not None and end.cluster_id == cluster_id else None
+        chain = log_tails.find_chain_through_log_tails(self._primary, cluster_id, zxid)
+        return summarize_chain(chain) if chain is not None and chain.cluster_id == cluster_id else None
 
     def better_copy(self, cluster_id: str, zxid: int) -> str:
         copy = self._buckets.copy
@@ -60,7 +60,7 @@ class NodeBackups:
             return ""
         command = f"`zkboot restore --from {copy.location} --of {cluster_id}`"
         try:
-            newest = newest_in(copy, cluster_id)
+            newest = find_newest_restorable(copy, cluster_id)
         except ZkbootError as error:
             return f"{command} may bring newer data, once the copy can be read ({error.problem})"
         if newest is None or newest.zxid <= zxid:
@@ -73,33 +73,33 @@ class NodeBackups:
         if copy is None:
             return None
         # The answer is cached: a node that has halted for the copy bucket's writes must not give them up after a failed request.
-        note = f"{self._settings.node.state_dir}/copy-ahead"
+        cache_path = f"{self._settings.node.state_dir}/copy-ahead"
         try:
-            ahead = newest_with_writes_after(copy, cluster_id, zxid)
+            ahead = find_newest_with_writes_after(copy, cluster_id, zxid)
         except ZkbootError as error:
-            noted = _read_note(note)
-            if noted and noted.identity.cluster_id == cluster_id and noted.zxid > zxid:
-                return noted
+            cached = _read_cached_backup(cache_path)
+            if cached and cached.identity.cluster_id == cluster_id and cached.zxid > zxid:
+                return cached
             raise UnknownFact(error.problem) from error
         if ahead:
-            _write_note(note, ahead)
+            _write_cached_backup(cache_path, ahead)
         return ahead
 
     def highest(self, cluster_id: str) -> tuple[int, int]:
         used = [(0, 0)]  # pairs of a generation and an epoch
         leap = 0
-        for repository in self._buckets.both:
+        for repository in self._buckets.repositories:
             try:
                 backups = repository.iter_undamaged_backups(repository.list_backups(), cluster_id)
                 used += [(manifest.generation, manifest.epoch) for _, manifest in backups]
-                stream = replay.stream_of(repository, cluster_id, rests=True)
+                stream = replay.list_stream(repository, cluster_id, include_log_tails=True)
             except UnknownFact:
-                leap = UNSEEN
+                leap = UNREADABLE_BUCKET_GENERATIONS
                 continue
-            if stream.whose.refused and repository.stream_enabled:
-                leap = UNSEEN
-            used += [(segment.generation, segment.last >> 32) for segment in stream.segments]
-            used += [(generation, 0) for generation in stream.whose.began]
+            if stream.metadata.listing_error and repository.stream_enabled:
+                leap = UNREADABLE_BUCKET_GENERATIONS
+            used += [(segment.generation, segment.last_zxid >> 32) for segment in stream.segments]
+            used += [(generation, 0) for generation in stream.metadata.lineage_markers]
         generations, epochs = zip(*used, strict=True)
         return max(generations) + leap, max(epochs) + leap * EPOCHS_PER_GENERATION
 
@@ -109,7 +109,7 @@ class NodeBackups:
         with suppress(OSError):
             warning = moved_marker.read_cached_warning(state_dir)
         with suppress(ZkbootError, OSError):  # the failure of another region must not stop this cluster from healing
-            warning = succession.warning(self._buckets, cluster_id)
+            warning = active_cluster.describe_moved_warning(self._buckets, cluster_id)
             moved_marker.cache_warning(state_dir, warning)
         return warning
 
@@ -117,93 +117,95 @@ class NodeBackups:
 
     def begin(self, identity: ClusterIdentity, origin: GenerationOrigin, source: str) -> None:
         if origin.parent is not None:
-            wanted = parse_restore_source(source)
-            adopted = wanted.backup_name if not origin.parent and wanted.prefix == self._first.prefix else ""
-            self._buckets.begin(identity.cluster_id, Beginning(identity.generation, origin.zxid, origin.parent, adopted))
+            parsed_source = parse_restore_source(source)
+            adopted = parsed_source.backup_name if not origin.parent and parsed_source.prefix == self._primary.prefix else ""
+            self._buckets.write_lineage_marker(
+                identity.cluster_id, LineageMarker(identity.generation, origin.zxid, origin.parent, adopted)
+            )
 
     def backup(self, source: str) -> BackupSummary:
-        wanted = parse_restore_source(source)
-        return unpack.find(self._repository(wanted), wanted).backup
+        parsed_source = parse_restore_source(source)
+        return seed_files.resolve_source(self._open_source_repository(parsed_source), parsed_source).summary
 
     def unpack(
         self, source: str, name: str, identity: ClusterIdentity, server_id: int, tell: LogCallback, keep: Callable[[], None]
     ) -> None:
-        wanted = parse_restore_source(source)
-        own = wanted.prefix == self._first.prefix  # this node must not write under another cluster's prefix
+        parsed_source = parse_restore_source(source)
+        is_own_prefix = parsed_source.prefix == self._primary.prefix  # this node must not write under another cluster's prefix
         try:
             with progress.call_on_progress(keep):
-                resolved = unpack.find(self._repository(wanted), wanted)
-                unpack.to_archive(resolved, self._settings, name, identity, server_id, tell)
+                resolved = seed_files.resolve_source(self._open_source_repository(parsed_source), parsed_source)
+                seed_files.unpack(resolved, self._settings, name, identity, server_id, tell)
         except DamagedStream as damage:
-            if own:
-                damage.mark(self._first)
+            if is_own_prefix:
+                damage.mark_segments_damaged(self._primary)
             raise
         except Damaged as damage:
-            if own:
-                self._first.mark_damaged(wanted.backup_name, os.uname().nodename, damage)
+            if is_own_prefix:
+                self._primary.mark_damaged(parsed_source.backup_name, os.uname().nodename, damage)
             raise
 
     def announce(self, record: ClusterRecord, now: float, tell: LogCallback) -> None:
-        succession.announce(self._buckets, self._settings, record, now, tell)
+        active_cluster.mark_inactive_cluster(self._buckets, self._settings, record, now, tell)
 
-    def _repository(self, wanted: RestoreSource) -> BackupRepository:
-        if wanted.location:
-            return places.read_only(self._settings, wanted.location)
-        return BackupRepository(self._first.store, self._first.location._replace(prefix=wanted.prefix))
+    def _open_source_repository(self, source: RestoreSource) -> BackupRepository:
+        if source.location:
+            return places.read_only(self._settings, source.location)
+        return BackupRepository(self._primary.store, self._primary.location._replace(prefix=source.prefix))
 
     # A shutdown
 
     def send_rest(self, identity: ClusterIdentity, server_id: int, zxid: int) -> None:
-        self._buckets.send_rest(self._logs(), identity, server_id, zxid)
+        self._buckets.upload_log_tail(self._open_log_reader(), identity, server_id, zxid)
 
     def hand_over(self, report: Report) -> None:
-        self._buckets.hand_over(self._logs, report)
+        self._buckets.publish_shutdown_report(self._open_log_reader, report)
 
     def last(self, tell: LogCallback, keep: Callable[[], None]) -> None:
         with progress.call_on_progress(keep):
             self._back_up(tell)
 
-    def _logs(self) -> Tail:
+    def _open_log_reader(self) -> CommittedLogReader:
         """Return a reader of the server's transaction logs. The simulation overrides this method."""
-        return ship.logs_of(self._settings)
+        return log_shipping.open_log_reader(self._settings)
 
 
-def newest_in(repository: BackupRepository, cluster_id: str) -> BackupSummary | None:
+def find_newest_restorable(repository: BackupRepository, cluster_id: str) -> BackupSummary | None:
     """Return a cluster's newest restorable data: a backup and the stream after it, or the newest usable backup alone."""
     try:
-        end = search.find(repository, END, cluster_id)
-    except TooEarly:
-        return newest_alone(repository, cluster_id)
-    if end.parts:
-        return of_moment(end)
-    alone = newest_alone(repository, cluster_id)
-    if alone and end.stream.whose.refused and end.gap:
-        return alone._replace(age=None, stream_read_error=end.gap)
-    return alone
+        chain = search.find_restore_chain(repository, LATEST, cluster_id)
+    except NoBackupBeforeRestorePoint:
+        return find_newest_backup_without_stream(repository, cluster_id)
+    if chain.spans:
+        return summarize_chain(chain)
+    backup_only = find_newest_backup_without_stream(repository, cluster_id)
+    if backup_only and chain.stream.metadata.listing_error and chain.gap_reason:
+        return backup_only._replace(age=None, stream_read_error=chain.gap_reason)
+    return backup_only
 
 
-def newest_with_writes_after(repository: BackupRepository, cluster_id: str, zxid: int) -> BackupSummary | None:
+def find_newest_with_writes_after(repository: BackupRepository, cluster_id: str, zxid: int) -> BackupSummary | None:
     """Return a cluster's newest restorable data; None if only sessions and refused writes follow `zxid`. Raises ZkbootError."""
-    newest = newest_in(repository, cluster_id)
+    newest = find_newest_restorable(repository, cluster_id)
     if newest is None or newest.zxid <= zxid:
         if newest and newest.stream_read_error:
             raise UnknownFact(newest.stream_read_error)
         return None
-    with suppress(Damaged, TooEarly):  # transactions that cannot be examined count as writes
-        end = search.find(repository, END, cluster_id)
-        parts = end.stream.whole_way(zxid, newest.zxid)
-        if parts is not None and not any(record.changes_tree for record in end.stream.records(parts)):
+    with suppress(Damaged, NoBackupBeforeRestorePoint):  # transactions that cannot be examined count as writes
+        chain = search.find_restore_chain(repository, LATEST, cluster_id)
+        spans = chain.stream.find_gapless_spans_between(zxid, newest.zxid)
+        if spans is not None and not any(record.changes_tree for record in chain.stream.read_records(spans)):
             return None
     return newest
 
 
-def _write_note(path: str, state: BackupSummary) -> None:
+def _write_cached_backup(path: str, backup: BackupSummary) -> None:
     with suppress(OSError):
         files.make_folder(os.path.dirname(path))
-        files.write(path, json.dumps([state.name, *state.identity, state.epoch, state.zxid]))
+        files.write(path, json.dumps([backup.name, *backup.identity, backup.epoch, backup.zxid]))
 
 
-def _read_note(path: str) -> BackupSummary | None:
+def _read_cached_backup(path: str) -> BackupSummary | None:
     try:
         name, cluster_id, generation, epoch, zxid = json.loads(files.read_text(path) or "")
         return BackupSummary(name, ClusterIdentity(cluster_id, int(generation)), int(epoch), int(zxid), age=None)
@@ -211,25 +213,25 @@ def _read_note(path: str) -> BackupSummary | None:
         return None
 
 
-def newest_alone(repository: BackupRepository, cluster_id: str) -> BackupSummary | None:
+def find_newest_backup_without_stream(repository: BackupRepository, cluster_id: str) -> BackupSummary | None:
     """Return the newest usable backup, even if it was never read back, because `seed_files.unpack` verifies it.
 
     A backup that was made without a quorum counts as old as the last backup that is known to hold all data. A backup that failed
     its drill is the last choice, and has no age, so that only an operator restores it.
     """
-    listed = repository.list_backups()
+    listing = repository.list_backups()
     newest = None
-    for entry, manifest in repository.iter_undamaged_backups(listed, cluster_id, lambda entry: entry.drill_differed_at is None):
-        newest = newest or of_manifest(manifest, None)
+    for entry, manifest in repository.iter_undamaged_backups(listing, cluster_id, lambda entry: entry.drill_differed_at is None):
+        newest = newest or summarize_backup(manifest, None)
         if catalogue.has_all_acknowledged_writes(entry, manifest):
-            return newest._replace(age=listed.listed_at - entry.complete_as_of)
+            return newest._replace(age=listing.listed_at - entry.complete_as_of)
     return newest or next(
-        (of_manifest(manifest, None) for _, manifest in repository.iter_undamaged_backups(listed, cluster_id)), None
+        (summarize_backup(manifest, None) for _, manifest in repository.iter_undamaged_backups(listing, cluster_id)), None
     )
 
 
-def of_moment(state: Moment) -> BackupSummary:
+def summarize_chain(chain: RestoreChain) -> BackupSummary:
     """Return the facts about a restore chain that the decision table needs."""
-    if not state.parts:
-        return of_manifest(state.manifest, state.age)
-    return streamed(state.manifest, state.generation, state.last, state.age, state.cluster_id)
+    if not chain.spans:
+        return summarize_backup(chain.manifest, chain.age_seconds)
+    return summarize_backup_with_stream(chain.manifest, chain.generation, chain.last_zxid, chain.age_seconds, chain.cluster_id)

@@ -1,18 +1,20 @@
 """Turns the text of `--before`, `--at` or `--since` into a `RestorePoint`."""
 
-from zkboot.restore import when
-from zkboot.stream.point_in_time import END, Point
+from zkboot.restore import time_parser
+from zkboot.stream.point_in_time import LATEST, RestorePoint
 
 
-def point_of(text: str | None) -> Point:
+def parse_restore_point(text: str | None) -> RestorePoint:
     """Parse a time (UTC if it has no time zone) or a zxid such as 0x100000a31. None gives `LATEST`. Raises UsageError."""
-    return END if text is None else Point(text, *when.read(text))
+    return LATEST if text is None else RestorePoint(text, *time_parser.parse_time_or_zxid(text))
 
 
-def up_to(text: str) -> Point:
+def parse_inclusive_restore_point(text: str) -> RestorePoint:
     """Parse a restore point that includes the given time or transaction itself. Raises UsageError."""
-    point = point_of(text)
-    if point.zxid is not None:
-        return point._replace(zxid=point.zxid + 1)
-    assert point.instant is not None
-    return point._replace(instant=point.instant + 0.0005)  # the times of transactions are in whole milliseconds
+    restore_point = parse_restore_point(text)
+    if restore_point.zxid is not None:
+        return restore_point._replace(zxid=restore_point.zxid + 1)
+    assert restore_point.timestamp is not None
+    return restore_point._replace(
+        timestamp=restore_point.timestamp + 0.0005
+    )  # the times of transactions are in whole milliseconds

@@ -22,51 +22,53 @@ from zkboot.backup.store import ObjectStore
 from zkboot.errors import Denied, UnknownFact
 from zkboot.model import ClusterIdentity, Report
 from zkboot.settings.keys import Settings
-from zkboot.stream import beginnings, last_reports, ship
-from zkboot.stream.beginnings import Beginning
-from zkboot.stream.tail import Tail
+from zkboot.stream import lineage_markers, log_shipping, shutdown_reports
+from zkboot.stream.committed_log import CommittedLogReader
+from zkboot.stream.lineage_markers import LineageMarker
 
 
-class Buckets(NamedTuple):
+class BackupBuckets(NamedTuple):
     """The repositories in the primary bucket and in the optional copy bucket. Every method may raise UnknownFact."""
 
-    first: BackupRepository
+    primary: BackupRepository
     copy: BackupRepository | None = None
 
     @classmethod
-    def of(cls, settings: Settings, first: ObjectStore, copy: ObjectStore | None = None) -> "Buckets":
-        own = BackupRepository.from_settings(first, settings)
-        there = own.location._replace(bucket=settings.backup.copy_bucket)
-        return cls(own, None if copy is None else BackupRepository(copy, there, own.stream_enabled))
+    def from_settings(
+        cls, settings: Settings, primary_store: ObjectStore, copy_store: ObjectStore | None = None
+    ) -> "BackupBuckets":
+        primary = BackupRepository.from_settings(primary_store, settings)
+        copy_location = primary.location._replace(bucket=settings.backup.copy_bucket)
+        return cls(primary, None if copy_store is None else BackupRepository(copy_store, copy_location, primary.stream_enabled))
 
     @property
-    def both(self) -> tuple[BackupRepository, ...]:
-        return (self.first, self.copy) if self.copy else (self.first,)
+    def repositories(self) -> tuple[BackupRepository, ...]:
+        return (self.primary, self.copy) if self.copy else (self.primary,)
 
-    def begin(self, cluster_id: str, began: Beginning) -> None:
-        if self.first.stream_enabled:
-            self.first.store.put(beginnings.key_of(self.first.stream_prefix, cluster_id, began), b"")
+    def write_lineage_marker(self, cluster_id: str, marker: LineageMarker) -> None:
+        if self.primary.stream_enabled:
+            self.primary.store.put(lineage_markers.build_marker_key(self.primary.stream_prefix, cluster_id, marker), b"")
 
-    def send_rest(self, logs: Tail, identity: ClusterIdentity, server_id: int, last: int) -> None:
-        if self.first.stream_enabled:
-            ship.send_rest(self.first, logs, identity, server_id, last)
+    def upload_log_tail(self, log_reader: CommittedLogReader, identity: ClusterIdentity, server_id: int, last_zxid: int) -> None:
+        if self.primary.stream_enabled:
+            log_shipping.upload_log_tail(self.primary, log_reader, identity, server_id, last_zxid)
 
-    def hand_over(self, logs: Callable[[], Tail], report: Report) -> None:
+    def publish_shutdown_report(self, open_log_reader: Callable[[], CommittedLogReader], report: Report) -> None:
         """Write a shutdown report to both buckets, and the log tail to the copy bucket. The primary has the log tail already."""
-        if not self.first.stream_enabled:
+        if not self.primary.stream_enabled:
             return
         assert report.identity is not None and report.server_id is not None and report.data is not None
-        for repository in self.both:
-            last_reports.write(repository, report)
+        for repository in self.repositories:
+            shutdown_reports.write_shutdown_report(repository, report)
         if self.copy:
-            ship.send_rest(self.copy, logs(), report.identity, report.server_id, report.data.zxid)
+            log_shipping.upload_log_tail(self.copy, open_log_reader(), report.identity, report.server_id, report.data.zxid)
 
-    def mark_moved(self, cluster_id: str, mark: moved_marker.MovedMarker, tell: Callable[[str], None]) -> None:
+    def write_moved_marker(self, cluster_id: str, marker: moved_marker.MovedMarker, log: Callable[[str], None]) -> None:
         """Write a cluster's moved marker to both buckets. A denied write, or a failure of the copy bucket, is only a warning."""
-        for repository in self.both:
+        for repository in self.repositories:
             try:
-                moved_marker.write_marker(repository, cluster_id, mark)
+                moved_marker.write_marker(repository, cluster_id, marker)
             except UnknownFact as error:
-                if repository is self.first and not isinstance(error, Denied):
+                if repository is self.primary and not isinstance(error, Denied):
                     raise
-                tell(f"WARNING: {repository.location} lacks the mark for cluster {cluster_id} ({mark}): {error}")
+                log(f"WARNING: {repository.location} lacks the mark for cluster {cluster_id} ({marker}): {error}")

@@ -19,15 +19,15 @@ from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ObjectStore, original_write_time
 from zkboot.errors import Damaged, Denied
 from zkboot.model import ClusterIdentity
-from zkboot.stream import beginnings, segments
-from zkboot.stream.beginnings import Beginning
+from zkboot.stream import lineage_markers, segments
+from zkboot.stream.lineage_markers import LineageMarker
 from zkboot.stream.segments import Segment
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.file_formats.log_blocks import LogBlock
 from zkboot.zookeeper.file_formats.transactions import decode_header
 
-AT_ONCE = 8
-DAMAGED = ".damaged"  # appended to a damaged segment's key, it gives the key of the marker
+PARALLEL_DOWNLOADS = 8
+DAMAGED_MARKER_SUFFIX = ".damaged"  # appended to a damaged segment's key, it gives the key of the marker
 
 
 class DamagedStream(Damaged):
@@ -37,33 +37,33 @@ class DamagedStream(Damaged):
         super().__init__(text)
         self.keys = tuple(keys)
 
-    def mark(self, repository: BackupRepository) -> None:
+    def mark_segments_damaged(self, repository: BackupRepository) -> None:
         """Write a marker beside each damaged segment, so that no reader tries it again. Raises UnknownFact."""
         for key in self.keys:
-            repository.store.put(key + DAMAGED, str(self).encode())
+            repository.store.put(key + DAMAGED_MARKER_SUFFIX, str(self).encode())
 
 
 class Span(NamedTuple):
     """Consecutive transactions of one epoch: those after `after_zxid`, up to `last_zxid`."""
 
-    after: int
-    last: int
+    after_zxid: int
+    last_zxid: int
 
     @property
     def is_gap(self) -> bool:
         """Whether the span stands for the unknown transactions before an epoch. It then ends with a zxid whose counter is 0."""
-        return self.after < self.last and self.last & 0xFFFFFFFF == 0
+        return self.after_zxid < self.last_zxid and self.last_zxid & 0xFFFFFFFF == 0
 
 
-class Whose(NamedTuple):
+class StreamMetadata(NamedTuple):
     """The facts about a stream besides its segments."""
 
     cluster_id: str = ""
-    began: Mapping[int, Beginning] = {}
-    refused: str = ""  # why S3 denied the listing; the stream is then unknown, not empty
+    lineage_markers: Mapping[int, LineageMarker] = {}
+    listing_error: str = ""  # why S3 denied the listing; the stream is then unknown, not empty
 
 
-ANYONES = Whose()
+NO_METADATA = StreamMetadata()
 
 
 class Stream:
@@ -75,271 +75,304 @@ class Stream:
     def __init__(
         self,
         store: ObjectStore,
-        found: Iterable[Segment],
-        again: Callable[[], Iterable[Segment]] | None = None,
-        whose: Whose = ANYONES,
+        listed_segments: Iterable[Segment],
+        list_again: Callable[[], Iterable[Segment]] | None = None,
+        metadata: StreamMetadata = NO_METADATA,
     ) -> None:
         self._store = store
-        self.whose = whose
-        self.segments = _in_order(found)
-        self._again = again or (lambda: self.segments)
-        self._before: dict[int, int | None] = {}
+        self.metadata = metadata
+        self.segments = _sort_segments(listed_segments)
+        self._list_again = list_again or (lambda: self.segments)
+        self._epoch_predecessors: dict[int, int | None] = {}
 
-    def without(self, segment: Segment) -> "Stream":
-        return self._only(lambda other: other != segment)
+    def without_segment(self, segment: Segment) -> "Stream":
+        return self._filter_segments(lambda other: other != segment)
 
-    def _only(self, keeps: Callable[[Segment], bool]) -> "Stream":
-        return Stream(self._store, filter(keeps, self.segments), lambda: filter(keeps, self._again()), self.whose)
+    def _filter_segments(self, should_keep: Callable[[Segment], bool]) -> "Stream":
+        return Stream(
+            self._store, filter(should_keep, self.segments), lambda: filter(should_keep, self._list_again()), self.metadata
+        )
 
-    def history_of(self, generation: int) -> int:
-        return beginnings.history_of(generation, self.whose.began)
+    def find_lineage(self, generation: int) -> int:
+        return lineage_markers.find_lineage(generation, self.metadata.lineage_markers)
 
     @property
-    def adopted(self) -> set[str]:
+    def adopted_backup_names(self) -> set[str]:
         """The names of other clusters' backups with which a lineage of this cluster begins."""
-        return {began.backup for began in self.whose.began.values() if began.backup}
+        return {marker.adopted_backup for marker in self.metadata.lineage_markers.values() if marker.adopted_backup}
 
-    def histories(self, base: Manifest) -> dict[int, "Stream"]:
+    def split_by_lineage(self, backup: Manifest) -> dict[int, "Stream"]:
         """Return a stream for each lineage that may continue a backup, newest first. An adopted backup may begin several."""
-        if base.cluster_id == self.whose.cluster_id:
-            firsts = [self.history_of(base.generation)]
+        if backup.cluster_id == self.metadata.cluster_id:
+            lineages = [self.find_lineage(backup.generation)]
         else:
-            firsts = [began.generation for began in self.whose.began.values() if began.backup == base.name]
-        return {history: self._of(history) for history in sorted(firsts, reverse=True)}
+            lineages = [
+                marker.generation for marker in self.metadata.lineage_markers.values() if marker.adopted_backup == backup.name
+            ]
+        return {lineage: self._select_lineage(lineage) for lineage in sorted(lineages, reverse=True)}
 
-    def _of(self, history: int) -> "Stream":
-        of_generation = cache(self.history_of)
-        return self._only(lambda segment: of_generation(segment.generation) == history)
+    def _select_lineage(self, lineage: int) -> "Stream":
+        lineage_of = cache(self.find_lineage)
+        return self._filter_segments(lambda segment: lineage_of(segment.generation) == lineage)
 
-    def leading(self, base: Manifest, last: int) -> "Stream | None":
+    def find_lineage_reaching(self, backup: Manifest, last_zxid: int) -> "Stream | None":
         """Return the stream of the lineage that leads from a backup to `last_zxid` without a gap; None if no lineage does."""
-        return next((one for one in self.histories(base).values() if one.whole_way(base.last, last) is not None), None)
+        return next(
+            (
+                lineage_stream
+                for lineage_stream in self.split_by_lineage(backup).values()
+                if lineage_stream.find_gapless_spans_between(backup.last, last_zxid) is not None
+            ),
+            None,
+        )
 
-    def is_inherited(self, generation: int, zxid: int) -> bool:
+    def is_from_other_cluster(self, generation: int, zxid: int) -> bool:
         """Whether a transaction in that generation's segments was made by another cluster, whose data it began from."""
-        began = self.whose.began.get(generation)
-        return began is not None and not began.parent and zxid <= began.zxid
+        marker = self.metadata.lineage_markers.get(generation)
+        return marker is not None and not marker.parent_generation and zxid <= marker.zxid
 
-    def _is_merged(self, gone: Segment) -> bool:
+    def _relist_and_check_merged(self, missing_segment: Segment) -> bool:
         """Replace the listing, and return whether a segment that could not be downloaded has left it, as after a merge."""
-        self.segments = _in_order(self._again())
-        return all(segment.key != gone.key for segment in self.segments)
+        self.segments = _sort_segments(self._list_again())
+        return all(segment.key != missing_segment.key for segment in self.segments)
 
-    def way(self, begin: int, last: int) -> list[Span] | None:
+    def find_spans_between(self, after_zxid: int, last_zxid: int) -> list[Span] | None:
         """Return the spans between two transactions, oldest first; None if `last_zxid` does not descend from `after_zxid`.
 
         The stream may lack transactions of these spans: see `truncate_at_first_gap`.
         """
-        parts: list[Span] = []
-        while begin >> 32 < last >> 32:
-            first = last >> 32 << 32
-            parts.append(Span(first, last))
-            before = self.before(last >> 32)
-            if before is None:
-                parts.append(Span(first - 1, first))  # a gap
-                before = max(begin, self._end_before(first))
-            last = before
-        if last < begin:
+        spans: list[Span] = []
+        while after_zxid >> 32 < last_zxid >> 32:
+            epoch_start = last_zxid >> 32 << 32
+            spans.append(Span(epoch_start, last_zxid))
+            predecessor = self.find_zxid_before_epoch(last_zxid >> 32)
+            if predecessor is None:
+                spans.append(Span(epoch_start - 1, epoch_start))  # a gap
+                predecessor = max(after_zxid, self._find_last_known_zxid_before(epoch_start))
+            last_zxid = predecessor
+        if last_zxid < after_zxid:
             return None
-        return [Span(begin, last), *reversed(parts)] if last > begin else parts[::-1]
+        return [Span(after_zxid, last_zxid), *reversed(spans)] if last_zxid > after_zxid else spans[::-1]
 
-    def whole_way(self, begin: int, last: int) -> list[Span] | None:
+    def find_gapless_spans_between(self, after_zxid: int, last_zxid: int) -> list[Span] | None:
         """Return the spans between two transactions, but only if the listing shows all their transactions; else None."""
-        parts = self.way(begin, last)
-        return parts if parts is not None and self.reachable(parts) == parts else None
+        spans = self.find_spans_between(after_zxid, last_zxid)
+        return spans if spans is not None and self.truncate_at_first_gap(spans) == spans else None
 
-    def _end_before(self, zxid: int) -> int:
+    def _find_last_known_zxid_before(self, zxid: int) -> int:
         """Return the last known transaction before a zxid.
 
         The zxid's own generation counts first, because a restore may have discarded the end of the former generation.
         """
-        earlier = [segment for segment in self.segments if segment.last < zxid]
-        generation = self.generation_of(zxid)
-        same = [segment.last for segment in earlier if segment.generation == generation]
-        named = [self.whose.began[generation].zxid] if generation in self.whose.began else []
-        return max(same + named or (segment.last for segment in earlier), default=0)
+        earlier = [segment for segment in self.segments if segment.last_zxid < zxid]
+        generation = self.find_generation(zxid)
+        same_generation_ends = [segment.last_zxid for segment in earlier if segment.generation == generation]
+        marker_zxids = [self.metadata.lineage_markers[generation].zxid] if generation in self.metadata.lineage_markers else []
+        return max(same_generation_ends + marker_zxids or (segment.last_zxid for segment in earlier), default=0)
 
-    def before(self, epoch: int) -> int | None:
+    def find_zxid_before_epoch(self, epoch: int) -> int | None:
         """Return the zxid that the first transaction of an epoch follows; None if the stream does not show it."""
-        if epoch not in self._before:
-            self._before[epoch] = self._read_before((epoch << 32) + 1)
-        return self._before[epoch]
+        if epoch not in self._epoch_predecessors:
+            self._epoch_predecessors[epoch] = self._read_predecessor((epoch << 32) + 1)
+        return self._epoch_predecessors[epoch]
 
-    def _read_before(self, first: int) -> int | None:
+    def _read_predecessor(self, first_zxid: int) -> int | None:
         """Return the zxid that the segments name as the predecessor of an epoch's first transaction.
 
         The latest answer counts, because a member that has lost a log names too early a transaction. An answer is ignored if it
         skips a transaction that the same generation has committed.
         """
-        answers = [self._told_by(segment, first) for segment in self._with(first)]
-        generation = self.generation_of(first)
-        committed = (s for s in self.segments if s.generation == generation and not s.key.endswith(segments.REST))
-        least = max((segment.last for segment in committed if segment.after < segment.last < first), default=0)
-        return max((before for before in answers if before is not None and before >= least), default=None)
+        answers = [
+            self._read_predecessor_in_segment(segment, first_zxid) for segment in self._find_segments_containing(first_zxid)
+        ]
+        generation = self.find_generation(first_zxid)
+        committed = (
+            segment
+            for segment in self.segments
+            if segment.generation == generation and not segment.key.endswith(segments.LOG_TAIL_SUFFIX)
+        )
+        last_committed = max(
+            (segment.last_zxid for segment in committed if segment.after_zxid < segment.last_zxid < first_zxid), default=0
+        )
+        return max(
+            (predecessor for predecessor in answers if predecessor is not None and predecessor >= last_committed), default=None
+        )
 
-    def _told_by(self, segment: Segment, first: int) -> int | None:
+    def _read_predecessor_in_segment(self, segment: Segment, first_zxid: int) -> int | None:
         """Return the zxid before `first_zxid`; None if the segment is damaged, or follows a snapshot from the epoch's start."""
-        before = segment.after
+        predecessor = segment.after_zxid
         with suppress(Damaged):
-            for record in self.read(segment):
-                if record.zxid == first:
-                    return before if before >> 32 < first >> 32 else None
-                before = record.zxid
+            for record in self.read_segment(segment):
+                if record.zxid == first_zxid:
+                    return predecessor if predecessor >> 32 < first_zxid >> 32 else None
+                predecessor = record.zxid
         return None
 
-    def _with(self, zxid: int) -> list[Segment]:
-        return [segment for segment in self.segments if segment.after < zxid <= segment.last]
+    def _find_segments_containing(self, zxid: int) -> list[Segment]:
+        return [segment for segment in self.segments if segment.after_zxid < zxid <= segment.last_zxid]
 
-    def instant(self, zxid: int) -> float | None:
+    def read_timestamp(self, zxid: int) -> float | None:
         """Return when a transaction was made, in seconds since 1970; None if no readable segment has it."""
-        for segment in self._with(zxid):
+        for segment in self._find_segments_containing(zxid):
             try:
-                for record in self.read(segment):
+                for record in self.read_segment(segment):
                     if record.zxid == zxid:
                         return decode_header(record).time_ms / 1000
             except Damaged:
                 continue
         return None
 
-    def still_at(self, zxid: int) -> float | None:
+    def read_last_time_current(self, zxid: int) -> float | None:
         """Return when a member last confirmed that this is the newest transaction, in seconds since 1970.
 
         The result is None if the stream has later transactions, or if the time is unknown.
         """
-        senders = [segment for segment in self.segments if segment.last == zxid and segment.server_id != segments.MERGED]
-        return self.last_sent(senders) if self.segments[-1].last == zxid else None
+        senders = [
+            segment for segment in self.segments if segment.last_zxid == zxid and segment.server_id != segments.MERGED_SERVER_ID
+        ]
+        return self.read_latest_upload_time(senders) if self.segments[-1].last_zxid == zxid else None
 
-    def last_sent(self, some: Iterable[Segment]) -> float | None:
+    def read_latest_upload_time(self, candidates: Iterable[Segment]) -> float | None:
         """Return when the last of these segments was uploaded, in seconds since 1970.
 
         Only one segment is downloaded, unless the bucket was copied, which gives the objects later times than their headers have.
         """
         times: list[float] = []
-        for segment in sorted(some, key=lambda segment: segment.written, reverse=True):
-            if segment.written <= max(times, default=0):
+        for segment in sorted(candidates, key=lambda segment: segment.written_at, reverse=True):
+            if segment.written_at <= max(times, default=0):
                 break
-            times.append(original_write_time(segment.written, segments.sent_at(self._content(segment) or b"")))
+            times.append(
+                original_write_time(segment.written_at, segments.parse_upload_time(self._download_segment(segment) or b""))
+            )
         return max(times, default=None)
 
-    def _content(self, segment: Segment) -> bytes | None:
+    def _download_segment(self, segment: Segment) -> bytes | None:
         """Return a segment's bytes; None if it does not exist. An oversized object is returned empty, so it counts as damaged."""
         try:
             return self._store.get(segment.key)
         except Damaged:
             return b""
 
-    def reachable(self, parts: Iterable[Span]) -> list[Span]:
+    def truncate_at_first_gap(self, spans: Iterable[Span]) -> list[Span]:
         """Return the spans up to the first transaction that the listing lacks. No segment is read."""
-        whole: list[Span] = []
-        for part in parts:
-            chosen = [] if part.is_gap else segments.chain(self.segments, part.after, part.last)
-            reached = min(chosen[-1].last, part.last) if chosen else part.after
-            if reached > part.after:
-                whole.append(Span(part.after, reached))
-            if reached < part.last:
+        available: list[Span] = []
+        for span in spans:
+            covering = [] if span.is_gap else segments.select_covering_segments(self.segments, span.after_zxid, span.last_zxid)
+            reached_zxid = min(covering[-1].last_zxid, span.last_zxid) if covering else span.after_zxid
+            if reached_zxid > span.after_zxid:
+                available.append(Span(span.after_zxid, reached_zxid))
+            if reached_zxid < span.last_zxid:
                 break
-        return whole
+        return available
 
-    def generation_of(self, zxid: int) -> int:
+    def find_generation(self, zxid: int) -> int:
         """Return the generation that made a transaction; 0 if the stream ends before it."""
-        return next((segment.generation for segment in self.segments if segment.last >= zxid), 0)
+        return next((segment.generation for segment in self.segments if segment.last_zxid >= zxid), 0)
 
-    def records(self, parts: Iterable[Span]) -> Iterator[data_files.LogEntry]:
+    def read_records(self, spans: Iterable[Span]) -> Iterator[data_files.LogEntry]:
         """Yield all transactions of the spans. Raises DamagedStream, UnknownFact."""
-        return (record for part in parts for block in self._part(part) for record in block.iter_records())
+        return (record for span in spans for block in self._read_span(span) for record in block.iter_records())
 
-    def blocks(self, parts: Sequence[Span], doing: str = "reading") -> Iterator[LogBlock]:
+    def read_blocks(self, spans: Sequence[Span], progress_verb: str = "reading") -> Iterator[LogBlock]:
         """Yield the transactions of the spans in blocks, which is much faster than `read_records`. A terminal shows progress."""
         with progress.show_progress_bar(
-            f"{doing} the stream", sum(part.last - part.after for part in parts), "transactions"
-        ) as moved:
-            for block in (block for part in parts for block in self._part(part)):
+            f"{progress_verb} the stream", sum(span.last_zxid - span.after_zxid for span in spans), "transactions"
+        ) as advance_progress:
+            for block in (block for span in spans for block in self._read_span(span)):
                 yield block
-                moved(block.transaction_count)
+                advance_progress(block.transaction_count)
 
-    def _part(self, part: Span) -> Iterator[LogBlock]:
+    def _read_span(self, span: Span) -> Iterator[LogBlock]:
         """Yield the blocks of one span. A damaged segment is replaced by other segments with the same transactions."""
-        reached = part.after
-        damaged: list[str] = []
-        while reached < part.last:
-            chosen = segments.chain((s for s in self.segments if s.key not in damaged), reached, part.last)
-            if not chosen:
-                raise DamagedStream(f"the stream has no whole copy of the transactions after 0x{reached:x}", damaged)
-            for segment, content in self._fetched(chosen):
-                if content is None and self._is_merged(segment):
+        reached_zxid = span.after_zxid
+        damaged_keys: list[str] = []
+        while reached_zxid < span.last_zxid:
+            covering = segments.select_covering_segments(
+                (segment for segment in self.segments if segment.key not in damaged_keys), reached_zxid, span.last_zxid
+            )
+            if not covering:
+                raise DamagedStream(f"the stream has no whole copy of the transactions after 0x{reached_zxid:x}", damaged_keys)
+            for segment, content in self._download_in_batches(covering):
+                if content is None and self._relist_and_check_merged(segment):
                     break
                 try:
-                    for whole in segments.blocks_of(content or b"", segment.key):
-                        block = whole.slice_by_zxid(reached, part.last)
-                        if block.transaction_count and block.after_zxid == reached:
-                            reached = block.last_zxid
+                    for segment_block in segments.decode_blocks(content or b"", segment.key):
+                        block = segment_block.slice_by_zxid(reached_zxid, span.last_zxid)
+                        if block.transaction_count and block.after_zxid == reached_zxid:
+                            reached_zxid = block.last_zxid
                             yield block
-                    if reached < min(segment.last, part.last):
-                        raise Damaged(f"{segment.key}: it ends with 0x{reached:x}")
+                    if reached_zxid < min(segment.last_zxid, span.last_zxid):
+                        raise Damaged(f"{segment.key}: it ends with 0x{reached_zxid:x}")
                 except Damaged:  # another server's segment may have the same transactions
-                    damaged.append(segment.key)
+                    damaged_keys.append(segment.key)
                     break
 
-    def read(self, segment: Segment) -> Iterator[data_files.LogEntry]:
+    def read_segment(self, segment: Segment) -> Iterator[data_files.LogEntry]:
         """Yield the records of one segment, also if it was merged since the listing. Raises Damaged, UnknownFact."""
-        content = self._content(segment)
-        if content is None and self._is_merged(segment):
-            return self.records([Span(segment.after, segment.last)])
-        return records_of(segment, content)
+        content = self._download_segment(segment)
+        if content is None and self._relist_and_check_merged(segment):
+            return self.read_records([Span(segment.after_zxid, segment.last_zxid)])
+        return decode_downloaded_segment(segment, content)
 
-    def _fetched(self, chosen: list[Segment]) -> Iterator[tuple[Segment, bytes | None]]:
+    def _download_in_batches(self, wanted_segments: list[Segment]) -> Iterator[tuple[Segment, bytes | None]]:
         """Yield each segment with its content, in order. Several segments are downloaded in parallel."""
-        for begin in range(0, len(chosen), AT_ONCE):
-            some = chosen[begin : begin + AT_ONCE]
-            yield from zip(some, parallel.read(self._content, some, AT_ONCE), strict=True)
+        for start in range(0, len(wanted_segments), PARALLEL_DOWNLOADS):
+            batch = wanted_segments[start : start + PARALLEL_DOWNLOADS]
+            yield from zip(batch, parallel.read(self._download_segment, batch, PARALLEL_DOWNLOADS), strict=True)
 
 
-def _in_order(listed: Iterable[Segment]) -> list[Segment]:
-    return sorted(listed, key=lambda segment: (segment.generation, segment.last, segment.after))
+def _sort_segments(listed_segments: Iterable[Segment]) -> list[Segment]:
+    return sorted(listed_segments, key=lambda segment: (segment.generation, segment.last_zxid, segment.after_zxid))
 
 
-def records_of(segment: Segment, content: bytes | None) -> Iterator[data_files.LogEntry]:
+def decode_downloaded_segment(segment: Segment, content: bytes | None) -> Iterator[data_files.LogEntry]:
     if content is None:
         raise Damaged(f"{segment.key} was listed but no longer exists")
-    return segments.unpack(content, segment.key, data_files.MAX_LENGTH_BYTES)
+    return segments.decode_records(content, segment.key, data_files.MAX_LENGTH_BYTES)
 
 
-def stream_of(repository: BackupRepository, cluster_id: str, since: Manifest | None = None, rests: bool = False) -> Stream:
+def list_stream(
+    repository: BackupRepository, cluster_id: str, since_backup: Manifest | None = None, include_log_tails: bool = False
+) -> Stream:
     """List the stream of a cluster, as the bucket has it now. Raises UnknownFact.
 
     A week may have 150,000 segments. With `since_backup`, the listing begins shortly before the end of that backup.
     """
     store = repository.store
     prefix = repository.stream_prefix
-    after = ""
-    if since is not None and since.cluster_id == cluster_id:
-        zxid = since.last - segments.MOST if since.last & 0xFFFFFFFF > segments.MOST else 0
-        after = segments.key_of(prefix, ClusterIdentity(cluster_id, since.generation), zxid, 0, 0)
+    start_after_key = ""
+    if since_backup is not None and since_backup.cluster_id == cluster_id:
+        zxid = (
+            since_backup.last - segments.MAX_SEGMENT_TRANSACTIONS
+            if since_backup.last & 0xFFFFFFFF > segments.MAX_SEGMENT_TRANSACTIONS
+            else 0
+        )
+        start_after_key = segments.build_segment_key(prefix, ClusterIdentity(cluster_id, since_backup.generation), zxid, 0, 0)
 
-    def listing() -> Mapping[str, float]:
-        return store.list(f"{prefix}{cluster_id}/", after).objects
+    def list_objects() -> Mapping[str, float]:
+        return store.list(f"{prefix}{cluster_id}/", start_after_key).objects
 
-    def undamaged(objects: Mapping[str, float]) -> Iterator[Segment]:
-        whole = [(key, written) for key, written in objects.items() if key + DAMAGED not in objects]
-        return segments.listed(whole, prefix, cluster_id, rests)
+    def parse_undamaged(objects: Mapping[str, float]) -> Iterator[Segment]:
+        unmarked = [(key, written) for key, written in objects.items() if key + DAMAGED_MARKER_SUFFIX not in objects]
+        return segments.parse_segment_keys(unmarked, prefix, cluster_id, include_log_tails)
 
     try:
-        objects = listing()
+        objects = list_objects()
     except Denied as refusal:
-        return Stream(store, (), whose=Whose(cluster_id, refused=refusal.problem))
-    whose = Whose(cluster_id, beginnings.listed(objects, prefix, cluster_id))
-    return Stream(store, undamaged(objects), lambda: undamaged(listing()), whose)
+        return Stream(store, (), metadata=StreamMetadata(cluster_id, listing_error=refusal.problem))
+    metadata = StreamMetadata(cluster_id, lineage_markers.parse_marker_keys(objects, prefix, cluster_id))
+    return Stream(store, parse_undamaged(objects), lambda: parse_undamaged(list_objects()), metadata)
 
 
-def leading(repository: BackupRepository, begin: Manifest, last: int, cluster_id: str = "") -> Stream:
+def list_stream_reaching(repository: BackupRepository, backup: Manifest, last_zxid: int, cluster_id: str = "") -> Stream:
     """List as much of the stream as leads from a backup to a known transaction, including the log tails of stopped members.
 
     `cluster_id` names the stream if the backup is another cluster's. Raises DamagedStream if there is a gap, UnknownFact.
     """
-    for since in (begin, None):
-        stream = stream_of(repository, cluster_id or begin.cluster_id, since, rests=True)
-        if stream.whose.refused:
-            raise Denied(stream.whose.refused)
-        if history := stream.leading(begin, last):
-            return history
-    raise DamagedStream(f"the stream does not lead from the backup {begin.name} to 0x{last:x}")
+    for since_backup in (backup, None):
+        stream = list_stream(repository, cluster_id or backup.cluster_id, since_backup, include_log_tails=True)
+        if stream.metadata.listing_error:
+            raise Denied(stream.metadata.listing_error)
+        if lineage_stream := stream.find_lineage_reaching(backup, last_zxid):
+            return lineage_stream
+    raise DamagedStream(f"the stream does not lead from the backup {backup.name} to 0x{last_zxid:x}")

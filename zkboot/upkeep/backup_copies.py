@@ -18,7 +18,7 @@ from zkboot.backup.verify import LogCallback, format_size_and_rate, verify_and_m
 from zkboot.errors import Damaged, UnknownFact, ZkbootError
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
-from zkboot.stream.buckets import Buckets
+from zkboot.stream.buckets import BackupBuckets
 from zkboot.upkeep import backup_listing, lease, prune, schedule
 from zkboot.upkeep.inventory import find_stream_gap, list_own_backups
 from zkboot.upkeep.lease import try_or_log
@@ -76,7 +76,7 @@ def count_every_copy(entry: BackupEntry, manifest: Manifest) -> bool:
     return True
 
 
-def list_own_copies(buckets: Buckets, settings: Settings, originals: Catalogue, log: LogCallback) -> Catalogue | None:
+def list_own_copies(buckets: BackupBuckets, settings: Settings, originals: Catalogue, log: LogCallback) -> Catalogue | None:
     """Return the copies of this cluster's backups, or the backups themselves if there is no copy bucket.
 
     If the copies cannot be read, the reason is logged and None is returned.
@@ -91,10 +91,10 @@ def list_own_copies(buckets: Buckets, settings: Settings, originals: Catalogue, 
 
 
 def find_stream_gap_in_either_bucket(
-    buckets: Buckets, originals: Catalogue, copies: Catalogue | None, log: LogCallback
+    buckets: BackupBuckets, originals: Catalogue, copies: Catalogue | None, log: LogCallback
 ) -> str | None:
     """Return the result of `find_stream_gap` for the primary bucket or, if that shows no gap, for the copy bucket."""
-    gap = find_stream_gap(buckets.first, originals, log)
+    gap = find_stream_gap(buckets.primary, originals, log)
     if gap or buckets.copy is None or copies is None:
         return gap
     copy_gap = find_stream_gap(buckets.copy, copies, log)
@@ -102,7 +102,7 @@ def find_stream_gap_in_either_bucket(
 
 
 def copy_backups_under_lease(
-    world: World, buckets: Buckets, settings: Settings, node: NodeFacts, log: LogCallback, prune_copies: bool = False
+    world: World, buckets: BackupBuckets, settings: Settings, node: NodeFacts, log: LogCallback, prune_copies: bool = False
 ) -> None:
     """Make the missing copies and, with `prune_copies`, delete old copies.
 

@@ -11,7 +11,7 @@ from zkboot.backup.repository import IMPORT_MODE, PARALLEL_READS, BackupReposito
 from zkboot.backup.retention import PrunePlan
 from zkboot.errors import Damaged, NewerSchema
 from zkboot.model import Unknown
-from zkboot.restore.reach import Reach
+from zkboot.restore.stream_continuity import StreamExtent
 from zkboot.text import instant, mib, readable, span, table
 
 TABLE_HEADER = ("backup", "age", "up to", "size", "archive", "mode", "verified", "")
@@ -25,7 +25,7 @@ class BackupListing(NamedTuple):
 
     rows: tuple[tuple[BackupEntry, Manifest | str], ...]
     listed_at: float
-    stream_coverage: Reach | Unknown | None = None  # after the newest verified backup with all acknowledged writes
+    stream_coverage: StreamExtent | Unknown | None = None  # after the newest verified backup with all acknowledged writes
     selected_cluster_id: str | None = None  # whose stream is shown, if several clusters have backups
 
     @property
@@ -98,9 +98,9 @@ def format_listing_as_text(listing: BackupListing) -> str:
         lines.append(f"the stream is unknown: {listing.stream_coverage.why}")
     elif listing.stream_coverage is not None:
         lines.append(
-            f"of cluster {listing.selected_cluster_id}, {listing.stream_coverage.line()}"
+            f"of cluster {listing.selected_cluster_id}, {listing.stream_coverage.format_status_line()}"
             if several_clusters and listing.selected_cluster_id
-            else listing.stream_coverage.line()
+            else listing.stream_coverage.format_status_line()
         )
     elif len(listing.writer_cluster_ids) > 1 and not listing.selected_cluster_id:
         lines.append("several clusters have backups here: with --of CLUSTER_ID, this shows how far the stream of one goes on")
@@ -115,8 +115,12 @@ def format_listing_as_json(listing: BackupListing) -> str:
     objects = {entry.name: _build_json_object(entry, manifest, listing.listed_at) for entry, manifest in listing.rows}
     stream = listing.stream_coverage
     newest = listing.backups_with_all_writes.newest_verified
-    if isinstance(stream, Reach) and newest:
-        objects[newest.name]["stream"] = {"zxid": f"0x{stream.last:x}", "age": stream.age, "gap": stream.gap or None}
+    if isinstance(stream, StreamExtent) and newest:
+        objects[newest.name]["stream"] = {
+            "zxid": f"0x{stream.last_zxid:x}",
+            "age": stream.age_seconds,
+            "gap": stream.gap_reason or None,
+        }
     return "\n".join(json.dumps(backup_object, sort_keys=True) for backup_object in objects.values())
 
 

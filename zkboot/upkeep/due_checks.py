@@ -8,7 +8,7 @@ from zkboot.backup.catalogue import Catalogue
 from zkboot.backup.file_selection import logs_replayed_after
 from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact
-from zkboot.restore import reach
+from zkboot.restore import stream_continuity
 from zkboot.settings.loading import Settings
 from zkboot.upkeep import schedule
 from zkboot.upkeep.node_facts import NodeFacts, read_disk_identity, read_node_facts
@@ -58,7 +58,10 @@ def seconds_overdue_by_stream_size(repository: BackupRepository, settings: Setti
         if logs and logs[0].zxid <= manifest.last + 1 and sum(os.stat(log.path).st_size for log in logs) < max_stream_bytes:
             return None  # the local logs prove that little was written since the backup, so the stream need not be listed
     overdue = schedule.seconds_overdue_by_volume(
-        backups.listed_at - newest.complete_as_of, reach.volume(repository, manifest), snapshot_bytes, log_bytes
+        backups.listed_at - newest.complete_as_of,
+        stream_continuity.estimate_stream_bytes(repository, manifest),
+        snapshot_bytes,
+        log_bytes,
     )
     return overdue if overdue >= 0 else None
 

@@ -13,7 +13,7 @@ from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.verify import LogCallback
 from zkboot.errors import Damaged
-from zkboot.restore import drill, reach
+from zkboot.restore import drill, stream_continuity
 from zkboot.settings.loading import Settings
 from zkboot.upkeep import schedule
 from zkboot.upkeep.lease import try_or_log
@@ -62,8 +62,10 @@ def find_stream_gap(repository: BackupRepository, backups: Catalogue, log: LogCa
 
     The result is "" if there is no gap, and None if the stream is switched off or cannot be checked.
     """
-    stream = try_or_log("the stream cannot be checked", lambda: reach.of_backups(repository, backups), log)
-    return stream.gap if stream else None
+    stream = try_or_log(
+        "the stream cannot be checked", lambda: stream_continuity.find_extent_after_newest_backup(repository, backups), log
+    )
+    return stream.gap_reason if stream else None
 
 
 def update_age_file(
@@ -88,5 +90,7 @@ def update_age_file(
 
 def describe_drill_problem(settings: Settings, backups: Catalogue) -> str:
     """Return why the last drill failed or could not run, or "" if it passed. Raises OSError."""
-    local_failure = drill.failure(settings, max((entry.drill_passed_at or 0.0 for entry in backups.entries), default=0.0))
+    local_failure = drill.read_last_failure(
+        settings, max((entry.drill_passed_at or 0.0 for entry in backups.entries), default=0.0)
+    )
     return schedule.reason_drills_are_unhealthy(backups, settings.backup.drill_interval) or local_failure

@@ -28,7 +28,7 @@ from zkboot.model import ClusterRecord, GenerationState
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
-from zkboot.stream import keep
+from zkboot.stream import compaction
 from zkboot.upkeep import backup_listing
 from zkboot.upkeep.backup_listing import BackupListing
 from zkboot.upkeep.lease import Lease, try_or_log
@@ -68,7 +68,7 @@ def prune_and_merge(
 
 def merge_small_segments(repository: BackupRepository, settings: Settings, held_lease: Lease, log: LogCallback) -> None:
     if identity := read_disk_identity(settings):
-        keep.merge_small(repository, identity.cluster_id, held_lease.renew, log)
+        compaction.merge_small_segments(repository, identity.cluster_id, held_lease.renew, log)
 
 
 def plan_prune(
@@ -176,7 +176,9 @@ def _find_expired_segments(
         stream = repository.store.list(f"{repository.stream_prefix}{own_cluster_id}/")
     except UnknownFact:  # the IAM role of an earlier version may not list the stream, but backups must still be pruned
         return ()
-    return keep.outdated(stream, repository.stream_prefix, settings.backup.stream_days, retained, own_cluster_id)
+    return compaction.find_expired_segment_keys(
+        stream, repository.stream_prefix, settings.backup.stream_days, retained, own_cluster_id
+    )
 
 
 def backups_needed_for_restore(record: ClusterRecord) -> tuple[str, ...]:

@@ -14,7 +14,7 @@ from zkboot.backup.verify import LogCallback
 from zkboot.errors import UnknownFact
 from zkboot.loop.lock import node_lock
 from zkboot.model import BackupSummary, QuarantineEntry
-from zkboot.restore.unpack import of_manifest
+from zkboot.restore.seed_files import summarize_backup
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.upkeep.node_facts import read_node_facts
@@ -37,7 +37,7 @@ def delete_superseded_data(
         node_quarantine.delete_marked_entries()  # finish a deletion that was interrupted
         if newest is None or not node_quarantine.list_complete_entries():
             return
-        backup = of_manifest(
+        backup = summarize_backup(
             repository.read_manifest_or_mark_damaged(newest.name, os.uname().nodename), backups.listed_at - newest.complete_as_of
         )
 

@@ -11,10 +11,10 @@ from zkboot.backup.catalogue import Catalogue
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.verify import LogCallback, verify_and_mark_backup
 from zkboot.errors import UnknownFact, ZkbootError
-from zkboot.restore import drill, scratch
+from zkboot.restore import drill, scratch_server
 from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
-from zkboot.stream.buckets import Buckets
+from zkboot.stream.buckets import BackupBuckets
 from zkboot.text import span
 from zkboot.upkeep import backup_copies, due_checks, lease, prune, quarantine_cleanup, schedule
 from zkboot.upkeep.backup_creation import create_and_verify_backup
@@ -34,7 +34,7 @@ class BackupOutcome(NamedTuple):
 
 def run_scheduled_backup(
     world: World,
-    buckets: Buckets,
+    buckets: BackupBuckets,
     settings: Settings,
     log: LogCallback,
     local_lock: Callable[[], AbstractContextManager[None]] = nullcontext,
@@ -49,14 +49,14 @@ def run_scheduled_backup(
         with files.unknown_on_error():
             age_file.delete_age_file(settings.node.state_dir)
         log("no backup: backup.interval is 0, which switches scheduled backups off")
-        if buckets.first.stream_enabled:
+        if buckets.primary.stream_enabled:
             log('WARNING: the stream grows until you type `zkboot backup` and `zkboot prune`; or set backup.stream = "off"')
         warn_if_moved(world, settings, log)
         return
 
     def back_up(copy_stream_gap: str = "") -> BackupOutcome:
         with local_lock():
-            return back_up_if_due(world, buckets.first, settings, log, copy_stream_gap)
+            return back_up_if_due(world, buckets.primary, settings, log, copy_stream_gap)
 
     def maintain_copy_bucket(outcome: BackupOutcome) -> str:
         if buckets.copy is None:
@@ -157,21 +157,21 @@ def compute_overdue_and_cause(
     return overdue_by_volume, True
 
 
-def maintain_copies(world: World, buckets: Buckets, settings: Settings, outcome: BackupOutcome, log: LogCallback) -> str:
+def maintain_copies(world: World, buckets: BackupBuckets, settings: Settings, outcome: BackupOutcome, log: LogCallback) -> str:
     """Do the scheduled work in the copy bucket. Return the gap in its stream if that gap makes a backup due, else "".
 
     The node that has acted in the primary bucket makes the copies, and deletes old copies. If that node has failed, the member
     that ranks first does the work.
     """
     warn_if_moved(world, settings, log)
-    backups = list_own_backups(buckets.first, settings)
+    backups = list_own_backups(buckets.primary, settings)
     node = outcome.acting_node
     copies = None if node else backup_copies.list_own_copies(buckets, settings, backups, log)
     if backup_copies.is_copy_overdue(backups, copies):
         node = try_or_log("this node makes no copy", partial(due_checks.read_node_if_first_in_order, world, settings), log)
     if node is not None:
         backup_copies.copy_backups_under_lease(world, buckets, settings, node, log, prune_copies=True)
-        backups = list_own_backups(buckets.first, settings)
+        backups = list_own_backups(buckets.primary, settings)
         copies = backup_copies.list_own_copies(buckets, settings, backups, log)
     gap = "" if outcome.backup_created else backup_copies.find_stream_gap_in_either_bucket(buckets, backups, copies, log)
     update_age_file(settings, copies, gap, backups)
@@ -190,15 +190,15 @@ def warn_if_moved(world: World, settings: Settings, log: LogCallback) -> None:
         log(f"WARNING: {warning}")
 
 
-def run_manual_backup(world: World, buckets: Buckets, settings: Settings, log: LogCallback) -> None:
+def run_manual_backup(world: World, buckets: BackupBuckets, settings: Settings, log: LogCallback) -> None:
     """Make the backup that an operator asked for. The backup is made at once from this node's data, even without a quorum."""
     node = read_node_facts(world, settings)
     if not node.has_all_acknowledged_writes:
         log("no quorum was found: this backup holds only this node's data, and other nodes may have newer data")
     with lease.hold_lease(world.store, settings.cluster, node.me.instance_id) as (held_lease, _):
-        new_backup = create_and_verify_backup(world, buckets.first, settings, node, held_lease, log)
+        new_backup = create_and_verify_backup(world, buckets.primary, settings, node, held_lease, log)
     backup_copies.copy_backups_under_lease(world, buckets, settings, node, log)
-    backups = list_own_backups(buckets.first, settings)
+    backups = list_own_backups(buckets.primary, settings)
     copies = backup_copies.list_own_copies(buckets, settings, backups, log)
     update_age_file(
         settings,
@@ -208,7 +208,7 @@ def run_manual_backup(world: World, buckets: Buckets, settings: Settings, log: L
     )
 
 
-def run_first_backup_of_generation(world: World, buckets: Buckets, settings: Settings, log: LogCallback) -> None:
+def run_first_backup_of_generation(world: World, buckets: BackupBuckets, settings: Settings, log: LogCallback) -> None:
     """Make the first backup of the generation that this node has seeded. This node is the leader, so the backup is never cold.
 
     Another node may still hold the lease for a backup of the former generation, or may be making this very backup.
@@ -234,7 +234,7 @@ def run_scheduled_drill(world: World, primary: BackupRepository, settings: Setti
     The drill timer calls this on every node. Raises UnknownFact if it is unknown whether this node should run the drill, and the
     errors of the drill itself.
     """
-    scratch.Scratch(settings, sizing.SMALLEST_HEAP).remove()
+    scratch_server.ScratchServer(settings, sizing.SMALLEST_HEAP).remove()
     interval = settings.backup.drill_interval
     if not interval:
         log("no drill: backup.drill_interval is 0, which switches scheduled drills off")
@@ -257,7 +257,7 @@ def run_scheduled_drill(world: World, primary: BackupRepository, settings: Setti
         return
     with lease.hold_lease(world.store, settings.cluster, node.me.instance_id):
         manifest = primary.read_manifest_or_mark_damaged(backups.newest_undamaged.name, node.me.instance_id)
-        drill.drill(primary, settings, manifest, node.me.instance_id, log)
+        drill.run_drill(primary, settings, manifest, node.me.instance_id, log)
 
 
 def run_manual_prune(world: World, primary: BackupRepository, settings: Settings, log: LogCallback) -> None:

@@ -144,7 +144,7 @@ def copied(walk: Walk, zk: Group, bucket: str = COPIES) -> None:
     def has_all() -> bool:
         pages = s3.get_paginator("list_objects_v2").paginate(Bucket=bucket, Prefix=f"streams/orders/{cluster_id}/")
         keys = ((one["Key"], 0.0) for page in pages for one in page.get("Contents", ()))
-        return any(segment.last >= last for segment in segments.listed(keys, "streams/orders/", cluster_id))
+        return any(segment.last_zxid >= last for segment in segments.parse_segment_keys(keys, "streams/orders/", cluster_id))
 
     zk.wait_until(has_all, f"{bucket} has all writes", PATIENCE)
 

@@ -18,8 +18,8 @@ from zkboot.backup.restore_source import parse_restore_source
 from zkboot.backup.store import ObjectListing, Upload
 from zkboot.errors import Damaged, UnknownFact
 from zkboot.model import BackupSummary, ClusterIdentity, GenerationOrigin, QuarantineEntry
-from zkboot.restore import node_backups, unpack
-from zkboot.stream.buckets import Buckets
+from zkboot.restore import node_backups, seed_files
+from zkboot.stream.buckets import BackupBuckets
 
 if TYPE_CHECKING:
     from tests.lab.sim.node import Node
@@ -121,7 +121,7 @@ class Backups:
         parts = [(TARBALL_SUFFIX, b""), (MANIFEST_SUFFIX, manifests.serialize_manifest(made)), (VERIFIED_SUFFIX, b"{}")]
         for ending, body in parts[:2] if len(self.made) % 3 == 2 else parts:
             self.objects.put(f"{self.prefix}{name}{ending}", body)
-        self.made.append(Copied(unpack.of_manifest(made, 0.0), list(files.log)))
+        self.made.append(Copied(seed_files.summarize_backup(made, 0.0), list(files.log)))
         node.tell(f"backup {name} is made, up to {files.zxid:#x}")
 
     def newest(self, cluster_id: str, find: Callable[[str], BackupSummary | None]) -> BackupSummary | None:
@@ -191,7 +191,9 @@ class NodeBackups(node_backups.NodeBackups):
     """One node's access to the backups (BackupsApi)."""
 
     def __init__(self, node: Node, asked: Callable[[str], None]) -> None:
-        super().__init__(Buckets.of(node.sim.settings, node.sim.backups.objects), node.sim.settings, lambda tell: None)
+        super().__init__(
+            BackupBuckets.from_settings(node.sim.settings, node.sim.backups.objects), node.sim.settings, lambda tell: None
+        )
         self._node, self._asked = node, asked
         self.asked_at = 0.0  # when it last asked for the newest state
 
@@ -220,7 +222,7 @@ class NodeBackups(node_backups.NodeBackups):
         self._asked("send rest")
         super().send_rest(identity, server_id, zxid)
 
-    def _logs(self) -> streams.Tail:
+    def _open_log_reader(self) -> streams.Tail:
         return streams.Tail(self._node)
 
     def last(self, tell: Callable[[str], None], keep: Callable[[], None]) -> None:
@@ -254,9 +256,12 @@ class NodeBackups(node_backups.NodeBackups):
             self._all.found.add(wanted.backup_name)
             self._all.objects.put(f"{wanted.backup_path}{DAMAGED_SUFFIX}", b"{}")
             raise Damaged(f"{wanted.backup_name}, offset 7: wrong")
-        log, (_, _, manifest, stream) = list(copied.log), unpack.find(self._repository(wanted), wanted)
+        log, (_, _, manifest, stream) = list(copied.log), seed_files.resolve_source(self._open_source_repository(wanted), wanted)
         if stream is not None and wanted.end_zxid is not None:
-            log += filter(None, map(streams.transaction_of, stream.records(stream.way(manifest.last, wanted.end_zxid) or ())))
+            log += filter(
+                None,
+                map(streams.transaction_of, stream.read_records(stream.find_spans_between(manifest.last, wanted.end_zxid) or ())),
+            )
         found = super().backup(source)
         self._node.point("unpack")
         files = self._node.files

@@ -13,7 +13,7 @@ from zkboot.loop.turn import say_nothing
 from zkboot.migrate import adopt
 from zkboot.operator import commands, restart
 from zkboot.record import documents
-from zkboot.stream.search import TooEarly
+from zkboot.stream.search import NoBackupBeforeRestorePoint
 from zkboot.tls.levels import WANTED_LEVEL
 
 NEWER = documents.WITH_TLS + 1  # the older of two versions does not understand this schema
@@ -238,7 +238,7 @@ class Faults:
             source = self.sim.backups.prefix + self.random.choice(backups).about.name
             record, arrived = self.sim.ledger.record, self.sim.backups.stream.arrived
             if arrived and record is not None and self.random.random() < 0.7:
-                with suppress(TooEarly):
+                with suppress(NoBackupBeforeRestorePoint):
                     source = streams.restore_before(self.sim, self.random.choice(list(arrived)), record.cluster_id)
         self.sim.command(
             node,

@@ -49,7 +49,7 @@ class Loss(NamedTuple):
 
 
 UNWATCHED: Switch = [(planned, "READS", ("",)), (planned, "differences", lambda node, made: ())]
-REACHABLE: Any = Stream.reachable
+REACHABLE: Any = Stream.truncate_at_first_gap
 TO_TAKE_OVER: Any = start_configuration.choose_replacement_configuration
 
 
@@ -90,7 +90,12 @@ BAD: tuple[Bad, ...] = (
         TWO,
         seen=37,
     ),
-    Bad("restores a backup without the stream", [(node_backups, "newest_in", node_backups.newest_alone)], LOST, seen=345),
+    Bad(
+        "restores a backup without the stream",
+        [(node_backups, "newest_in", node_backups.find_newest_backup_without_stream)],
+        LOST,
+        seen=345,
+    ),
     Bad("reads the stream no further than a new epoch", [(Stream, "reachable", to_the_end_of_an_epoch)], LOST, seen=1947),
 )
 

@@ -191,7 +191,7 @@ def gone_but_for_the_backups(sim: Simulation) -> None:
 
 
 def beginning(node: Node, source: str) -> int:
-    first_record.begin(node.world, node.sim.settings, source)
+    first_record.create_record_for_restore(node.world, node.sim.settings, source)
     return repeat.bootstrap(node.world, node.sim.settings, say_nothing)
 
 

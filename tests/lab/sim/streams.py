@@ -20,9 +20,9 @@ from zkboot.backup.repository import BackupRepository
 from zkboot.backup.restore_source import RestoreSource
 from zkboot.errors import UnknownFact
 from zkboot.model import SERVING_MODES, ClusterIdentity
-from zkboot.stream import point_in_time, search, segments, ship, tail
-from zkboot.stream.ship import Served
-from zkboot.stream.tail import Batch
+from zkboot.stream import committed_log, log_shipping, point_in_time, search, segments
+from zkboot.stream.committed_log import RecordBatch
+from zkboot.stream.log_shipping import VoterStatus
 from zkboot.zookeeper.file_formats import data_files, transactions
 
 if TYPE_CHECKING:
@@ -63,7 +63,7 @@ def zxid_of(transaction: Transaction) -> int:
 # --- the shippers
 
 
-class Tail(tail.Tail):
+class Tail(committed_log.CommittedLogReader):
     """The log of a simulated server."""
 
     def __init__(self, node: Node) -> None:
@@ -74,16 +74,16 @@ class Tail(tail.Tail):
     def _files(self) -> Files:
         return self._node.files
 
-    def beginning(self) -> int:
+    def find_zxid_before_oldest_log(self) -> int:
         return self._files.begins
 
-    def read(self, served: int) -> Batch | None:
-        log, after = self._files.log or [], max(self.reached, self._files.begins)
-        found = log[bisect_right(log, after, key=zxid_of) : bisect_right(log, served, key=zxid_of)]
+    def read_batch(self, served_zxid: int) -> RecordBatch | None:
+        log, after = self._files.log or [], max(self.reached_zxid, self._files.begins)
+        found = log[bisect_right(log, after, key=zxid_of) : bisect_right(log, served_zxid, key=zxid_of)]
         if not found:
             return None
-        self.reached = found[-1].zxid
-        return Batch(after, self.reached, tuple(self._payloads(after, found)))
+        self.reached_zxid = found[-1].zxid
+        return RecordBatch(after, self.reached_zxid, tuple(self._payloads(after, found)))
 
     def _payloads(self, before: int, found: Iterable[Transaction]) -> Iterator[bytes]:
         now = self._node.sim.now
@@ -94,19 +94,19 @@ class Tail(tail.Tail):
             before = zxid
 
 
-class Shipper(ship.Shipper):
+class Shipper(log_shipping.LogShipper):
     """The shipper of one boot of a node."""
 
     def __init__(self, node: Node, random: Random) -> None:
         super().__init__(Bucket(node, random), node.settings, lambda text: None)
         self._node = node
 
-    def _logs(self) -> Tail:
+    def _open_log_reader(self) -> Tail:
         return Tail(self._node)
 
 
 class Bucket:
-    """One node's way to the bucket (zkboot.stream.ship.Bucket)."""
+    """One node's way to the bucket (zkboot.stream.log_shipping.SegmentBucket)."""
 
     bucket = "bucket"
 
@@ -116,13 +116,13 @@ class Bucket:
     def put(self, key: str, body: bytes) -> None:
         if not self._node.aws or self._random.random() < AWAY:
             raise UnknownFact("s3:PutObject: timeout")
-        (segment,) = segments.listed([(key, 0.0)], stream_prefix_for(self._sim.backups.prefix), key.split("/")[-3])
+        (segment,) = segments.parse_segment_keys([(key, 0.0)], stream_prefix_for(self._sim.backups.prefix), key.split("/")[-3])
         log = self._node.files.log or []
-        history = log[: bisect_right(log, segment.last, key=zxid_of)]
+        history = log[: bisect_right(log, segment.last_zxid, key=zxid_of)]
 
         def land() -> None:
             self._sim.backups.objects.put(key, body)
-            self._sim.backups.stream.landed(history, segment.after, self._sim.now)
+            self._sim.backups.stream.landed(history, segment.after_zxid, self._sim.now)
 
         if self._random.random() < SLOW:
             self._sim.after(self._random.choice((0.5, 5.0, 30.0)), land)
@@ -135,14 +135,14 @@ class Bucket:
         return iter(self._sim.backups.objects.list(prefix, after).objects.items())
 
 
-def served(node: Node) -> Served | None:
+def served(node: Node) -> VoterStatus | None:
     """Return what the node's server serves, or None if it does not serve or is no voter."""
     process, generation = node.process(), node.files.generation
     if process is None or generation is None or node.files.damaged or not process.is_voter():
         return None
     if node.sim.ensemble.mode(process) not in SERVING_MODES:
         return None
-    return Served(generation.identity, process.id, process.served, 0, 1)
+    return VoterStatus(generation.identity, process.id, process.served, 0, 1)
 
 
 def send(sim: Simulation, random: Random) -> None:
@@ -157,7 +157,7 @@ def send(sim: Simulation, random: Random) -> None:
             if shipper is None or boots != node.boots:
                 shipper = Shipper(node, random)
                 shippers[node.id] = node.boots, shipper
-            shipper.ship(found)
+            shipper.ship_committed(found)
         sim.after(TURN, turn)
 
     sim.after(TURN, turn)
@@ -165,10 +165,10 @@ def send(sim: Simulation, random: Random) -> None:
 
 def restore_before(sim: Simulation, zxid: int, cluster_id: str) -> str:
     """Return what `zkboot restore --before ZXID` restores."""
-    found = search.find(
-        BackupRepository.from_settings(sim.backups.objects, sim.settings), point_in_time.Point(hex(zxid), zxid), cluster_id
+    found = search.find_restore_chain(
+        BackupRepository.from_settings(sim.backups.objects, sim.settings), point_in_time.RestorePoint(hex(zxid), zxid), cluster_id
     )
-    return str(RestoreSource(sim.backups.prefix, found.entry.name, found.last if found.parts else None))
+    return str(RestoreSource(sim.backups.prefix, found.entry.name, found.last_zxid if found.spans else None))
 
 
 # --- the truth

@@ -19,7 +19,7 @@ from zkboot.backup.repository import BackupRepository
 from zkboot.host.clock import NodeClock
 from zkboot.restore.node_backups import NodeBackups
 from zkboot.settings.keys import Backup, Settings
-from zkboot.stream.buckets import Buckets
+from zkboot.stream.buckets import BackupBuckets
 from zkboot.upkeep import tasks
 from zkboot.world import World
 from zkboot.zookeeper.data import folder_contents
@@ -43,11 +43,11 @@ class Place:
         self._admin = aws.region.client("s3")
 
     @property
-    def buckets(self) -> Buckets:
-        return Buckets.of(self.settings, self.store, self.second)
+    def buckets(self) -> BackupBuckets:
+        return BackupBuckets.from_settings(self.settings, self.store, self.second)
 
     def copy(self, tell: Callable[[str], None]) -> None:
-        tasks.run_manual_backup(self.world, Buckets(self.buckets.first), self.settings, tell)
+        tasks.run_manual_backup(self.world, BackupBuckets(self.buckets.primary), self.settings, tell)
 
     def typed(self) -> None:
         tasks.run_manual_backup(self.world, self.buckets, self.settings, self.said.append)

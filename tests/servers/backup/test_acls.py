@@ -20,7 +20,7 @@ from zkboot.errors import ZkbootError
 from zkboot.migrate.backup_import import import_as_backup
 from zkboot.migrate.snapshot_conversion import ImportRequest
 from zkboot.model import Configuration, Mode
-from zkboot.restore import drill, export
+from zkboot.restore import datadir_export, drill
 from zkboot.zookeeper.data import acl_repair
 from zkboot.zookeeper.file_formats import data_files, snapshot_parser
 
@@ -140,7 +140,7 @@ def expect_right_acls(machine: Machine) -> None:
 
 
 def run_drill(place: Place, manifest: Manifest) -> None:
-    drill.drill(place.buckets.first, place.settings, manifest, "a test", place.said.append)
+    drill.run_drill(place.buckets.primary, place.settings, manifest, "a test", place.said.append)
 
 
 @pytest.mark.parametrize("ruined_since", [False, True], ids=["an only snapshot", "a later one is ruined"])
@@ -157,9 +157,11 @@ def test_a_backup_of_an_only_snapshot_is_drilled_exported_and_restored(place: Pl
     run_drill(place, manifest)
     assert f"holds {len(ACLS) + 5} znodes" in place.said[-1], "the ephemeral znode has gone with its session"
 
-    export.write(place.buckets.first, manifest.cluster_id, manifest.name, None, f"{tmp_path}/export", place.said.append)
+    datadir_export.export_datadir(
+        place.buckets.primary, manifest.cluster_id, manifest.name, None, f"{tmp_path}/export", place.said.append
+    )
     (exported,) = data_files.list_data_files(f"{tmp_path}/export/version-2", data_files.SNAPSHOT_PREFIX)
-    assert not data_files.verify_snapshot_file(exported.path).paths_missing_acls and export.is_untouched(
+    assert not data_files.verify_snapshot_file(exported.path).paths_missing_acls and datadir_export.is_unmodified_export(
         f"{tmp_path}/export/version-2"
     )
 
@@ -212,6 +214,6 @@ def test_ruined_znodes_are_found_and_repaired_as_the_manual_says(place: Place, f
 @pytest.mark.parametrize("ruined", [False, True], ids=["the logs have the ACLs", "ruined before"])
 def test_an_import_loses_no_acl_and_names_those_that_were_lost(place: Place, files: Files, ruined: bool) -> None:
     asked = ImportRequest(str(files.ruined if ruined else files.fuzzy))
-    manifest = import_as_backup(place.world, place.buckets.first, place.settings, asked, place.said.append)
+    manifest = import_as_backup(place.world, place.buckets.primary, place.settings, asked, place.said.append)
     assert place.listed().require_backup(manifest.name).verified_at
     assert any(line.startswith("WARNING") and "have lost their ACLs" in line for line in place.said) == ruined

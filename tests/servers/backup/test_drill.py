@@ -21,7 +21,7 @@ from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import DRILLED_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFFIX, Manifest
 from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact, ZkbootError
-from zkboot.restore import drill, scratch
+from zkboot.restore import drill, scratch_server
 from zkboot.settings import sizing
 from zkboot.upkeep import schedule
 from zkboot.zookeeper.file_formats import tree_summary, txnlog
@@ -50,7 +50,9 @@ def place(aws: Node, server: Machine) -> Iterator[Place]:
 
 def drilled(place: Place, manifest: Manifest | None = None) -> Manifest:
     found = manifest or place.newest()
-    drill.drill(BackupRepository.from_settings(place.store, place.settings), place.settings, found, "a test", place.said.append)
+    drill.run_drill(
+        BackupRepository.from_settings(place.store, place.settings), place.settings, found, "a test", place.said.append
+    )
     return found
 
 
@@ -181,7 +183,7 @@ def test_a_digest_mismatch_in_a_whole_backup_raises_the_alarm_and_leaves_the_bac
     assert "no digest confirmed" in place.said[-1]
     found = place.listed().require_backup(made.name)
     assert found.verified_at and found.drill_passed_at and not found.drill_differed_at and not found.damaged_at
-    assert "does not match the digests" in drill.failure(place.settings, found.drill_passed_at)
+    assert "does not match the digests" in drill.read_last_failure(place.settings, found.drill_passed_at)
 
 
 def test_a_znode_fewer_is_found(place: Place, server: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -208,7 +210,7 @@ def test_memory_and_disk_that_are_short_refuse_it(place: Place, server: Machine,
     with pytest.raises(UnknownFact, match=r"no drill here: the scratch server needs 224.0 MiB of memory, 64.0 MiB are available"):
         drilled(place)
     monkeypatch.undo()
-    monkeypatch.setattr(scratch, "BESIDE_THE_FILES", 1 << 60)
+    monkeypatch.setattr(scratch_server, "DISK_HEADROOM_BYTES", 1 << 60)
     with pytest.raises(UnknownFact, match=r"no drill here: it needs .* MiB of disk, .* has .* free"):
         drilled(place)
     entry = place.listed().latest
@@ -224,6 +226,6 @@ def test_a_server_that_does_not_start_is_told_and_marks_nothing(place: Place, se
         drilled(place)
     place.scheduled()
     known = age_file.read_newest_backup(place.settings.node.state_dir)
-    assert known and known.drill and "it said nothing" in drill.failure(place.settings, 0.0)
+    assert known and known.drill and "it said nothing" in drill.read_last_failure(place.settings, 0.0)
     entry = place.listed().latest
     assert entry and not entry.damaged_at and not entry.drill_passed_at

@@ -28,7 +28,7 @@ from zkboot.cli import parser
 from zkboot.errors import Damaged, Stale, UnknownFact
 from zkboot.model import ClusterIdentity, ClusterRecord, ClusterScope, Configuration, GenerationState, Mode, QuarantineEntry
 from zkboot.record import store as records
-from zkboot.restore import plans, whole
+from zkboot.restore import planning, plans
 from zkboot.upkeep import backup_creation, quarantine_cleanup, schedule
 from zkboot.upkeep.lease import LeaseTaken
 from zkboot.zookeeper.data.quarantine import Quarantine
@@ -536,14 +536,14 @@ def test_without_a_quorum_a_person_still_gets_one(aws: Node, tmp_path: Path) -> 
         name = place.newest().name
         assert not place.newest().had_quorum and place.said[-1].startswith("verified ")
 
-        chosen = whole.choose(
+        chosen = planning.plan_restore(
             place.world,
             BackupRepository.from_settings(place.store, place.settings),
             place.settings,
-            plans.Asked(None, None, adopt=True),
+            plans.RestoreRequest(None, None, allow_other_cluster=True),
             place.said.append,
         )
-        assert chosen.told.endswith(", made without a quorum: other nodes may have had newer data)")
+        assert chosen.source_description.endswith(", made without a quorum: other nodes may have had newer data)")
 
         # No backup is newer, and it is unknown whether this one holds all data.
         for _ in range(2):

@@ -69,7 +69,9 @@ def fill(zk: KazooClient) -> None:
 
 def imported(place: Place, path: Path, **more: str) -> Manifest:
     before = files(path)
-    made = import_as_backup(place.world, place.buckets.first, place.settings, ImportRequest(str(path), **more), place.said.append)
+    made = import_as_backup(
+        place.world, place.buckets.primary, place.settings, ImportRequest(str(path), **more), place.said.append
+    )
     assert files(path) == before, "the given files are only read"
     assert place.keys() == {f"{made.name}{end}" for end in (".tar.gz", ".manifest.json", VERIFIED_SUFFIX, DRILLED_SUFFIX)}
     return made
@@ -121,10 +123,12 @@ def test_an_archive_in_s3_is_imported(place: Place, present: Path) -> None:
     place.store.put(key, subprocess.check_output(["tar", "cz", "-C", present.parent, "data"]))
     for wrong, said in ((f"{name}/", "names no object"), (f"{name}/{key}x", "there is no"), (f"{name}/other", "copy the object")):
         with pytest.raises(ZkbootError, match=said):
-            import_as_backup(place.world, place.buckets.first, place.settings, ImportRequest(f"s3://{wrong}"), place.said.append)
+            import_as_backup(
+                place.world, place.buckets.primary, place.settings, ImportRequest(f"s3://{wrong}"), place.said.append
+            )
     assert (
         import_as_backup(
-            place.world, place.buckets.first, place.settings, ImportRequest(f"s3://{name}/{key}"), place.said.append
+            place.world, place.buckets.primary, place.settings, ImportRequest(f"s3://{name}/{key}"), place.said.append
         ).last
         > ZNODES
     )

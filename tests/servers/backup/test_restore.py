@@ -21,8 +21,8 @@ from zkboot.backup import progress
 from zkboot.backup.manifest import DAMAGED_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX
 from zkboot.errors import Damaged, NoRoom, Unfit, ZkbootError
 from zkboot.model import ClusterIdentity, Configuration, DiskState, Mode
-from zkboot.restore import unpack
-from zkboot.restore.unpack import expect_room
+from zkboot.restore import seed_files
+from zkboot.restore.seed_files import require_disk_space
 
 ZNODES = 40
 
@@ -57,7 +57,9 @@ def test_a_server_goes_on_from_it_and_above_all_that_was_seen(place: Place, tmp_
     assert disk.state is DiskState.EMPTY and [archive.name for archive in disk.archives] == [NAME]
     started, ended_with = other.said
     assert started.startswith(f"restoring {manifest.name}: an archive of ")
-    assert f"is whole: verified to 0x{manifest.last:x}, {unpack.mib(manifest.uncompressed_bytes)}, an archive of " in ended_with
+    assert (
+        f"is whole: verified to 0x{manifest.last:x}, {seed_files.mib(manifest.uncompressed_bytes)}, an archive of " in ended_with
+    )
     assert ended_with.endswith("/s)")
     other.disk.bring_back(NAME)
     between = other.disk.read()
@@ -239,7 +241,7 @@ def test_a_backup_of_servers_with_larger_records_is_whole_and_names_the_setting_
 def test_too_little_room_is_told_before_anything_is_written(place: Place, small: Other) -> None:
     before = small.hold()
     with pytest.raises(NoRoom, match=r"it needs 1[23]\d\.\d MiB in .*/zookeeper, where \d+\.\d KiB are free"):
-        expect_room(place.newest(), small.settings)
+        require_disk_space(place.newest(), small.settings)
     with pytest.raises(NoRoom):
         small.unpack(place.newest())
     assert (small.disk.read(), small.files()) == before
@@ -249,7 +251,7 @@ def test_a_disk_that_fills_up_in_the_middle_keeps_what_it_held(
     place: Place, small: Other, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = small.hold()
-    monkeypatch.setattr(unpack, "expect_room", lambda *_: None)  # as if there had been enough room a moment ago
+    monkeypatch.setattr(seed_files, "require_disk_space", lambda *_: None)  # as if there had been enough room a moment ago
     with pytest.raises(NoRoom, match=r"cannot be restored here: it needs 1[23]\d\.\d MiB .* The data on the disk is unchanged"):
         small.unpack(place.newest())
     assert (small.disk.read(), small.files()) == before

@@ -310,7 +310,7 @@ def test_old_segments_of_the_stream_are_deleted_in_batches(aws: Node, monkeypatc
     shelf = Shelf(aws, keep_count=1, keep_days=0, stream_days=0)
     old, _ = shelf.add(2, VERIFIED_SUFFIX), shelf.add(1, VERIFIED_SUFFIX)  # both go up to transaction 2
     keys = [
-        segments.key_of(f"streams/{CLUSTER}/", ClusterIdentity("c", 1), last - 1, last, server)
+        segments.build_segment_key(f"streams/{CLUSTER}/", ClusterIdentity("c", 1), last - 1, last, server)
         for last in (1, 2, 3)
         for server in (1, 2)
     ]

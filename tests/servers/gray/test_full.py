@@ -11,7 +11,7 @@ from tests.lab.region import Region
 from tests.lab.restores import back_up
 from tests.lab.story import LONG, created_once, hear
 from tests.lab.watched import Watched, small_volume
-from zkboot.stream import purge
+from zkboot.stream import local_purge
 
 pytestmark = pytest.mark.long
 
@@ -61,7 +61,7 @@ def test_a_small_disk_takes_several_times_its_size_and_the_stream_has_it_all(reg
     with ensemble.client(one.address, 30) as client:
         client.create("/busy")
         for _ in range(writes):
-            zk.wait_until(lambda: purge.used(f"{one.root}/vol") < 0.65, "the disk is purged")
+            zk.wait_until(lambda: local_purge.measure_disk_usage(f"{one.root}/vol") < 0.65, "the disk is purged")
             client.set("/busy", DATA)
         client.set("/busy", b"the last one")
     hear(one, "old snapshots and logs", region)

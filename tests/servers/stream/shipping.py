@@ -7,7 +7,7 @@ from threading import Event, Thread
 from tests.lab.servers import Machine
 from tests.lab.stream import BACKUPS, Bucket
 from zkboot.settings.keys import Backup
-from zkboot.stream import ship
+from zkboot.stream import log_shipping
 
 
 class Segments:
@@ -28,14 +28,14 @@ def shipping(bucket: Bucket, members: list[Machine]) -> Iterator[list[str]]:
     said: list[str] = []
     stop = Event()
     settings = [machine.settings._replace(backup=Backup(prefix=BACKUPS)) for machine in members]
-    shippers = [(each, ship.Shipper(Segments(bucket), each, said.append)) for each in settings]
+    shippers = [(each, log_shipping.LogShipper(Segments(bucket), each, said.append)) for each in settings]
 
     def turns() -> None:
         while True:
             last = stop.wait(0.2)
             for each, shipper in shippers:
-                if served := ship.look(each):
-                    shipper.ship(served)
+                if served := log_shipping.query_voter_status(each):
+                    shipper.ship_committed(served)
             if last:
                 return
 

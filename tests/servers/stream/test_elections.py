@@ -24,13 +24,13 @@ CREATED = re.compile(rb"/([a-z]+-[0-9]{10})")
 def streamed(bucket: Bucket, *servers: int) -> set[str] | None:
     """Return the znodes that the stream creates, by the segments of these servers alone. None if it has a gap."""
     listing = bucket.list(STREAMS).objects.items()
-    found = [s for s in segments.listed(listing, STREAMS, IDENTITY.cluster_id) if s.server_id in servers]
+    found = [s for s in segments.parse_segment_keys(listing, STREAMS, IDENTITY.cluster_id) if s.server_id in servers]
     stream = Stream(bucket, found)
-    end = stream.segments[-1].last
-    way = stream.way(0, end)
-    if way is None or stream.reachable(way) != way:
+    end = stream.segments[-1].last_zxid
+    way = stream.find_spans_between(0, end)
+    if way is None or stream.truncate_at_first_gap(way) != way:
         return None
-    payloads = [record.payload for record in stream.records(way)]
+    payloads = [record.payload for record in stream.read_records(way)]
     return {match[1].decode() for payload in payloads if (match := CREATED.search(payload))}
 
 

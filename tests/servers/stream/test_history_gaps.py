@@ -12,7 +12,7 @@ from zkboot.__main__ import main
 from zkboot.backup.manifest import Manifest
 from zkboot.cli import past
 from zkboot.errors import DONE, FAILED, WAITING
-from zkboot.restore import history, restore_point_parser
+from zkboot.restore import history_reader, restore_point_parser
 from zkboot.stream import point_in_time
 from zkboot.zookeeper.file_formats import data_files
 
@@ -27,13 +27,13 @@ class Past(NamedTuple):
     zxids: dict[str, int]
 
     def read(
-        self, path: str, streamed: Sequence[tuple[int, int]], since: point_in_time.Point = point_in_time.END
-    ) -> history.History:
+        self, path: str, streamed: Sequence[tuple[int, int]], since: point_in_time.RestorePoint = point_in_time.LATEST
+    ) -> history_reader.ZnodeHistory:
         """The history of a path, if the stream has only the transactions after and up to these zxids."""
         self.bucket.delete_all([key for key in self.bucket.objects if key.startswith(STREAMS)])
         for after, last in streamed:
             ship(self.bucket, [record for record in self.log if after < record.zxid <= last], after)
-        return history.read(repository(self.bucket), IDENTITY.cluster_id, path, False, since)
+        return history_reader.read_znode_history(repository(self.bucket), IDENTITY.cluster_id, path, False, since)
 
 
 @pytest.fixture(scope="module")
@@ -61,8 +61,8 @@ def story(tmp_path_factory: pytest.TempPathFactory) -> Past:
         return Past(bucket, first, second, records(machine.data), zxids)
 
 
-def kinds(told: history.History) -> list[str]:
-    return [event.what for event in told.events]
+def kinds(told: history_reader.ZnodeHistory) -> list[str]:
+    return [event.action for event in told.events]
 
 
 def test_a_backup_that_is_ahead_of_the_stream_hides_no_older_change(story: Past) -> None:
@@ -70,7 +70,7 @@ def test_a_backup_that_is_ahead_of_the_stream_hides_no_older_change(story: Past)
     assert kinds(story.read("/early", streamed)) == ["created", "deleted"]
 
     kept = story.read("/kept", streamed)
-    changes = [(event.zxid, event.session is not None) for event in kept.events if event.what == "changed"]
+    changes = [(event.zxid, event.session is not None) for event in kept.events if event.action == "changed"]
     assert changes == [(story.zxids["early"], True), (story.zxids["late"], False)], "the last one is known from the newer backup"
     assert [gap[:2] for gap in kept.gaps] == [(story.zxids["early"], story.second.last)]
 
@@ -94,7 +94,7 @@ def test_the_stream_behind_each_gap_is_read(story: Past) -> None:
         told = story.read(path, streamed)
         assert kinds(told) == ["created", "deleted"]
     assert [gap[:2] for gap in told.gaps] == [(story.first.last, zxids["middle"]), (zxids["late"], zxids["after"])]
-    assert story.read("/last", streamed, restore_point_parser.point_of(hex(zxids["after"] + 1))).is_complete, (
+    assert story.read("/last", streamed, restore_point_parser.parse_restore_point(hex(zxids["after"] + 1))).is_complete, (
         "the gaps are before --since"
     )
 
@@ -109,7 +109,7 @@ def test_without_a_gap_a_znode_that_never_was_did_not_exist(story: Past) -> None
 def test_backups_that_have_outlived_their_stream_are_named_and_read_on_request(story: Past) -> None:
     streamed = [(story.second.last, story.zxids["last"])]
     assert "Older backups (1) were not read" in past.format_history(story.read("/doomed", streamed), below=False)
-    asked = story.read("/doomed", streamed, restore_point_parser.point_of(hex(story.first.last + 1)))
+    asked = story.read("/doomed", streamed, restore_point_parser.parse_restore_point(hex(story.first.last + 1)))
     assert asked.deleted_in_gaps == ("/doomed",) and not asked.is_complete
 
 

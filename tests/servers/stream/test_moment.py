@@ -20,7 +20,7 @@ from zkboot.backup.manifest import Manifest
 from zkboot.cli import past
 from zkboot.errors import Halted, UsageError
 from zkboot.migrate import gap_detection, import_files
-from zkboot.restore import export, history, moment, restore_point_parser, top, unpack, unpacked
+from zkboot.restore import datadir_export, file_writer, history_reader, past_znodes, restore_point_parser, seed_files, tree_usage
 from zkboot.settings.keys import Backup
 from zkboot.settings.loading import Settings
 from zkboot.stream import point_in_time, search, segments
@@ -82,10 +82,12 @@ def seen(znode: Znode, below: int) -> tuple[bytes, ZnodeStat]:
 
 
 def test_a_subtree_is_what_the_server_had(kept: Kept) -> None:
-    end = search.find(repository(kept.bucket), point_in_time.END, IDENTITY.cluster_id)
-    assert (end.last, end.gap, end.manifest) == (kept.last + 1, "", kept.second)
-    before = search.find(repository(kept.bucket), restore_point_parser.point_of(hex(end.last)), IDENTITY.cluster_id)
-    tree = moment.znodes_at(repository(kept.bucket), before, ROOT)
+    end = search.find_restore_chain(repository(kept.bucket), point_in_time.LATEST, IDENTITY.cluster_id)
+    assert (end.last_zxid, end.gap_reason, end.manifest) == (kept.last + 1, "", kept.second)
+    before = search.find_restore_chain(
+        repository(kept.bucket), restore_point_parser.parse_restore_point(hex(end.last_zxid)), IDENTITY.cluster_id
+    )
+    tree = past_znodes.read_znodes_at(repository(kept.bucket), before, ROOT)
     assert tree[f"{ROOT}/session"].kind == "ephemeral"
     below = len(tree) - 1
     own = tree.pop(f"{ROOT}/own")
@@ -94,32 +96,38 @@ def test_a_subtree_is_what_the_server_had(kept: Kept) -> None:
 
 
 def test_null_data_of_a_snapshot_stays_null(kept: Kept) -> None:
-    assert moment.subtree_of(repository(kept.bucket), kept.second, "/null").znodes["/null"].data_or_none is None
+    assert (
+        past_znodes.read_subtree_from_backup(repository(kept.bucket), kept.second, "/null").znodes["/null"].data_or_none is None
+    )
 
 
 def test_numbers_that_were_drawn_after_the_moment_count_too(kept: Kept) -> None:
-    found = search.find(repository(kept.bucket), restore_point_parser.up_to(hex(kept.second.last)), IDENTITY.cluster_id)
-    then, (_, end) = moment.znodes_at(repository(kept.bucket), found, ROOT), kept.end[ROOT]
-    later = moment.counted_on(found, then, ROOT)
+    found = search.find_restore_chain(
+        repository(kept.bucket), restore_point_parser.parse_inclusive_restore_point(hex(kept.second.last)), IDENTITY.cluster_id
+    )
+    then, (_, end) = past_znodes.read_znodes_at(repository(kept.bucket), found, ROOT), kept.end[ROOT]
+    later = past_znodes.with_latest_child_counters(found, then, ROOT)
     assert then[ROOT].stat.children_ever_created < later[ROOT].stat.children_ever_created == (end.cversion + end.numChildren) // 2
 
 
 def test_any_transaction(kept: Kept) -> None:
     later = [write.zxid for write in kept.life.writes if write.zxid > kept.first.last + 1]
     for zxid in random.sample(later, 8):
-        found = search.find(repository(kept.bucket), restore_point_parser.point_of(hex(zxid)), IDENTITY.cluster_id)
-        assert (found.last, found.gap) == (zxid - 1, "")
-        tree = moment.znodes_at(repository(kept.bucket), found, ROOT)
+        found = search.find_restore_chain(
+            repository(kept.bucket), restore_point_parser.parse_restore_point(hex(zxid)), IDENTITY.cluster_id
+        )
+        assert (found.last_zxid, found.gap_reason) == (zxid - 1, "")
+        tree = past_znodes.read_znodes_at(repository(kept.bucket), found, ROOT)
         assert {path: znode.data for path, znode in tree.items() if path != ROOT} == kept.life.at(zxid - 1)
 
 
 def test_the_life_of_a_znode(kept: Kept) -> None:
     """What the oldest backup and the stream tell is what the clients wrote, each change with its transaction."""
     path = kept.life.writes[-1].path
-    told = history.read(repository(kept.bucket), IDENTITY.cluster_id, path, below=False)
-    assert told.whole.manifest == kept.first
+    told = history_reader.read_znode_history(repository(kept.bucket), IDENTITY.cluster_id, path, include_descendants=False)
+    assert told.chain.manifest == kept.first
     later = [write for write in kept.life.writes if write.path == path and write.zxid > kept.first.last]
-    found = [(event.zxid, event.what, event.size) for event in told.events if event.zxid > kept.first.last]
+    found = [(event.zxid, event.action, event.size) for event in told.events if event.zxid > kept.first.last]
     there = path in kept.life.at(kept.first.last)
     wanted = []
     for write in later:
@@ -127,23 +135,27 @@ def test_the_life_of_a_znode(kept: Kept) -> None:
         there = write.data is not None
         wanted.append((write.zxid, what, 20 if there else None))
     assert found == wanted
-    below = history.read(repository(kept.bucket), IDENTITY.cluster_id, ROOT, below=True)
+    below = history_reader.read_znode_history(repository(kept.bucket), IDENTITY.cluster_id, ROOT, include_descendants=True)
     assert {event.path for event in below.events} >= {ROOT, path, f"{ROOT}/own", f"{ROOT}/session"}
     assert "/apple" not in {event.path for event in below.events}
     (_, gone) = (event for event in below.events if event.path == f"{ROOT}/session")
-    assert gone.what == "deleted" and gone.zxid == kept.last + 1
+    assert gone.action == "deleted" and gone.zxid == kept.last + 1
 
 
 def test_the_changes_of_one_transaction_keep_their_order(kept: Kept) -> None:
-    told = history.read(repository(kept.bucket), IDENTITY.cluster_id, "/apple", below=False)
-    assert [event.what for event in told.events] == ["created", "deleted", "created", "changed"]
+    told = history_reader.read_znode_history(repository(kept.bucket), IDENTITY.cluster_id, "/apple", include_descendants=False)
+    assert [event.action for event in told.events] == ["created", "deleted", "created", "changed"]
 
 
 @pytest.mark.parametrize("below", [False, True])
 def test_the_hint_after_a_recursive_delete_leads_to_the_whole_subtree(kept: Kept, below: bool) -> None:
-    hint = past.format_history(history.read(repository(kept.bucket), IDENTITY.cluster_id, "/tree", below), below).splitlines()[-1]
-    found = search.find(repository(kept.bucket), restore_point_parser.point_of(hint.split()[-1]), IDENTITY.cluster_id)
-    assert set(moment.znodes_at(repository(kept.bucket), found, "/tree")) == {
+    hint = past.format_history(
+        history_reader.read_znode_history(repository(kept.bucket), IDENTITY.cluster_id, "/tree", below), below
+    ).splitlines()[-1]
+    found = search.find_restore_chain(
+        repository(kept.bucket), restore_point_parser.parse_restore_point(hint.split()[-1]), IDENTITY.cluster_id
+    )
+    assert set(past_znodes.read_znodes_at(repository(kept.bucket), found, "/tree")) == {
         "/tree",
         "/tree/a",
         "/tree/a/b",
@@ -156,9 +168,9 @@ def test_a_damaged_stream_is_given_up_once_and_its_backup_stays_good(kept: Kept,
     bucket = Bucket()
     bucket.objects, bucket.written = dict(kept.bucket.objects), dict(kept.bucket.written)
     lost = kept.last - 50
-    for segment in segments.listed(kept.bucket.written.items(), STREAMS, IDENTITY.cluster_id):
-        if segment.after < lost <= segment.last:
-            bucket.objects[segment.key] = segments.pack([])
+    for segment in segments.parse_segment_keys(kept.bucket.written.items(), STREAMS, IDENTITY.cluster_id):
+        if segment.after_zxid < lost <= segment.last_zxid:
+            bucket.objects[segment.key] = segments.encode_segment([])
     machine = Machine(tmp_path, 1)
     backups = node_backups(bucket, machine.settings._replace(backup=kept.settings.backup))
     newest = backups.newest(IDENTITY.cluster_id)
@@ -173,44 +185,49 @@ def test_a_damaged_stream_is_given_up_once_and_its_backup_stays_good(kept: Kept,
 
 
 def test_show_and_history_keep_only_their_answer(kept: Kept) -> None:
-    end = search.find(repository(kept.bucket), point_in_time.END, IDENTITY.cluster_id)
+    end = search.find_restore_chain(repository(kept.bucket), point_in_time.LATEST, IDENTITY.cluster_id)
     for path in ("/", ROOT):
         whole, names = (
-            moment.znodes_at(repository(kept.bucket), end, path, depth) for depth in (SubtreeDepth.ALL, SubtreeDepth.CHILD_NAMES)
+            past_znodes.read_znodes_at(repository(kept.bucket), end, path, depth)
+            for depth in (SubtreeDepth.ALL, SubtreeDepth.CHILD_NAMES)
         )
         assert names.pop(path) == whole.pop(path) and not any(znode.data for znode in names.values())
         assert set(names) == {name for name in whole if name.rpartition("/")[0] == path.rstrip("/")}
-    ever = history.read(repository(kept.bucket), IDENTITY.cluster_id, ROOT, True).events
+    ever = history_reader.read_znode_history(repository(kept.bucket), IDENTITY.cluster_id, ROOT, True).events
     for backup in (kept.first, kept.second):
-        told = history.read(
-            repository(kept.bucket), IDENTITY.cluster_id, ROOT, True, restore_point_parser.point_of(hex(backup.last + 9))
+        told = history_reader.read_znode_history(
+            repository(kept.bucket),
+            IDENTITY.cluster_id,
+            ROOT,
+            True,
+            restore_point_parser.parse_restore_point(hex(backup.last + 9)),
         )
-        assert told.whole.manifest == backup and told.events == tuple(event for event in ever if event.zxid >= backup.last + 9)
+        assert told.chain.manifest == backup and told.events == tuple(event for event in ever if event.zxid >= backup.last + 9)
 
 
 def test_top_counts_what_the_client_wrote(kept: Kept) -> None:
     writes = kept.life.writes[1000:]
-    told = top.read(
-        repository(kept.bucket), kept.settings, IDENTITY.cluster_id, restore_point_parser.point_of(hex(writes[0].zxid))
+    told = tree_usage.build_usage_report(
+        repository(kept.bucket), kept.settings, IDENTITY.cluster_id, restore_point_parser.parse_restore_point(hex(writes[0].zxid))
     )
     count = len(writes) + sum(write.data is None for write in writes) + 3  # with `own`, and `session` that came and went
-    assert told.paths[0][:2] == (ROOT, count)
-    assert [line[:2] for line in told.sessions] == [(hex(kept.end[f"{ROOT}/session"][1].ephemeralOwner), count + 4)]
+    assert told.busiest_paths[0][:2] == (ROOT, count)
+    assert [line[:2] for line in told.busiest_sessions] == [(hex(kept.end[f"{ROOT}/session"][1].ephemeralOwner), count + 4)]
 
 
 def test_a_moment_is_written_into_a_folder(kept: Kept, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(unpacked, "LOG", 10_000)
+    monkeypatch.setattr(file_writer, "LOG_FILE_BYTES", 10_000)
     asked = (
         repository(kept.bucket),
         IDENTITY.cluster_id,
         None,
-        restore_point_parser.point_of(hex(kept.last - 9)),
+        restore_point_parser.parse_restore_point(hex(kept.last - 9)),
         str(tmp_path),
         print,
     )
-    export.write(*asked)
+    datadir_export.export_datadir(*asked)
     with pytest.raises(UsageError, match="is not empty"):
-        export.write(*asked)
+        datadir_export.export_datadir(*asked)
     found = folder_contents.DataFolderReader(str(tmp_path), str(tmp_path), 1 << 20).read_contents()
     assert (found.zxid, found.damage) == (kept.last - 10, "") and len(list(tmp_path.glob("*/log.*"))) > 4
     given = import_files.locate_or_extract_files(str(tmp_path), None, str(tmp_path / "unused"))
@@ -221,10 +238,14 @@ def test_a_moment_is_written_into_a_folder(kept: Kept, tmp_path: Path, monkeypat
 
 def test_a_folder_comes_with_what_its_server_needs(kept: Kept, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     said: list[str] = []
-    export.write(repository(kept.bucket), IDENTITY.cluster_id, kept.first.name, None, f"{tmp_path}/plain", said.append)
+    datadir_export.export_datadir(
+        repository(kept.bucket), IDENTITY.cluster_id, kept.first.name, None, f"{tmp_path}/plain", said.append
+    )
     assert len(said) == 1
     monkeypatch.setattr(catalogue, "load_manifest", lambda *_: kept.first._replace(largest=3_000_000, extended_types=True))
-    export.write(repository(kept.bucket), IDENTITY.cluster_id, kept.first.name, None, f"{tmp_path}/more", said.append)
+    datadir_export.export_datadir(
+        repository(kept.bucket), IDENTITY.cluster_id, kept.first.name, None, f"{tmp_path}/more", said.append
+    )
     assert "-Djute.maxbuffer=3145728" in said[2] and "-Dzookeeper.extendedTypesEnabled=true" in said[3]
 
 
@@ -233,7 +254,7 @@ def test_a_restore_that_cannot_fit_halts_with_its_true_size(kept: Kept, tmp_path
     bucket.objects, bucket.written = kept.bucket.objects, kept.bucket.written
     backups = node_backups(bucket, machine.settings._replace(backup=kept.settings.backup))
     asked = f"{BACKUPS}{kept.second.name}@{kept.last:#x}", "restore", IDENTITY, 1, print, lambda: None
-    monkeypatch.setattr(unpack, "SPARE", 0)
+    monkeypatch.setattr(seed_files, "DISK_HEADROOM_BYTES", 0)
     monkeypatch.setattr(files, "room", lambda folder: room)
     with pytest.raises(Halted) as halted:
         backups.unpack(*asked)

@@ -55,21 +55,21 @@ def test_lost_twice(tmp_path: Path) -> None:
         ship(bucket, records(machine.data, base.first), base.first)
         settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
     said: list[str] = []
-    drill.drill(BackupRepository.from_settings(bucket, settings), settings, base, "a test", said.append)
+    drill.run_drill(BackupRepository.from_settings(bucket, settings), settings, base, "a test", said.append)
     assert re.search(
         r"from it and from \d{4} transactions of the stream holds \d+ znodes, digest \w+ as the ensemble's was", said[-1]
     )
     zxid = random.choice(life.writes[200:]).zxid
-    found = search.find(
-        BackupRepository.from_settings(bucket, settings), restore_point_parser.point_of(hex(zxid)), IDENTITY.cluster_id
+    found = search.find_restore_chain(
+        BackupRepository.from_settings(bucket, settings), restore_point_parser.parse_restore_point(hex(zxid)), IDENTITY.cluster_id
     )
-    source = str(RestoreSource(BACKUPS, base.name, found.last))
+    source = str(RestoreSource(BACKUPS, base.name, found.last_zxid))
     with restored(tmp_path / "second", bucket, source, second) as machine:
         life = life.before(zxid)
         with client(machine) as zk:
             assert held(zk) == life.at(zxid)
             life.live(zk, 1000)
-        ship(bucket, records(machine.data, found.last), found.last, identity=second)
+        ship(bucket, records(machine.data, found.last_zxid), found.last_zxid, identity=second)
     newest = node_backups(bucket, settings).newest(IDENTITY.cluster_id)
     assert newest and newest.identity == second and newest.age is not None and newest.age < 600
     with (

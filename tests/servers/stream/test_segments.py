@@ -20,10 +20,10 @@ from tests.servers.stream.shipping import shipping
 from zkboot import steps
 from zkboot.backup import catalogue
 from zkboot.backup.manifest import TARBALL_SUFFIX
-from zkboot.restore import history, moment
+from zkboot.restore import history_reader, past_znodes
 from zkboot.settings.keys import Backup
 from zkboot.settings.loading import Settings
-from zkboot.stream import keep, point_in_time, search, segments
+from zkboot.stream import compaction, point_in_time, search, segments
 
 ROUNDS = 8  # of writes, each with segments of its own
 
@@ -39,11 +39,11 @@ class Sent(NamedTuple):
 
 
 def stored(bucket: Bucket) -> list[segments.Segment]:
-    return list(segments.listed(bucket.list(STREAMS).objects.items(), STREAMS, IDENTITY.cluster_id))
+    return list(segments.parse_segment_keys(bucket.list(STREAMS).objects.items(), STREAMS, IDENTITY.cluster_id))
 
 
 def merge(bucket: Bucket) -> None:
-    keep.merge_small(repository(bucket), IDENTITY.cluster_id, lambda: None, lambda text: None)
+    compaction.merge_small_segments(repository(bucket), IDENTITY.cluster_id, lambda: None, lambda text: None)
 
 
 @pytest.fixture(scope="module")
@@ -61,12 +61,12 @@ def sent(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sent]:
             for _ in range(ROUNDS):
                 life.live(zk, 50)
                 last = life.writes[-1].zxid
-                wait_for("all servers send it", lambda last=last: sum(s.last >= last for s in stored(bucket)) >= 3)
+                wait_for("all servers send it", lambda last=last: sum(s.last_zxid >= last for s in stored(bucket)) >= 3)
         settings = first.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
     for segment in stored(bucket):
-        bucket.written[segment.key] -= 2 * keep.SETTLED
+        bucket.written[segment.key] -= 2 * compaction.MERGE_AFTER_SECONDS
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(keep, "LONG", 10_000)  # bytes: there are several merged segments
+        patch.setattr(compaction, "MERGED_SEGMENT_BYTES", 10_000)  # bytes: there are several merged segments
         yield Sent(settings, bucket, life)
 
 
@@ -86,17 +86,17 @@ class Merging(Bucket):
 
 @pytest.mark.parametrize("turn", [0, 1, 4, 9])
 def test_a_reader_beside_the_merge_has_every_transaction(sent: Sent, turn: int) -> None:
-    wanted = history.read(repository(sent.bucket), IDENTITY.cluster_id, ROOT, below=True)
-    assert len(wanted.events) > ROUNDS * 50 and not wanted.whole.gap
+    wanted = history_reader.read_znode_history(repository(sent.bucket), IDENTITY.cluster_id, ROOT, include_descendants=True)
+    assert len(wanted.events) > ROUNDS * 50 and not wanted.chain.gap_reason
     bucket = Merging(sent.bucket, turn)
-    found = history.read(repository(bucket), IDENTITY.cluster_id, ROOT, below=True)
-    assert (found.events, found.whole.gap) == (wanted.events, "")
+    found = history_reader.read_znode_history(repository(bucket), IDENTITY.cluster_id, ROOT, include_descendants=True)
+    assert (found.events, found.chain.gap_reason) == (wanted.events, "")
     assert len(stored(bucket)) < len(stored(sent.bucket)) / 2, "they were merged meanwhile"
 
 
 def test_a_merge_that_is_killed_at_any_step_loses_nothing(sent: Sent, monkeypatch: pytest.MonkeyPatch) -> None:
     bucket, killed = Merging(sent.bucket, -1), 0
-    found = search.find(repository(bucket), point_in_time.END, IDENTITY.cluster_id)
+    found = search.find_restore_chain(repository(bucket), point_in_time.LATEST, IDENTITY.cluster_id)
     for survived in count():
         left = iter(range(survived))
 
@@ -110,9 +110,9 @@ def test_a_merge_that_is_killed_at_any_step_loses_nothing(sent: Sent, monkeypatc
             break
         except Killed:
             killed += 1
-        for then in (found, search.find(repository(bucket), point_in_time.END, IDENTITY.cluster_id)):
-            tree = moment.znodes_at(repository(bucket), then, ROOT)
-            assert {path: znode.data for path, znode in tree.items() if path != ROOT} == sent.life.at(found.last)
+        for then in (found, search.find_restore_chain(repository(bucket), point_in_time.LATEST, IDENTITY.cluster_id)):
+            tree = past_znodes.read_znodes_at(repository(bucket), then, ROOT)
+            assert {path: znode.data for path, znode in tree.items() if path != ROOT} == sent.life.at(found.last_zxid)
     assert killed >= 4 and len(stored(bucket)) < len(stored(sent.bucket)) / 2
 
 
@@ -121,12 +121,14 @@ def test_a_server_reads_them_without_zkboot(sent: Sent, tmp_path: Path) -> None:
     (archive,) = (key for key in sent.bucket.objects if key.endswith(TARBALL_SUFFIX))
     backup = catalogue.load_manifest(sent.bucket, BACKUPS, archive.removeprefix(BACKUPS).removesuffix(TARBALL_SUFFIX))
     subprocess.run(["tar", "-xz", "-C", str(tmp_path)], input=sent.bucket.objects[archive], check=True)
-    chosen = segments.chain((segment for segment in stored(sent.bucket) if segment.server_id == 1), backup.last)
+    chosen = segments.select_covering_segments(
+        (segment for segment in stored(sent.bucket) if segment.server_id == 1), backup.last
+    )
     for segment in chosen:
-        with open(tmp_path / f"version-2/log.{segment.after + 1:x}", "wb") as log:
+        with open(tmp_path / f"version-2/log.{segment.after_zxid + 1:x}", "wb") as log:
             subprocess.run(["gunzip", "-c"], input=sent.bucket.objects[segment.key], stdout=log, check=True)
     with by_hand(tmp_path) as zk:
-        assert held(zk) == sent.life.at(chosen[-1].last)
+        assert held(zk) == sent.life.at(chosen[-1].last_zxid)
 
 
 @contextmanager

@@ -12,7 +12,7 @@ from tests.servers.backup.ensemble import Place, client, prove
 from zkboot.aws.backups import of_second_bucket
 from zkboot.aws.segments import Segments
 from zkboot.backup.backup_location import stream_prefix_for
-from zkboot.stream import segments, ship
+from zkboot.stream import log_shipping, segments
 from zkboot.upkeep import schedule
 from zkboot.zookeeper.file_formats import data_files, txnlog
 
@@ -29,20 +29,22 @@ def place(aws: Node, tmp_path: Path) -> Iterator[Place]:
 
 
 def stored(aws: Node) -> list[segments.Segment]:
-    return list(segments.listed(((key, 0.0) for key in sorted(aws.region.objects(PREFIX))), PREFIX, IDENTITY.cluster_id))
+    return list(
+        segments.parse_segment_keys(((key, 0.0) for key in sorted(aws.region.objects(PREFIX))), PREFIX, IDENTITY.cluster_id)
+    )
 
 
 def shipped(aws: Node) -> list[int]:
     """Return the transactions in the bucket, in the order of the chain."""
     contents = aws.region.objects(PREFIX)
-    chain = segments.chain(stored(aws), 0)
-    return [record.zxid for segment in chain for record in segments.unpack(contents[segment.key], segment.key)]
+    chain = segments.select_covering_segments(stored(aws), 0)
+    return [record.zxid for segment in chain for record in segments.decode_records(contents[segment.key], segment.key)]
 
 
-def turn(place: Place, shipper: ship.Shipper) -> None:
-    served = ship.look(place.settings)
+def turn(place: Place, shipper: log_shipping.LogShipper) -> None:
+    served = log_shipping.query_voter_status(place.settings)
     assert served is not None
-    shipper.ship(served)
+    shipper.ship_committed(served)
 
 
 def logged(place: Place) -> list[int]:
@@ -51,7 +53,7 @@ def logged(place: Place) -> list[int]:
 
 
 def test_every_transaction_is_there_once_and_an_idle_server_says_so(aws: Node, place: Place) -> None:
-    shipper = ship.Shipper(Segments(place.settings), place.settings, place.said.append)
+    shipper = log_shipping.LogShipper(Segments(place.settings), place.settings, place.said.append)
     with client(place.machine) as zk:
         zk.create("/a", b"1")
         turn(place, shipper)
@@ -59,17 +61,17 @@ def test_every_transaction_is_there_once_and_an_idle_server_says_so(aws: Node, p
         turn(place, shipper)
         turn(place, shipper)
         assert shipped(aws) == logged(place)
-        assert [segment.after == segment.last for segment in stored(aws)] == [False, False]
-        shipper._last_put -= ship.QUIET
+        assert [segment.after_zxid == segment.last_zxid for segment in stored(aws)] == [False, False]
+        shipper._last_upload_at -= log_shipping.HEARTBEAT_INTERVAL_SECONDS
         turn(place, shipper)
         empty = stored(aws)[-1]
-        assert empty.after == empty.last == logged(place)[-1]
+        assert empty.after_zxid == empty.last_zxid == logged(place)[-1]
         zk.set("/a", b"3")
-        again = ship.Shipper(Segments(place.settings), place.settings, place.said.append)
+        again = log_shipping.LogShipper(Segments(place.settings), place.settings, place.said.append)
         turn(place, again)
         assert shipped(aws) == logged(place), "another process goes on from what the bucket has"
         assert len(stored(aws)) == 4
-        again.patience = ship.QUIET
+        again.max_defer_seconds = log_shipping.HEARTBEAT_INTERVAL_SECONDS
         for _ in range(2):
             place.machine.server.view(place.machine.address)
             turn(place, again)
@@ -89,7 +91,7 @@ def test_every_transaction_is_there_once_and_an_idle_server_says_so(aws: Node, p
     ],
 )
 def test_while_s3_is_away_the_log_keeps_the_transactions(aws: Node, place: Place, fault: str) -> None:
-    shipper = ship.Shipper(Segments(place.settings), place.settings, place.said.append)
+    shipper = log_shipping.LogShipper(Segments(place.settings), place.settings, place.said.append)
     calls = {"deny": ["s3:PutObject"], "lose_answer": ["s3:PutObject"]}.get(fault, [])
     with client(place.machine) as zk:
         zk.create("/a", b"1")
@@ -113,7 +115,7 @@ def test_while_s3_is_away_the_log_keeps_the_transactions(aws: Node, place: Place
 @pytest.mark.slow
 def test_a_long_stream_makes_a_backup_due(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(schedule, "LONG_STREAM_BYTES", 1_000_000)
-    shipper = ship.Shipper(Segments(place.settings), place.settings, place.said.append)
+    shipper = log_shipping.LogShipper(Segments(place.settings), place.settings, place.said.append)
     prove(place.machine)
     place.typed()
     with client(place.machine) as zk:
@@ -137,7 +139,7 @@ def test_a_second_bucket_gets_the_same(aws: Node, place: Place, tmp_path: Path, 
         copy_bucket="second", copy_region="us-west-2", copy_profile="vault", sse="aws:kms", copy_kms_key="alias/copies"
     )
     settings = of_second_bucket(place.settings._replace(backup=backup))
-    turn(place, ship.Shipper(Segments(settings), settings, place.said.append))
+    turn(place, log_shipping.LogShipper(Segments(settings), settings, place.said.append))
     assert not aws.region.objects(PREFIX)
     (key,) = aws.region.objects(PREFIX, "second")
     assert admin.head_object(Bucket="second", Key=key)["SSEKMSKeyId"] == "alias/copies"

@@ -25,9 +25,9 @@ from zkboot.backup import file_selection, tarball, verify
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ObjectListing
 from zkboot.model import Configuration, Mode
-from zkboot.restore import history, moment
+from zkboot.restore import history_reader, past_znodes
 from zkboot.settings.keys import Backup
-from zkboot.stream import point_in_time, purge, search, segments, sent
+from zkboot.stream import local_purge, point_in_time, search, segments, upload_progress
 from zkboot.upkeep.schedule import TIMER_PERIOD_SECONDS
 from zkboot.zookeeper.data import session_reset
 from zkboot.zookeeper.file_formats import data_files
@@ -79,7 +79,10 @@ def generate(root: Path, znodes: int, transactions: int) -> None:
     for key, body in made.objects.items():
         bucket.put(key, body)
     for after in range(FIRST, FIRST + transactions, tables.RATE):
-        bucket.put(segments.key_of(STREAMS, IDENTITY, after, after + tables.RATE, 1), segments.pack(islice(records, tables.RATE)))
+        bucket.put(
+            segments.build_segment_key(STREAMS, IDENTITY, after, after + tables.RATE, 1),
+            segments.encode_segment(islice(records, tables.RATE)),
+        )
 
 
 def seed(root: Path) -> Machine:
@@ -102,9 +105,11 @@ def work(job: str, root: Path) -> None:
             repository, repository.read_named_or_latest_manifest(None, ""), "", print, checksums_only=True
         )
     elif job == "show":
-        assert moment.znodes_at(repository, search.find(repository, point_in_time.END, cluster), LEAF, SubtreeDepth.CHILD_NAMES)
+        assert past_znodes.read_znodes_at(
+            repository, search.find_restore_chain(repository, point_in_time.LATEST, cluster), LEAF, SubtreeDepth.CHILD_NAMES
+        )
     elif job == "history":
-        assert history.read(repository, cluster, LEAF, below=False).events
+        assert history_reader.read_znode_history(repository, cluster, LEAF, include_descendants=False).events
     else:
         backups, identity, disk = node_backups(bucket, settings), IDENTITY._replace(generation=2), machine.disk
         newest = backups.newest(cluster)
@@ -158,16 +163,18 @@ def fullest(root: Path, streaming: bool) -> float:
     log = sum(map(len, islice(tables.records(0, FIRST), between)))
     settings, levels = seed(root).settings, []
     (folder := Path(settings.node.data_dir, "version-2")).mkdir(parents=True)
-    with patch.object(purge, "used", lambda _: (SYSTEM + sum(path.stat().st_size for path in folder.iterdir())) / DISK):
+    with patch.object(
+        local_purge, "measure_disk_usage", lambda _: (SYSTEM + sum(path.stat().st_size for path in folder.iterdir())) / DISK
+    ):
         for written in range(0, 7200 * tables.RATE, between):
             for name, size in ((f"snapshot.{FIRST + written:x}", snapshot), (f"log.{FIRST + written + 2:x}", log)):
                 with (folder / name).open("wb") as file:
                     file.seek(size)
                     file.write(SEAL_END)
             if written % (60 * tables.RATE) == 0:
-                levels.append(purge.used(str(folder)))
-                sent.write(settings.node.run_dir, FIRST + written - between if streaming else 0)
-                purge.purge(settings)
+                levels.append(local_purge.measure_disk_usage(str(folder)))
+                upload_progress.write_progress(settings.node.run_dir, FIRST + written - between if streaming else 0)
+                local_purge.purge_if_disk_is_filling(settings)
     shutil.rmtree(root / "1")
     return 100 * max(levels)
 

@@ -348,4 +348,4 @@ def reached(zk: Group) -> int:
     """Return the last transaction that the stream in the bucket reaches from the newest backup without a gap."""
     key = f"backups/{zk.plan.cluster}/{max(names(zk, VERIFIED))}{manifest.MANIFEST_SUFFIX}"
     begin = manifest.parse_manifest(zk.region.objects(key)[key], key).last
-    return max((segment.last for segment in segments.chain(stored(zk), begin)), default=begin)
+    return max((segment.last_zxid for segment in segments.select_covering_segments(stored(zk), begin)), default=begin)

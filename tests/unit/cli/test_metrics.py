@@ -11,7 +11,7 @@ from zkboot.backup import age_file
 from zkboot.host.clock import NodeClock
 from zkboot.monitoring import figures
 from zkboot.settings.keys import Aws, Backup, Node, Settings, Timing, Zookeeper
-from zkboot.stream import sent
+from zkboot.stream import upload_progress
 
 LEADER = {"zk_server_state": "leader", "zk_quorum_size": "3", "zk_synced_followers": "2"}
 
@@ -56,8 +56,8 @@ def test_a_voter_whose_stream_stands_still(measured: Any, tmp_path: Path, monkey
     assert measured({}, zk_uptime="301000").items() >= {"StreamAge": 1000, "StreamStalled": 1}.items(), "nothing since the boot"
     assert measured({}, zk_uptime="299000")["StreamStalled"] == 0, "it had nothing to send before it served"
     assert "StreamStalled" not in measured({}, zk_uptime="301000", zk_server_state="observer")
-    sent.write(str(tmp_path))
+    upload_progress.write_progress(str(tmp_path))
     assert measured({}, zk_uptime="301000").items() >= {"StreamAge": 0, "StreamStalled": 0, "StreamGap": None}.items()
-    Path(f"{sent.folder(str(tmp_path))}/sent.json").write_text("{")
+    Path(f"{upload_progress.get_progress_folder(str(tmp_path))}/sent.json").write_text("{")
     assert measured({})["StreamAge"] == 1000
     assert "StreamAge" not in measured({}, backup=Backup(stream="off"))

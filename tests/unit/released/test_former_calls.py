@@ -12,9 +12,9 @@ from zkboot.backup.backup_location import BackupLocation
 from zkboot.legacy import backups
 from zkboot.legacy.arguments import variants_of
 from zkboot.model import Action, DiskState
-from zkboot.restore import plans, whole
+from zkboot.restore import planning, plans
 from zkboot.settings.keys import Aws, Settings
-from zkboot.stream.point_in_time import END
+from zkboot.stream.point_in_time import LATEST
 
 SETTINGS = Settings("orders", Aws("first"))
 ELSEWHERE = BackupLocation("elsewhere", "backups/orders/")
@@ -52,29 +52,29 @@ def test_the_optional_arguments_of_0_9_are_taken():
     assert kept("stream.replay.read")(Bucket(), BACKUPS, "c", None, True).segments == []
 
 
-@pytest.mark.parametrize(("positional", "named"), [((END, None, ELSEWHERE), {}), ((), {"place": ELSEWHERE})])
+@pytest.mark.parametrize(("positional", "named"), [((LATEST, None, ELSEWHERE), {}), ((), {"place": ELSEWHERE})])
 def test_a_place_in_a_restore_request_is_where_the_backups_are_read(monkeypatch, positional, named):
     request = kept("operator.restore.Asked")(None, None, True, *positional, **named)
-    assert isinstance(request, plans.Asked)
-    assert request == plans.Asked(None, None, True)  # above all, it is no planned move
+    assert isinstance(request, plans.RestoreRequest)
+    assert request == plans.RestoreRequest(None, None, True)  # above all, it is no planned move
 
-    monkeypatch.setattr(whole, "choose", lambda world, repository, *_: repository)
+    monkeypatch.setattr(planning, "plan_restore", lambda world, repository, *_: repository)
     repository = kept("operator.restore.choose")(Mock(), Mock(), SETTINGS, request, print)
     assert (repository.location, repository.read_only) == (ELSEWHERE, True)
 
 
 def test_the_sixth_field_of_a_restore_request_is_still_that_of_0_10():
-    assert kept("operator.restore.Asked")(None, None, True, END, None, True).planned is True
+    assert kept("operator.restore.Asked")(None, None, True, LATEST, None, True).planned is True
 
 
 def test_a_restore_plan_takes_the_fields_of_each_release():
     chosen, manifest = kept("operator.restore.Chosen"), Mock(last=7)
     shared = ("source", manifest, 9, None, "", 1.0, True, False, True, "warning")
     of_0_9, of_0_10, of_0_1 = chosen(*shared, True), chosen(*shared, "advice"), chosen("source", manifest, 1.0, True, False, True)
-    assert (of_0_9.whole, of_0_9.advice) == (True, "")
-    assert (of_0_10.whole, of_0_10.advice) == (False, "advice")
-    assert (of_0_1.last, of_0_1.age, of_0_1.recorded) == (7, 1.0, True)
-    assert chosen is plans.Chosen
+    assert (of_0_9.lossless, of_0_9.advice) == (True, "")
+    assert (of_0_10.lossless, of_0_10.advice) == (False, "advice")
+    assert (of_0_1.last_zxid, of_0_1.age_seconds, of_0_1.cluster_has_record) == (7, 1.0, True)
+    assert chosen is plans.RestorePlan
 
 
 def test_classes_that_never_moved_take_their_former_arguments():

@@ -15,25 +15,27 @@ from kazoo.protocol.serialization import Create, Delete, SetData
 from kazoo.security import ACL, Id
 
 from zkboot.errors import Stale, ZkbootError
-from zkboot.restore.difference import Change, Count
+from zkboot.restore.subtree_diff import CounterIncrement, ZnodeChange
 from zkboot.text import readable
 from zkboot.zookeeper.file_formats import transactions
 from zkboot.zookeeper.file_formats.transactions import Acl
 from zkboot.zookeeper.file_formats.znode_tree import Stat, Znode
 from zkboot.zookeeper.protocol.client_session import Session
 
-AT_ONCE = 200  # a server throttles its clients when it has 1,000 outstanding requests
-HEADER = struct.Struct(">i?i")  # before each operation of a transaction, and before each result: its type, the end, an error
-END = HEADER.pack(-1, True, -1)
-REQUEST = 8  # the request's xid and its type
-REFUSED = -1  # the type of every result of a refused transaction
+ZNODES_PER_BATCH = 200  # a server throttles its clients when it has 1,000 outstanding requests
+MULTI_HEADER = struct.Struct(
+    ">i?i"
+)  # before each operation of a transaction, and before each result: its type, the end, an error
+MULTI_TERMINATOR = MULTI_HEADER.pack(-1, True, -1)
+REQUEST_HEADER_BYTES = 8  # the request's xid and its type
+ERROR_RESULT_TYPE = -1  # the type of every result of a refused transaction
 # For each kind of znode, the type of the operation and the flags that create it.
-CREATE = {
+CREATE_OPERATIONS = {
     "persistent": (transactions.CREATE, 0),
     "container": (transactions.CREATE_CONTAINER, 4),
     "ttl": (transactions.CREATE_TTL, 5),
 }
-MEANWHILE = {
+TRANSIENT_ERRORS = {
     exceptions.BadVersionError: "was changed by a client meanwhile",
     exceptions.NodeExistsError: "was created by a client meanwhile",
     exceptions.NoNodeError: "or the znode above it was deleted by a client meanwhile",
@@ -41,7 +43,7 @@ MEANWHILE = {
     exceptions.ThrottledOpError: "was not written, because the ensemble is overloaded",
 }
 # The errors that a retry does not cure, each with its cause and the operator's next step.
-LASTING = {
+PERMANENT_ERRORS = {
     exceptions.QuotaExceededError: ("a hard quota is exceeded", "raise the quota, or make room, such as with --delete-newer"),
     exceptions.InvalidACLError: ("the servers do not know a scheme of its ACLs", "add its authProvider to zookeeper.extra"),
     exceptions.UnimplementedError: ("it has a time to live", "set zookeeper.extra.extendedTypesEnabled = true on every node"),
@@ -53,29 +55,33 @@ class OverQuota(ZkbootError):
     """The ensemble refuses a transaction, because of a hard quota."""
 
 
-def read(session: Session, top: str, without: Sequence[str] = ()) -> dict[str, Znode]:
+def read_live_subtree(session: Session, root: str, excluded_paths: Sequence[str] = ()) -> dict[str, Znode]:
     """Return the znode `root` and its descendants as they are now, without `excluded_paths`; {} if `root` does not exist."""
     znodes: dict[str, Znode] = {}
-    level = deque([top])
-    while level:
-        some = [level.popleft() for _ in range(min(AT_ONCE, len(level)))]
+    pending = deque([root])
+    while pending:
+        batch = [pending.popleft() for _ in range(min(ZNODES_PER_BATCH, len(pending)))]
         session.reset_deadline()
         client = session.client
-        asked = [(path, client.get_async(path), client.get_acls_async(path), client.get_children_async(path)) for path in some]
-        for path, *answers in asked:
+        requests = [
+            (path, client.get_async(path), client.get_acls_async(path), client.get_children_async(path)) for path in batch
+        ]
+        for path, *answers in requests:
             try:
                 (data, stat), (acls, acl_stat), children = map(session.await_result, answers)
             except exceptions.NoNodeError:  # a client has just deleted the znode
                 continue
-            own = tuple(Acl(acl.perms, acl.id.scheme, acl.id.id) for acl in acls)
+            converted_acls = tuple(Acl(acl.perms, acl.id.scheme, acl.id.id) for acl in acls)
             has_session = stat.ephemeralOwner != 0  # a server shows clients no other owners
-            znodes[path] = Znode(data or b"", own, _stat(stat, acl_stat.aversion), data is None, has_session)
-            below = (f"{path.rstrip('/')}/{child}" for child in children)
-            level += [child for child in below if child not in without]
+            znodes[path] = Znode(
+                data or b"", converted_acls, _convert_client_stat(stat, acl_stat.aversion), data is None, has_session
+            )
+            child_paths = (f"{path.rstrip('/')}/{child}" for child in children)
+            pending += [child for child in child_paths if child not in excluded_paths]
     return znodes
 
 
-def _stat(stat: Any, aversion: int) -> Stat:
+def _convert_client_stat(stat: Any, aversion: int) -> Stat:
     """Convert the stat that a client sees into the stat that the data files have.
 
     A client sees as `cversion` twice the number of children ever created, less the present children. The files have that number.
@@ -85,18 +91,22 @@ def _stat(stat: Any, aversion: int) -> Stat:
     return Stat(*times, stat.version, created, aversion, stat.ephemeralOwner, stat.pzxid)
 
 
-def expect_same(session: Session, changes: Sequence[Change]) -> None:
+def require_unchanged(session: Session, changes: Sequence[ZnodeChange]) -> None:
     """Raise Stale if a znode that is to be changed or deleted is no longer the znode that was read.
 
     The transaction checks the versions, but a znode that was deleted and created again can have the same version.
     """
-    present = [change for change in changes if change.now is not None]
-    for at in range(0, len(present), AT_ONCE):
+    present = [change for change in changes if change.current is not None]
+    for start in range(0, len(present), ZNODES_PER_BATCH):
         session.reset_deadline()
-        some = present[at : at + AT_ONCE]
-        for change, asked in [(change, session.client.exists_async(change.path)) for change in some]:
-            stat = session.await_result(asked)
-            if stat is None or change.now is None or (stat.czxid, stat.mzxid) != (change.now.stat.czxid, change.now.stat.mzxid):
+        batch = present[start : start + ZNODES_PER_BATCH]
+        for change, request in [(change, session.client.exists_async(change.path)) for change in batch]:
+            stat = session.await_result(request)
+            if (
+                stat is None
+                or change.current is None
+                or (stat.czxid, stat.mzxid) != (change.current.stat.czxid, change.current.stat.mzxid)
+            ):
                 raise Stale(f"{change.path} was changed by a client meanwhile")
 
 
@@ -104,39 +114,39 @@ def set_acls(session: Session, path: str, acls: Sequence[Acl], version: int) -> 
     """Give a live znode these ACLs. Raises Stale if its present ACLs do not have this version."""
     session.reset_deadline()
     try:
-        session.await_result(session.client.set_acls_async(path, _acls(acls), version))
+        session.await_result(session.client.set_acls_async(path, _to_kazoo_acls(acls), version))
     except (exceptions.BadVersionError, exceptions.NoNodeError) as error:
         raise Stale(f"the ACLs of {path} were changed by a client meanwhile") from error
 
 
-def commit(session: Session, changes: Sequence[Change]) -> None:
+def commit_transaction(session: Session, changes: Sequence[ZnodeChange]) -> None:
     """Carry out all changes in one transaction, or none. Raises Stale if a client has changed one of the znodes meanwhile."""
     session.reset_deadline()
     answer = session.client.handler.async_result()
-    operations = (_operation(change) * len(list(same)) for change, same in groupby(changes))
-    session.client._call(Multi(b"".join(operations)), answer)
+    operations = (_serialize_change(change) * len(list(repeats)) for change, repeats in groupby(changes))
+    session.client._call(MultiRequest(b"".join(operations)), answer)
     errors = session.await_result(answer)
-    paths = (change.path for change in changes for _ in range(2 if isinstance(change, Count) else 1))
+    paths = (change.path for change in changes for _ in range(2 if isinstance(change, CounterIncrement) else 1))
     for path, code in zip(paths, errors, strict=False):
         if code != exceptions.RolledBackError.code:
-            raise _refusal(readable(path), code)
+            raise _translate_error_code(readable(path), code)
 
 
-def _refusal(path: str, code: int) -> ZkbootError:
+def _translate_error_code(path: str, code: int) -> ZkbootError:
     error = exceptions.EXCEPTIONS.get(code)
-    if error in MEANWHILE:
-        return Stale(f"{path} {MEANWHILE[error]}")
-    cause, next_step = LASTING.get(error, (f"of ZooKeeper's error {code}", "see the leader's log"))
-    kind = OverQuota if error is exceptions.QuotaExceededError else ZkbootError
-    return kind(f"the ensemble refuses to write {path}, because {cause}", next_step)
+    if error in TRANSIENT_ERRORS:
+        return Stale(f"{path} {TRANSIENT_ERRORS[error]}")
+    cause, next_step = PERMANENT_ERRORS.get(error, (f"of ZooKeeper's error {code}", "see the leader's log"))
+    error_class = OverQuota if error is exceptions.QuotaExceededError else ZkbootError
+    return error_class(f"the ensemble refuses to write {path}, because {cause}", next_step)
 
 
-def length(change: Change) -> int:
+def measure_request_bytes(change: ZnodeChange) -> int:
     """Return the bytes of a request with this change alone. A server closes the connection if a request exceeds its limit."""
-    return REQUEST + len(_operation(change)) + len(END)
+    return REQUEST_HEADER_BYTES + len(_serialize_change(change)) + len(MULTI_TERMINATOR)
 
 
-class Multi:
+class MultiRequest:
     """A multi request in the form that kazoo sends. The answer is each operation's error code, or empty after a commit."""
 
     type = transactions.MULTI
@@ -145,36 +155,38 @@ class Multi:
         self._operations = operations
 
     def serialize(self) -> bytes:
-        return self._operations + END
+        return self._operations + MULTI_TERMINATOR
 
     def deserialize(self, answer: bytes, offset: int) -> list[int]:
         errors: list[int] = []
-        while HEADER.unpack_from(answer, offset)[:2] == (REFUSED, False):
-            offset += HEADER.size
+        while MULTI_HEADER.unpack_from(answer, offset)[:2] == (ERROR_RESULT_TYPE, False):
+            offset += MULTI_HEADER.size
             errors += transactions.INT.unpack_from(answer, offset)
             offset += transactions.INT.size
         return errors
 
 
-def _operation(change: Change) -> bytes:
-    then = change.then
-    now = change.now
-    if then is None:
-        assert now is not None
-        return _headed(transactions.DELETE, Delete(change.path, now.stat.version).serialize())
-    if now is not None:
-        return _headed(transactions.SET_DATA, SetData(change.path, then.data_or_none, now.stat.version).serialize())
-    kind, flags = CREATE[then.kind]
-    created = Create(change.path, then.data_or_none, _acls(then.acl), flags).serialize()
-    if then.kind == "ttl":
-        created += transactions.LONG.pack(then.stat.ephemeral_owner - transactions.TTL_OWNER_FLAG)
-    deleted = _operation(Change(change.path, None, then)) if isinstance(change, Count) else b""
-    return _headed(kind, created) + deleted
+def _serialize_change(change: ZnodeChange) -> bytes:
+    past = change.past
+    current = change.current
+    if past is None:
+        assert current is not None
+        return _prepend_multi_header(transactions.DELETE, Delete(change.path, current.stat.version).serialize())
+    if current is not None:
+        return _prepend_multi_header(
+            transactions.SET_DATA, SetData(change.path, past.data_or_none, current.stat.version).serialize()
+        )
+    kind, flags = CREATE_OPERATIONS[past.kind]
+    created = Create(change.path, past.data_or_none, _to_kazoo_acls(past.acl), flags).serialize()
+    if past.kind == "ttl":
+        created += transactions.LONG.pack(past.stat.ephemeral_owner - transactions.TTL_OWNER_FLAG)
+    deleted = _serialize_change(ZnodeChange(change.path, None, past)) if isinstance(change, CounterIncrement) else b""
+    return _prepend_multi_header(kind, created) + deleted
 
 
-def _headed(kind: int, operation: bytes) -> bytes:
-    return HEADER.pack(kind, False, -1) + operation
+def _prepend_multi_header(kind: int, operation: bytes) -> bytes:
+    return MULTI_HEADER.pack(kind, False, -1) + operation
 
 
-def _acls(acls: Sequence[Acl]) -> list[Any]:
+def _to_kazoo_acls(acls: Sequence[Acl]) -> list[Any]:
     return [ACL(acl.perms, Id(acl.scheme, acl.id)) for acl in acls]

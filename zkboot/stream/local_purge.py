@@ -8,16 +8,16 @@ from contextlib import suppress
 
 from zkboot import files
 from zkboot.settings.keys import Settings
-from zkboot.stream import sent
+from zkboot.stream import upload_progress
 from zkboot.zookeeper.config import dynamic_config
 
-FILLING = 0.60  # from this usage on, files that neither the server nor the stream needs are deleted
+PURGE_AT_DISK_FRACTION = 0.60  # from this usage on, files that neither the server nor the stream needs are deleted
 # From this usage on, logs that were not uploaded are deleted too. A minute at 5,000 transactions a second adds 5 % to the
 # default disk.
-SHORT = 0.72
+PURGE_UNSENT_AT_DISK_FRACTION = 0.72
 
 
-def purge(settings: Settings) -> str:
+def purge_if_disk_is_filling(settings: Settings) -> str:
     """Delete the snapshots and logs that the purge policy gives up. Return a log message, or "" if nothing was deleted.
 
     Raises OSError.
@@ -25,8 +25,8 @@ def purge(settings: Settings) -> str:
     node = settings.node
     if not settings.zookeeper.autopurge_interval:
         return ""
-    level = max(used(node.data_dir), used(node.log_dir))
-    if level < FILLING:
+    disk_usage = max(measure_disk_usage(node.data_dir), measure_disk_usage(node.log_dir))
+    if disk_usage < PURGE_AT_DISK_FRACTION:
         return ""
     from zkboot.policy.purge import find_purgeable_files, snapshots_to_delete_before_logs
     from zkboot.zookeeper.file_formats import data_files
@@ -34,49 +34,49 @@ def purge(settings: Settings) -> str:
     snapshots = dict(data_files.list_data_files(f"{node.data_dir}/version-2", data_files.SNAPSHOT_PREFIX))
     logs = dict(data_files.list_data_files(f"{node.log_dir}/version-2", data_files.LOG_PREFIX))
     sealed = [zxid for zxid, path in snapshots.items() if data_files.is_snapshot_finished(path)]
-    old = find_purgeable_files(
+    purgeable = find_purgeable_files(
         list(snapshots),
         list(logs),
         retained=set(sealed[-settings.zookeeper.autopurge_retain :]),
-        read_by_backups={zxid for zxid, path in snapshots.items() if _is_read(path)},
-        streamed_zxid=sent.last(node.run_dir) if _sends(settings) else float("inf"),
+        read_by_backups={zxid for zxid, path in snapshots.items() if _is_locked_by_backup(path)},
+        streamed_zxid=upload_progress.read_last_uploaded_zxid(node.run_dir) if _is_streaming_member(settings) else float("inf"),
     )
-    before = len(snapshots)
-    unsent = 0
-    for zxid in old.snapshots:
+    snapshots_before = len(snapshots)
+    unsent_count = 0
+    for zxid in purgeable.snapshots:
         files.remove(snapshots.pop(zxid))
-    for count, log in enumerate([*old.streamed_logs, *old.unstreamed_logs], 1):
-        if count > len(old.streamed_logs):
-            if used(node.log_dir) < SHORT:
+    for count, log_zxid in enumerate([*purgeable.streamed_logs, *purgeable.unstreamed_logs], 1):
+        if count > len(purgeable.streamed_logs):
+            if measure_disk_usage(node.log_dir) < PURGE_UNSENT_AT_DISK_FRACTION:
                 break
-            unsent += 1
+            unsent_count += 1
         for zxid in snapshots_to_delete_before_logs(list(snapshots), list(logs), count):
             files.remove(snapshots.pop(zxid))
-        files.remove(logs[log])
-    deleted = before - len(snapshots) + len(old.streamed_logs) + unsent
-    if not deleted:
+        files.remove(logs[log_zxid])
+    deleted_count = snapshots_before - len(snapshots) + len(purgeable.streamed_logs) + unsent_count
+    if not deleted_count:
         return ""
-    warning = f"; this member had not sent {unsent} of them to the stream" if unsent else ""
-    return f"the disk was {level:.0%} full: deleted {deleted} old snapshots and logs{warning}"
+    warning = f"; this member had not sent {unsent_count} of them to the stream" if unsent_count else ""
+    return f"the disk was {disk_usage:.0%} full: deleted {deleted_count} old snapshots and logs{warning}"
 
 
-def _sends(settings: Settings) -> bool:
+def _is_streaming_member(settings: Settings) -> bool:
     """Whether the stream may need this server's logs. An observer uploads no segments. Raises OSError."""
     members = dynamic_config.read_committed(settings.node.conf_dir)
-    own = dynamic_config.read_myid(settings.node.data_dir)
-    observes = members is not None and any(server.id == own for server in members.observers)
-    return settings.backup.stream != "off" and not observes
+    own_id = dynamic_config.read_myid(settings.node.data_dir)
+    is_observer = members is not None and any(server.id == own_id for server in members.observers)
+    return settings.backup.stream != "off" and not is_observer
 
 
-def used(folder: str) -> float:
+def measure_disk_usage(folder: str) -> float:
     """Return the used fraction of a folder's disk, as df(1) computes it; 0 if the folder does not exist."""
     with suppress(FileNotFoundError, ZeroDivisionError):
-        blocks = os.statvfs(folder)
-        taken = blocks.f_blocks - blocks.f_bfree
-        return taken / (taken + blocks.f_bavail)
+        stats = os.statvfs(folder)
+        used_blocks = stats.f_blocks - stats.f_bfree
+        return used_blocks / (used_blocks + stats.f_bavail)
     return 0.0
 
 
-def _is_read(snapshot: str) -> bool:
+def _is_locked_by_backup(snapshot_path: str) -> bool:
     """Whether a running backup has locked the snapshot."""
-    return files.is_locked(snapshot, os.O_NOFOLLOW | os.O_NONBLOCK)
+    return files.is_locked(snapshot_path, os.O_NOFOLLOW | os.O_NONBLOCK)

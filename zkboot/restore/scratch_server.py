@@ -16,7 +16,7 @@ from zkboot import files
 from zkboot.backup.manifest import Manifest
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Mode
-from zkboot.restore.verify import NO_STREAM, Verified
+from zkboot.restore.stream_verifier import NO_STREAM, StreamSize
 from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
 from zkboot.text import mib
@@ -26,16 +26,21 @@ from zkboot.zookeeper.process import server_service
 from zkboot.zookeeper.protocol import four_letter_words
 
 LOOPBACK = "127.0.0.1"
-OF_A_TREE = 8  # a snapshot or a log of small znodes needs that much
-BESIDE_THE_HEAP = 96 * sizing.MIB  # the JVM's memory besides its heap
-BESIDE_THE_FILES = 128 * sizing.MIB  # for a new transaction log
-LAST_WORDS = 5  # lines of the server's log in an error message
-PAUSE = 0.1
+HEAP_BYTES_PER_FILE_BYTE = 8  # a snapshot or a log of small znodes needs that much
+JVM_OVERHEAD_BYTES = 96 * sizing.MIB  # the JVM's memory besides its heap
+DISK_HEADROOM_BYTES = 128 * sizing.MIB  # for a new transaction log
+ERROR_LOG_LINES = 5  # lines of the server's log in an error message
+POLL_SECONDS = 0.1
 # The input of this shell ends when zkboot ends. After an orderly end there is no pid file, because the server was stopped.
-KILL_WITH_ZKBOOT = 'read -r _; read -r pid _ <"$0" && kill -KILL "$pid"'
+WATCHDOG_SCRIPT = 'read -r _; read -r pid _ <"$0" && kill -KILL "$pid"'
 # The settings that a server may need to read a data folder. None of them opens a port or connects to other machines.
-PASSED = ("extendedTypesEnabled", "snapshot.compression.method", zoo_cfg.DIGEST_ENABLED_KEY, zoo_cfg.SERIALIZE_LAST_ZXID_KEY)
-ZOO_CFG = """\
+INHERITED_SETTINGS = (
+    "extendedTypesEnabled",
+    "snapshot.compression.method",
+    zoo_cfg.DIGEST_ENABLED_KEY,
+    zoo_cfg.SERIALIZE_LAST_ZXID_KEY,
+)
+ZOO_CFG_TEMPLATE = """\
 dataDir={data}
 clientPort={port}
 clientPortAddress={address}
@@ -46,27 +51,27 @@ preAllocSize=64
 """
 
 
-class TooSmall(UnknownFact):
+class InsufficientResources(UnknownFact):
     """This machine has too little memory or disk space for the drill now."""
 
 
-class Scratch:
+class ScratchServer:
     """A standalone ZooKeeper server for one drill. `folder` belongs to this server alone, and is removed with all its files."""
 
-    def __init__(self, settings: Settings, heap: int) -> None:
+    def __init__(self, settings: Settings, heap_bytes: int) -> None:
         self.folder = f"{settings.node.state_dir}/drill"
-        self.data = f"{self.folder}/data"
+        self.data_dir = f"{self.folder}/data"
         node = settings.node._replace(
             conf_dir=f"{self.folder}/conf",
-            data_dir=self.data,
-            data_log_dir=self.data,
+            data_dir=self.data_dir,
+            data_log_dir=self.data_dir,
             state_dir=self.folder,
             run_dir=f"{self.folder}/run",
             service="process",
         )
-        defined = tuple(flag for flag in settings.zookeeper.jvm_flags if flag.startswith("-Dzookeeper."))
-        flags = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", *defined)
-        zookeeper = settings.zookeeper._replace(heap=f"{heap // sizing.MIB}m", jvm_flags=flags)
+        system_properties = tuple(flag for flag in settings.zookeeper.jvm_flags if flag.startswith("-Dzookeeper."))
+        flags = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", *system_properties)
+        zookeeper = settings.zookeeper._replace(heap=f"{heap_bytes // sizing.MIB}m", jvm_flags=flags)
         self.port = 0  # on the loopback address; `start` chooses it
         self._settings = settings._replace(node=node, zookeeper=zookeeper)
         self._service = server_service.PidFileService(self._settings)
@@ -79,14 +84,14 @@ class Scratch:
         """
         began = time.monotonic()
         self.disk.prepare_snapshots_for_start()
-        self.port = _free_port()
+        self.port = _find_free_port()
         with files.unknown_on_error():
             files.make_folder(self._settings.node.conf_dir)
-            passed = zoo_cfg.extra_properties_with_defaults(self._settings.zookeeper)
-            lines = (f"{key}={value}\n" for key, value in passed.items() if key in PASSED)
-            cfg = ZOO_CFG.format(data=self.data, port=self.port, address=LOOPBACK) + "".join(lines)
+            member_settings = zoo_cfg.extra_properties_with_defaults(self._settings.zookeeper)
+            lines = (f"{key}={value}\n" for key, value in member_settings.items() if key in INHERITED_SETTINGS)
+            cfg = ZOO_CFG_TEMPLATE.format(data=self.data_dir, port=self.port, address=LOOPBACK) + "".join(lines)
             files.write(dynamic_config.zoo_cfg_path(self._settings.node.conf_dir), cfg)
-            size = sum(entry.stat().st_size for entry in os.scandir(f"{self.data}/version-2"))
+            size = sum(entry.stat().st_size for entry in os.scandir(f"{self.data_dir}/version-2"))
         self._service.start()
         deadline = began + self._settings.timing.start_limit + size / sizing.SLOWEST_TRANSFER
         endpoint = LOOPBACK, self.port
@@ -95,9 +100,11 @@ class Scratch:
             if peer is not None and peer.mode is Mode.STANDALONE:
                 return time.monotonic() - began
             if self._service.uptime_seconds() is None:
-                raise ZkbootError(f"the scratch server ended while it started from the backup: {self._last_words()}")
-            time.sleep(PAUSE)
-        raise ZkbootError(f"the scratch server does not serve {deadline - began:.0f} s after its start: {self._last_words()}")
+                raise ZkbootError(f"the scratch server ended while it started from the backup: {self._read_last_error_lines()}")
+            time.sleep(POLL_SECONDS)
+        raise ZkbootError(
+            f"the scratch server does not serve {deadline - began:.0f} s after its start: {self._read_last_error_lines()}"
+        )
 
     def stop(self) -> None:
         """Stop the server, and keep its files. Raises UnknownFact."""
@@ -110,30 +117,32 @@ class Scratch:
                 self._service.stop()
                 shutil.rmtree(self.folder)
 
-    def _last_words(self) -> str:
+    def _read_last_error_lines(self) -> str:
         with files.unknown_on_error():
             lines = (files.read_text(f"{self.folder}/zookeeper.log") or "").splitlines()
         error_lines = [line for line in lines if "ERROR" in line or "Exception" in line or "Error" in line]
-        return " | ".join((error_lines or lines)[-LAST_WORDS:]) or "it said nothing"
+        return " | ".join((error_lines or lines)[-ERROR_LOG_LINES:]) or "it said nothing"
 
 
 @contextmanager
-def scratch(settings: Settings, manifest: Manifest, stream: Verified = NO_STREAM) -> Iterator[Scratch]:
+def provision_scratch_server(
+    settings: Settings, manifest: Manifest, stream_size: StreamSize = NO_STREAM
+) -> Iterator[ScratchServer]:
     """Yield an unstarted scratch server with an empty folder, and with enough room for the backup and the stream after it.
 
     The server is removed when the context ends. Raises InsufficientResources if memory or disk space are short now.
     """
-    heap = heap_for(settings, manifest, sizing.memory_of_machine(), stream.created)
-    with emptied(Scratch(settings, heap)) as found:
-        expect_room(settings, manifest, heap, stream.size)
-        yield found
+    heap_bytes = compute_heap_for_backup(settings, manifest, sizing.memory_of_machine(), stream_size.created_bytes)
+    with clean_up_before_and_after(ScratchServer(settings, heap_bytes)) as server:
+        require_memory_and_disk(settings, manifest, heap_bytes, stream_size.total_bytes)
+        yield server
 
 
 @contextmanager
-def emptied(server: Scratch) -> Iterator[Scratch]:
+def clean_up_before_and_after(server: ScratchServer) -> Iterator[ScratchServer]:
     """Remove what an earlier drill left in the server's folder, yield the server, and remove it when the context ends."""
     server.remove()
-    command = ["sh", "-c", KILL_WITH_ZKBOOT, f"{server.folder}/run/zookeeper.pid"]
+    command = ["sh", "-c", WATCHDOG_SCRIPT, f"{server.folder}/run/zookeeper.pid"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL, start_new_session=True):
         try:
             yield server
@@ -141,40 +150,42 @@ def emptied(server: Scratch) -> Iterator[Scratch]:
             server.remove()
 
 
-def heap_for(settings: Settings, manifest: Manifest, memory: int, created: int = 0) -> int:
+def compute_heap_for_backup(settings: Settings, manifest: Manifest, memory_bytes: int, created_bytes: int = 0) -> int:
     """Return the scratch server's heap in bytes: enough for the backup's tree, but no more than the ensemble's own servers have.
 
     The ensemble's servers hold the same tree, so their heap is enough. `created_bytes` is what the stream adds to the tree.
     """
-    return heap_of(settings, manifest.uncompressed_bytes + created, [file.path for file in manifest.files], memory)
+    return compute_heap_for_files(
+        settings, manifest.uncompressed_bytes + created_bytes, [file.path for file in manifest.files], memory_bytes
+    )
 
 
-def heap_of(settings: Settings, size: int, paths: Iterable[str], memory: int) -> int:
+def compute_heap_for_files(settings: Settings, size: int, paths: Iterable[str], memory_bytes: int) -> int:
     """Return the heap in bytes for data files with these paths, of `size` bytes together. See `compute_heap_for_backup`."""
-    most = sizing.bytes_of(settings.zookeeper.heap or sizing.heap(memory))
-    packed = any(path.endswith((".gz", ".snappy")) for path in paths)
-    return most if packed else min(max(OF_A_TREE * size, sizing.SMALLEST_HEAP), most)
+    max_heap = sizing.bytes_of(settings.zookeeper.heap or sizing.heap(memory_bytes))
+    is_compressed = any(path.endswith((".gz", ".snappy")) for path in paths)
+    return max_heap if is_compressed else min(max(HEAP_BYTES_PER_FILE_BYTE * size, sizing.SMALLEST_HEAP), max_heap)
 
 
-def expect_room(settings: Settings, manifest: Manifest, heap: int, stream: int = 0) -> None:
+def require_memory_and_disk(settings: Settings, manifest: Manifest, heap_bytes: int, stream_bytes: int = 0) -> None:
     """Raise InsufficientResources if memory or disk space are too short for the drill."""
     with files.unknown_on_error():
         available = sizing.available_memory()
         free = shutil.disk_usage(settings.node.state_dir).free
-    if available < heap + BESIDE_THE_HEAP:
-        raise TooSmall(
-            f"no drill here: the scratch server needs {mib(heap + BESIDE_THE_HEAP)} of memory, {mib(available)} are available;"
+    if available < heap_bytes + JVM_OVERHEAD_BYTES:
+        raise InsufficientResources(
+            f"no drill here: the scratch server needs {mib(heap_bytes + JVM_OVERHEAD_BYTES)} of memory, {mib(available)} are available;"
             f" try another node, or zkboot verify {manifest.name} without --drill"
         )
-    needed = 2 * manifest.uncompressed_bytes + stream + BESIDE_THE_FILES
+    needed = 2 * manifest.uncompressed_bytes + stream_bytes + DISK_HEADROOM_BYTES
     if free < needed:
-        raise TooSmall(
+        raise InsufficientResources(
             f"no drill here: it needs {mib(needed)} of disk, {settings.node.state_dir} has {mib(free)} free;"
             f" try another node, or --set node.state_dir=... of a larger one"
         )
 
 
-def _free_port() -> int:
-    with socket.socket() as held:
-        held.bind((LOOPBACK, 0))
-        return int(held.getsockname()[1])
+def _find_free_port() -> int:
+    with socket.socket() as probe:
+        probe.bind((LOOPBACK, 0))
+        return int(probe.getsockname()[1])

@@ -19,21 +19,21 @@ from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.file_formats.data_files import SnapshotInfo
 from zkboot.zookeeper.file_formats.log_blocks import LogBlock
 
-AHEAD = 8  # how many chunks of about 1 MiB one thread may be ahead of the next
-LOG = 64 << 20  # limited, because the next backup and the log shipper read the last log from its beginning
-SYNCED = 32 << 20  # so that little is left for the fsync at the end of a file
+MAX_QUEUED_CHUNKS = 8  # how many chunks of about 1 MiB one thread may be ahead of the next
+LOG_FILE_BYTES = 64 << 20  # limited, because the next backup and the log shipper read the last log from its beginning
+FSYNC_INTERVAL_BYTES = 32 << 20  # so that little is left for the fsync at the end of a file
 
 
 @contextmanager
-def ahead(pieces: Iterator[bytes]) -> Iterator[Iterator[bytes]]:
+def prefetch_chunks(chunks: Iterator[bytes]) -> Iterator[Iterator[bytes]]:
     """Yield an iterator over the same chunks, which a thread reads before they are needed."""
     with ThreadPoolExecutor(1) as reader:
 
         def read() -> Iterator[bytes]:
-            awaited = deque(reader.submit(next, pieces, b"") for _ in range(AHEAD))
-            while piece := awaited.popleft().result():
-                awaited.append(reader.submit(next, pieces, b""))
-                yield piece
+            pending = deque(reader.submit(next, chunks, b"") for _ in range(MAX_QUEUED_CHUNKS))
+            while chunk := pending.popleft().result():
+                pending.append(reader.submit(next, chunks, b""))
+                yield chunk
 
         try:
             yield read()
@@ -41,98 +41,98 @@ def ahead(pieces: Iterator[bytes]) -> Iterator[Iterator[bytes]]:
             reader.shutdown(cancel_futures=True)
 
 
-class Folders(NamedTuple):
+class TargetFolders(NamedTuple):
     """The folders for a backup's files: `data` is for snapshots, `log` is for logs."""
 
     data: str
     log: str
 
 
-class Files:
+class DataFileWriter:
     """A writer of snapshots and logs, one after the other. Each file is synced to the disk before the next file begins."""
 
-    def __init__(self, folders: Folders) -> None:
+    def __init__(self, folders: TargetFolders) -> None:
         self._folders = folders
         self._path = ""
         self._descriptor = -1
-        self._unsynced = 0
+        self._unsynced_bytes = 0
         self._writer = ThreadPoolExecutor(1)
-        self._writing = deque[Future[None]]()
+        self._pending_writes = deque[Future[None]]()
         for folder in dict.fromkeys(folders):
             files.make_folder(f"{folder}/version-2")
 
-    def __enter__(self) -> "Files":
+    def __enter__(self) -> "DataFileWriter":
         return self
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         try:
             if kind is None:
-                self._finish()
+                self._sync_and_close_file()
         finally:
             self._writer.shutdown(cancel_futures=True)
             if self._descriptor >= 0:
                 os.close(self._descriptor)
 
-    def unpack(
-        self, manifest: Manifest, archived: Iterator[bytes], doing: str, library: GzipLibrary = FAST_ZLIB
+    def extract_backup(
+        self, manifest: Manifest, tarball_chunks: Iterator[bytes], progress_verb: str, inflater: GzipLibrary = FAST_ZLIB
     ) -> SnapshotInfo | None:
         """Write the files of a backup, and verify every byte. Return the snapshot's facts. Raises Damaged."""
         with (
-            progress.show_progress_bar(f"{doing} {manifest.name}", manifest.uncompressed_bytes) as moved,
-            ahead(archived) as pieces,
+            progress.show_progress_bar(f"{progress_verb} {manifest.name}", manifest.uncompressed_bytes) as advance_progress,
+            prefetch_chunks(tarball_chunks) as chunks,
         ):
 
-            def store(path: str, piece: bytes) -> None:
-                self.write(path, piece)
-                moved(len(piece))
+            def store(path: str, chunk: bytes) -> None:
+                self.append_to_file(path, chunk)
+                advance_progress(len(chunk))
 
-            return tarball.verify_tarball(manifest, pieces, store, gzip_library=library)
+            return tarball.verify_tarball(manifest, chunks, store, gzip_library=inflater)
 
-    def add(self, blocks: Iterable[LogBlock], room: float = math.inf) -> int:
+    def write_blocks_as_logs(self, blocks: Iterable[LogBlock], max_bytes: float = math.inf) -> int:
         """Write transactions as further logs, and return their size in bytes. Blocks beyond `max_bytes` are only counted."""
         size = 0
         path = ""
-        full = 0
+        roll_at_size = 0
         for block in blocks:
-            if size + block.size_bytes <= room:
-                if size >= full:
+            if size + block.size_bytes <= max_bytes:
+                if size >= roll_at_size:
                     path = f"version-2/log.{block.after_zxid + 1:x}"
-                    full = size + LOG
-                    self.write(path, data_files.LOG_MAGIC_AND_VERSION + bytes(8))
-                self.write(path, block.raw_records)
+                    roll_at_size = size + LOG_FILE_BYTES
+                    self.append_to_file(path, data_files.LOG_MAGIC_AND_VERSION + bytes(8))
+                self.append_to_file(path, block.raw_records)
             size += block.size_bytes
         return size
 
-    def write(self, path: str, piece: bytes) -> None:
+    def append_to_file(self, path: str, chunk: bytes) -> None:
         """Append bytes to a file. The path is from a verified manifest, so it cannot lead out of the folder.
 
         Raises OSError, which may be the error of an earlier chunk.
         """
         if path != self._path:
-            self._finish()
+            self._sync_and_close_file()
             folder = self._folders.log if path.startswith("version-2/log.") else self._folders.data
             self._descriptor = files.create(f"{folder}/{path}")
             self._path = path
-        if len(self._writing) == AHEAD:
-            self._writing.popleft().result()
-        self._writing.append(self._writer.submit(self._append, piece))
+        if len(self._pending_writes) == MAX_QUEUED_CHUNKS:
+            self._pending_writes.popleft().result()
+        self._pending_writes.append(self._writer.submit(self._write_chunk, chunk))
 
-    def _append(self, piece: bytes) -> None:
-        self._unsynced += len(piece)
-        while piece:
-            piece = piece[os.write(self._descriptor, piece) :]
-        if self._unsynced >= SYNCED:
+    def _write_chunk(self, chunk: bytes) -> None:
+        self._unsynced_bytes += len(chunk)
+        while chunk:
+            chunk = chunk[os.write(self._descriptor, chunk) :]
+        if self._unsynced_bytes >= FSYNC_INTERVAL_BYTES:
             os.fsync(self._descriptor)
-            self._unsynced = 0
+            self._unsynced_bytes = 0
 
-    def _finish(self) -> None:
+    def _sync_and_close_file(self) -> None:
         """Wait for the pending writes, sync the open file to the disk, and close it."""
-        while self._writing:
-            self._writing.popleft().result()
+        while self._pending_writes:
+            self._pending_writes.popleft().result()
         if self._descriptor >= 0:
             os.fsync(self._descriptor)
             os.close(self._descriptor)
             self._descriptor = -1
-            self._unsynced = 0
+            self._unsynced_bytes = 0
             for folder in dict.fromkeys(self._folders):
                 files.sync_folder(f"{folder}/version-2")

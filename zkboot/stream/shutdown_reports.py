@@ -11,23 +11,23 @@ from zkboot.errors import Damaged
 from zkboot.model import ClusterIdentity, Report
 from zkboot.policy.ranking import lossless_zxids_from_shutdown_reports
 from zkboot.record import documents
-from zkboot.stream import beginnings, segments
+from zkboot.stream import lineage_markers, segments
 
-NAME = re.compile(r"last-[0-9]+\.json")
+REPORT_NAME_PATTERN = re.compile(r"last-[0-9]+\.json")
 
 
-def _folder(prefix: str, identity: ClusterIdentity) -> str:
+def _build_generation_folder_key(prefix: str, identity: ClusterIdentity) -> str:
     return f"{prefix}{identity.cluster_id}/{identity.generation:08}/"
 
 
-def write(repository: BackupRepository, report: Report) -> None:
+def write_shutdown_report(repository: BackupRepository, report: Report) -> None:
     """Store a shutdown report beside its generation's segments. Raises UnknownFact."""
     assert report.identity is not None
-    folder = _folder(repository.stream_prefix, report.identity)
+    folder = _build_generation_folder_key(repository.stream_prefix, report.identity)
     repository.store.put(f"{folder}last-{report.server_id}.json", documents.report_to_json(report))
 
 
-def ends(repository: BackupRepository, identity: ClusterIdentity) -> list[int]:
+def find_lossless_end_zxids(repository: BackupRepository, identity: ClusterIdentity) -> list[int]:
     """Return the zxids up to which a generation provably has every write that the cluster acknowledged, newest first.
 
     There is no such zxid if the bucket shows a later generation. A copy bucket may lack a later generation, so the result counts
@@ -36,13 +36,17 @@ def ends(repository: BackupRepository, identity: ClusterIdentity) -> list[int]:
     store = repository.store
     prefix = repository.stream_prefix
     cluster_id = identity.cluster_id
-    folder = _folder(prefix, identity)
+    folder = _build_generation_folder_key(prefix, identity)
     objects = store.list(f"{prefix}{cluster_id}/", f"{folder}last").objects
-    later = [one.generation for one in segments.listed(objects.items(), prefix, cluster_id, rests=True)]
-    if max([0, *later, *beginnings.listed(objects, prefix, cluster_id)]) > identity.generation:
+    listed_generations = [
+        segment.generation for segment in segments.parse_segment_keys(objects.items(), prefix, cluster_id, include_log_tails=True)
+    ]
+    if max([0, *listed_generations, *lineage_markers.parse_marker_keys(objects, prefix, cluster_id)]) > identity.generation:
         return []
     try:
-        bodies = {key: store.get(key) for key in objects if key.startswith(folder) and NAME.fullmatch(key, len(folder))}
+        bodies = {
+            key: store.get(key) for key in objects if key.startswith(folder) and REPORT_NAME_PATTERN.fullmatch(key, len(folder))
+        }
     except Damaged:
         return []
     return lossless_zxids_from_shutdown_reports(

@@ -29,11 +29,11 @@ from zkboot.errors import Damaged, Denied, UnknownFact, ZkbootError
 from zkboot.model import ClusterRecord
 from zkboot.settings import forms
 from zkboot.settings.keys import Settings
-from zkboot.stream import replay, ship
-from zkboot.stream.buckets import Buckets
+from zkboot.stream import log_shipping, replay
+from zkboot.stream.buckets import BackupBuckets
 
-SENDING = 3.0  # how long a segment may need to arrive
-SHUTDOWN = 600.0  # how long after its last segment a group that is scaled to zero may make its final backup
+UPLOAD_LATENCY_SECONDS = 3.0  # how long a segment may need to arrive
+FINAL_BACKUP_DELAY_SECONDS = 600.0  # how long after its last segment a group that is scaled to zero may make its final backup
 
 
 class NoEvidence(UnknownFact):
@@ -48,34 +48,38 @@ class SourceCluster(NamedTuple):
     repository: BackupRepository  # the location from which its data was read, in its present state (without `--as-of`)
 
 
-def source_cluster_id(source: RestoreSource, backup: Manifest, own_id: str, settings: Settings) -> str | None:
+def find_competing_cluster_id(source: RestoreSource, backup: Manifest, own_id: str, settings: Settings) -> str | None:
     """Return the id of the cluster that competes with this cluster after the restore; None if there is no such cluster."""
     source_id = source.stream_cluster_id or backup.cluster_id
     is_import = backup.mode == IMPORT_MODE and not source.stream_cluster_id
     return None if backup.cluster != settings.cluster or source_id == own_id or is_import else source_id
 
 
-def find_source_cluster(buckets: Buckets, settings: Settings, record: ClusterRecord) -> SourceCluster | None:
+def find_source_cluster(buckets: BackupBuckets, settings: Settings, record: ClusterRecord) -> SourceCluster | None:
     """Return the competing cluster that the record's generation was restored from, if any. Raises Damaged, UnknownFact."""
     if record.origin is None or record.origin.parent or not record.source:
         return None
     source = parse_restore_source(record.source)
     if source.location is None:
-        repository = BackupRepository(buckets.first.store, buckets.first.location._replace(prefix=source.prefix))
+        repository = BackupRepository(buckets.primary.store, buckets.primary.location._replace(prefix=source.prefix))
         backup = repository.read_manifest(source.backup_name)
     else:
-        repository = _open(buckets, settings, source.location._replace(as_of=None))
-        backup = _open(buckets, settings, source.location).read_manifest(source.backup_name)
-    source_id = source_cluster_id(source, backup, record.cluster_id, settings)
+        repository = _open_repository(buckets, settings, source.location._replace(as_of=None))
+        backup = _open_repository(buckets, settings, source.location).read_manifest(source.backup_name)
+    source_id = find_competing_cluster_id(source, backup, record.cluster_id, settings)
     return SourceCluster(source_id, backup, repository) if source_id else None
 
 
-def _open(buckets: Buckets, settings: Settings, place: BackupLocation) -> BackupRepository:
+def _open_repository(buckets: BackupBuckets, settings: Settings, location: BackupLocation) -> BackupRepository:
     """Return the repository at a location. The cluster's own client of a bucket is preferred, because it has short timeouts."""
-    return next((own for own in buckets.both if own.location == place), None) or places.read_only(settings, place)
+    return next((repository for repository in buckets.repositories if repository.location == location), None) or places.read_only(
+        settings, location
+    )
 
 
-def announce(buckets: Buckets, settings: Settings, record: ClusterRecord, now: float, tell: LogCallback) -> None:
+def mark_inactive_cluster(
+    buckets: BackupBuckets, settings: Settings, record: ClusterRecord, now: float, log: LogCallback
+) -> None:
     """Mark the inactive cluster after a restore, as far as the source's stream shows which cluster that is.
 
     See `BackupsApi.write_move_marker`.
@@ -88,10 +92,10 @@ def announce(buckets: Buckets, settings: Settings, record: ClusterRecord, now: f
         own_id = record.cluster_id
         zxid = record.origin.zxid
         if not _has_moved_to(source, own_id) and source_is_running(source, buckets, record.origin.at, now, settings):
-            buckets.mark_moved(own_id, MovedMarker(source.cluster_id, zxid, MoveReason.REHEARSAL), tell)
+            buckets.write_moved_marker(own_id, MovedMarker(source.cluster_id, zxid, MoveReason.REHEARSAL), log)
             if not _has_moved_to(source, own_id):  # `--clients-stay-here` may have run meanwhile, and it wins
                 return
-        buckets.mark_moved(source.cluster_id, MovedMarker(own_id, zxid), tell)
+        buckets.write_moved_marker(source.cluster_id, MovedMarker(own_id, zxid), log)
     except (Damaged, Denied) as error:
         raise NoEvidence(error.problem) from error
 
@@ -102,112 +106,130 @@ def _has_moved_to(source: SourceCluster, own_id: str) -> bool:
     Only the location of the source's data counts. This cluster's primary bucket keeps the source's old marker after a move back,
     because the source cannot delete it there.
     """
-    mark = moved_marker.read_marker(source.repository, source.cluster_id)
-    return mark is not None and mark.successor_cluster_id == own_id
+    marker = moved_marker.read_marker(source.repository, source.cluster_id)
+    return marker is not None and marker.successor_cluster_id == own_id
 
 
-def source_is_running(source: SourceCluster, buckets: Buckets, began: float, now: float, settings: Settings) -> bool:
+def source_is_running(
+    source: SourceCluster, buckets: BackupBuckets, restore_began_at: float, now: float, settings: Settings
+) -> bool:
     """Whether the source has uploaded a segment since the restore began. False means that its stream has provably stopped.
 
     This cluster's own buckets are listed too, because the source would read its marker there. Raises UnknownFact, NoEvidence.
     """
-    last_segment = last_backup = 0.0
-    for repository in (source.repository, *(own for own in buckets.both if own.location != source.repository.location)):
-        stream = replay.stream_of(repository, source.cluster_id, source.backup)
-        if stream.whose.refused:
-            raise NoEvidence(f"its stream cannot be listed: {stream.whose.refused}")
-        last_segment = max([last_segment, *(segment.written for segment in stream.segments)])
-        if last_segment > began:
+    last_segment_at = last_backup_at = 0.0
+    for repository in (source.repository, *(own for own in buckets.repositories if own.location != source.repository.location)):
+        stream = replay.list_stream(repository, source.cluster_id, source.backup)
+        if stream.metadata.listing_error:
+            raise NoEvidence(f"its stream cannot be listed: {stream.metadata.listing_error}")
+        last_segment_at = max([last_segment_at, *(segment.written_at for segment in stream.segments)])
+        if last_segment_at > restore_began_at:
             return True
         if newest := next(repository.iter_undamaged_backups(repository.list_backups(), source.cluster_id), None):
-            last_backup = max(last_backup, newest[0].complete_as_of)
-    if not last_segment:
+            last_backup_at = max(last_backup_at, newest[0].complete_as_of)
+    if not last_segment_at:
         raise NoEvidence(f"{source.repository.location} has no stream of it")
-    silence = longest_silence(settings)
-    if now - last_segment < silence:
-        raise UnknownFact(f"its stream has been silent for less than {silence:.0f} s")
-    if last_backup > min(began, last_segment + SHUTDOWN):
+    max_interval = max_seconds_between_segments(settings)
+    if now - last_segment_at < max_interval:
+        raise UnknownFact(f"its stream has been silent for less than {max_interval:.0f} s")
+    if last_backup_at > min(restore_began_at, last_segment_at + FINAL_BACKUP_DELAY_SECONDS):
         raise NoEvidence("it has made a backup after the end of its stream")
     return False
 
 
-def longest_silence(settings: Settings) -> float:
+def max_seconds_between_segments(settings: Settings) -> float:
     """Return the longest time between two segments of a running cluster."""
-    return min(ship.QUIET, settings.timing.recover_interval) + ship.INTERVAL + SENDING
+    return (
+        min(log_shipping.HEARTBEAT_INTERVAL_SECONDS, settings.timing.recover_interval)
+        + log_shipping.FOLLOWER_INTERVAL_SECONDS
+        + UPLOAD_LATENCY_SECONDS
+    )
 
 
-def find_competitors(buckets: Buckets, settings: Settings, record: ClusterRecord, named: str | None) -> dict[str, int]:
+def find_competitors(buckets: BackupBuckets, settings: Settings, record: ClusterRecord, named_id: str | None) -> dict[str, int]:
     """Return the clusters to mark if the clients stay here, each with the last zxid that both clusters have, or 0 if unknown.
 
     These are the source of the last restore, the cluster that this cluster's own marker names, and the cluster `named_id`, if it
     has backups here. Raises UnknownFact.
     """
-    marks, unknown = marks_of(buckets.both, record.cluster_id)
+    markers, read_error = read_moved_markers(buckets.repositories, record.cluster_id)
     competitors = {
-        mark.successor_cluster_id: mark.last_common_zxid for mark in marks.values() if forms.NAME.fits(mark.successor_cluster_id)
+        marker.successor_cluster_id: marker.last_common_zxid
+        for marker in markers.values()
+        if forms.NAME.fits(marker.successor_cluster_id)
     }
     with suppress(ZkbootError):  # the backup may have been pruned since, or its region is lost
         source = find_source_cluster(buckets, settings, record)
         if source and record.origin:
             competitors[source.cluster_id] = record.origin.zxid
-    if named and named not in competitors and any(named in repository.manifests_by_cluster_id() for repository in buckets.both):
-        competitors[named] = 0
-    if unknown and not competitors:
-        raise unknown
+    if (
+        named_id
+        and named_id not in competitors
+        and any(named_id in repository.manifests_by_cluster_id() for repository in buckets.repositories)
+    ):
+        competitors[named_id] = 0
+    if read_error and not competitors:
+        raise read_error
     return {cluster_id: zxid for cluster_id, zxid in competitors.items() if cluster_id != record.cluster_id}
 
 
-def keep_clients_here(buckets: Buckets, own_id: str, competitors: Mapping[str, int]) -> None:
+def mark_competitors_moved(buckets: BackupBuckets, own_id: str, competitors: Mapping[str, int]) -> None:
     """Mark the competitors as moved, and delete this cluster's own marker, in each bucket that answers.
 
     Raises UnknownFact if a bucket does not answer.
     """
     failures = []
-    for repository in buckets.both:
+    for repository in buckets.repositories:
         try:
             for cluster_id, zxid in competitors.items():
                 moved_marker.write_marker(repository, cluster_id, MovedMarker(own_id, zxid))
         except UnknownFact as error:
             failures.append(f"the marks in {repository.location} are not up to date ({error.problem})")
     if failures:
-        raise UnknownFact(" and ".join(failures), f"when that is mended, type {command_to_stay(next(iter(competitors)))}")
+        raise UnknownFact(
+            " and ".join(failures), f"when that is mended, type {format_clients_stay_command(next(iter(competitors)))}"
+        )
 
 
-def command_to_stay(other_id: str) -> str:
+def format_clients_stay_command(other_id: str) -> str:
     """Return the command by which an operator says that the clients stay in this cluster, and not in the other cluster."""
     return f"`zkboot restore --clients-stay-here --of {other_id or 'OTHER_CLUSTER_ID'}`"
 
 
-def marks_of(
+def read_moved_markers(
     repositories: Sequence[BackupRepository], cluster_id: str
 ) -> tuple[dict[BackupRepository, MovedMarker], UnknownFact | None]:
     """Return a cluster's moved marker from each bucket that has it, and the error of a bucket that does not answer."""
-    marks = {}
-    unknown = None
+    markers = {}
+    read_error = None
     for repository in repositories:
         try:
-            if mark := moved_marker.read_marker(repository, cluster_id):
-                marks[repository] = mark
+            if marker := moved_marker.read_marker(repository, cluster_id):
+                markers[repository] = marker
         except UnknownFact as error:
-            unknown = error
-    return marks, unknown
+            read_error = error
+    return markers, read_error
 
 
-def warning(buckets: Buckets, cluster_id: str) -> str:
+def describe_moved_warning(buckets: BackupBuckets, cluster_id: str) -> str:
     """Return the warning that another cluster is the active one, with the next step; "" without a marker. Raises UnknownFact."""
-    marked, unknown = marks_of(buckets.both, cluster_id)
-    if unknown and not marked:
-        raise unknown
-    if not marked:
+    markers, read_error = read_moved_markers(buckets.repositories, cluster_id)
+    if read_error and not markers:
+        raise read_error
+    if not markers:
         return ""
-    repository, mark = list(marked.items())[-1]
-    stay = f"{command_to_stay(mark.successor_cluster_id)}, which restores nothing, and marks the other cluster instead"
-    if mark.reason is MoveReason.REHEARSAL:
-        return f"this cluster is {mark}, which was still running. If this is no rehearsal, and the clients stay here, type {stay}"
-    where = f"in cluster {mark.successor_cluster_id}" if mark.successor_cluster_id else "elsewhere"
-    history = f"`zkboot history / --below --since {mark.last_common_zxid + 1:#x} --from {repository.location} --of {cluster_id}`"
+    repository, marker = list(markers.items())[-1]
+    stay_advice = (
+        f"{format_clients_stay_command(marker.successor_cluster_id)}, which restores nothing, and marks the other cluster instead"
+    )
+    if marker.reason is MoveReason.REHEARSAL:
+        return f"this cluster is {marker}, which was still running. If this is no rehearsal, and the clients stay here, type {stay_advice}"
+    destination = f"in cluster {marker.successor_cluster_id}" if marker.successor_cluster_id else "elsewhere"
+    history_command = (
+        f"`zkboot history / --below --since {marker.last_common_zxid + 1:#x} --from {repository.location} --of {cluster_id}`"
+    )
     return (
-        f"this cluster's data was restored {where}, and goes on there: keep clients away from here. "
-        + (f"{history} lists what was written only here. " if mark.last_common_zxid else "")
-        + f"If that restore was a rehearsal, and the clients stay here, type {stay}"
+        f"this cluster's data was restored {destination}, and goes on there: keep clients away from here. "
+        + (f"{history_command} lists what was written only here. " if marker.last_common_zxid else "")
+        + f"If that restore was a rehearsal, and the clients stay here, type {stay_advice}"
     )

@@ -16,28 +16,30 @@ from zkboot.zookeeper.file_formats.transactions import decode_effect
 from zkboot.zookeeper.file_formats.znode_tree import Subtree, SubtreeDepth, Znode, parent_path
 
 
-def znodes_at(
-    repository: BackupRepository, found: point_in_time.Moment, path: str, depth: SubtreeDepth = SubtreeDepth.ALL
+def read_znodes_at(
+    repository: BackupRepository, chain: point_in_time.RestoreChain, path: str, depth: SubtreeDepth = SubtreeDepth.ALL
 ) -> dict[str, Znode]:
     """Return the subtree at `path` as it was at the chain's end; {} if it did not exist. Raises Damaged, UnknownFact."""
-    tree = subtree_of(repository, found.manifest, path, depth)
-    for block in found.stream.blocks(found.parts):
+    tree = read_subtree_from_backup(repository, chain.manifest, path, depth)
+    for block in chain.stream.read_blocks(chain.spans):
         for record in block.find_records_containing(tree.relevant_byte_patterns):
             tree.apply_transaction(record, "the stream")
     return tree.znodes
 
 
-def counted_on(state: point_in_time.Moment, tree: dict[str, Znode], path: str) -> dict[str, Znode]:
+def with_latest_child_counters(chain: point_in_time.RestoreChain, tree: dict[str, Znode], path: str) -> dict[str, Znode]:
     """Return the subtree at `path`, with each znode's child counter raised to the highest value after the chain's end.
 
     ZooKeeper numbers sequential znodes by that counter, and clients may have seen the later numbers.
     """
     tree = dict(tree)
-    generation_ends = {segment.generation: segment.last for segment in state.stream.segments}
-    continuations = (state.stream.way(state.last, end_zxid) for end_zxid in reversed(generation_ends.values()))
+    generation_ends = {segment.generation: segment.last_zxid for segment in chain.stream.segments}
+    continuations = (
+        chain.stream.find_spans_between(chain.last_zxid, end_zxid) for end_zxid in reversed(generation_ends.values())
+    )
     with suppress(Damaged):
         later_spans = next(filter(None, continuations), ())
-        for block in state.stream.blocks(later_spans):
+        for block in chain.stream.read_blocks(later_spans):
             for record in block.find_records_containing([path.encode()]):
                 for change in decode_effect(record, "the stream").changes:
                     parent = parent_path(change.path)
@@ -48,27 +50,31 @@ def counted_on(state: point_in_time.Moment, tree: dict[str, Znode], path: str) -
     return tree
 
 
-def subtree_of(repository: BackupRepository, manifest: Manifest, path: str, depth: SubtreeDepth = SubtreeDepth.ALL) -> Subtree:
+def read_subtree_from_backup(
+    repository: BackupRepository, manifest: Manifest, path: str, depth: SubtreeDepth = SubtreeDepth.ALL
+) -> Subtree:
     """Return the subtree at `path` as it was at the end of a backup. The stream is not read."""
     tree = Subtree(path, depth)
-    for block in of_backup(repository, manifest, tree.load_snapshot):
+    for block in read_backup_blocks(repository, manifest, tree.load_snapshot):
         for record in block.find_records_containing(tree.relevant_byte_patterns):
             tree.apply_transaction(record, manifest.name)
     return tree
 
 
-def of_backup(
-    repository: BackupRepository, manifest: Manifest, load: Callable[[BinaryIO, str], None]
+def read_backup_blocks(
+    repository: BackupRepository, manifest: Manifest, load_snapshot: Callable[[BinaryIO, str], None]
 ) -> Iterator[log_blocks.LogBlock]:
     """Pass a backup's snapshot and its name to `load_snapshot`, then yield the transactions after it. Raises Damaged."""
-    archived = repository.read_tarball(manifest.name)
-    with progress.show_progress_bar(f"reading backup {manifest.name}", manifest.uncompressed_bytes) as moved:
-        for file, stream in tarball.iter_files(manifest, archived, lambda path, piece: moved(len(piece)), FAST_ZLIB):
+    tarball_chunks = repository.read_tarball(manifest.name)
+    with progress.show_progress_bar(f"reading backup {manifest.name}", manifest.uncompressed_bytes) as advance_progress:
+        for file, stream in tarball.iter_files(
+            manifest, tarball_chunks, lambda path, chunk: advance_progress(len(chunk)), FAST_ZLIB
+        ):
             with io.BufferedReader(stream, data_files.CHUNK_BYTES) as buffered:
                 content = cast(BinaryIO, buffered)
                 if file.path.startswith("version-2/snapshot."):
                     with data_files.open_decompressed(content, file.path) as snapshot:
-                        load(snapshot, file.path)
+                        load_snapshot(snapshot, file.path)
                 else:
                     yield from (
                         block.slice_by_zxid(manifest.first)

@@ -4,31 +4,31 @@ from itertools import pairwise
 from operator import sub
 from typing import NamedTuple
 
-from zkboot.stream.point_in_time import Moment
+from zkboot.stream.point_in_time import RestoreChain
 from zkboot.stream.replay import DamagedStream
 from zkboot.zookeeper.file_formats.log_blocks import PAYLOAD_OFFSET, SESSION_AND_TYPE_STRUCT
 from zkboot.zookeeper.file_formats.transactions import CREATE_TYPES, MULTI
 
 
-class Verified(NamedTuple):
+class StreamSize(NamedTuple):
     """The sizes of the transactions after a backup."""
 
-    size: int
-    longest: int
-    created: int  # size of the transactions that add znodes
+    total_bytes: int
+    largest_record_bytes: int
+    created_bytes: int  # size of the transactions that add znodes
 
 
-ADDING = (*CREATE_TYPES, MULTI)
-NO_STREAM = Verified(0, 0, 0)
+CREATING_TYPES = (*CREATE_TYPES, MULTI)
+NO_STREAM = StreamSize(0, 0, 0)
 
 
-def verify_stream(found: Moment) -> tuple[Moment, Verified]:
+def verify_stream(chain: RestoreChain) -> tuple[RestoreChain, StreamSize]:
     """Read the chain's spans once. Return the chain, cut before a transaction that is damaged in all copies, and its sizes."""
     total_bytes = largest_bytes = created_bytes = 0
-    reached_zxid = found.manifest.last
+    reached_zxid = chain.manifest.last
     timestamp = None
     try:
-        for block in found.stream.blocks(found.parts, "verifying"):
+        for block in chain.stream.read_blocks(chain.spans, "verifying"):
             total_bytes += block.size_bytes
             reached_zxid = block.last_zxid
             timestamp = block.timestamp_at(block.transaction_count - 1)
@@ -36,9 +36,11 @@ def verify_stream(found: Moment) -> tuple[Moment, Verified]:
             created_bytes += sum(
                 end - start
                 for start, end in pairwise(block.record_offsets)
-                if SESSION_AND_TYPE_STRUCT.unpack_from(block.data, start)[1] in ADDING
+                if SESSION_AND_TYPE_STRUCT.unpack_from(block.data, start)[1] in CREATING_TYPES
             )
     except DamagedStream as damage:
-        spans = tuple(span._replace(last=min(span.last, reached_zxid)) for span in found.parts if span.after < reached_zxid)
-        found = found._replace(last=reached_zxid, instant=timestamp, gap=str(damage), parts=spans)
-    return found, Verified(total_bytes, largest_bytes, created_bytes)
+        spans = tuple(
+            span._replace(last_zxid=min(span.last_zxid, reached_zxid)) for span in chain.spans if span.after_zxid < reached_zxid
+        )
+        chain = chain._replace(last_zxid=reached_zxid, last_timestamp=timestamp, gap_reason=str(damage), spans=spans)
+    return chain, StreamSize(total_bytes, largest_bytes, created_bytes)

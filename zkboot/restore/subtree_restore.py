@@ -1,0 +1,312 @@
+"""`zkboot restore --path`: brings one znode and its descendants back, while the ensemble serves.
+
+The past znodes come from a backup and the stream. They are compared with the live znodes, and only the differences are written.
+"""
+
+import json
+import secrets
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import AbstractContextManager, suppress
+from itertools import chain
+from typing import NamedTuple
+
+from zkboot.backup import progress
+from zkboot.backup.repository import BackupRepository
+from zkboot.errors import Ended, Stale, UnknownFact, UsageError, ZkbootError
+from zkboot.operator.preconditions import Refused
+from zkboot.record import store as records
+from zkboot.restore import live_subtree, past_znodes, restore_point_parser, subtree_diff
+from zkboot.restore.subtree_diff import AclChange, CounterIncrement, SubtreePlan, ZnodeChange, ZnodesByPath
+from zkboot.settings.loading import Settings
+from zkboot.stream import search
+from zkboot.text import for_shell, instant, mib, readable
+from zkboot.world import World
+from zkboot.zookeeper.file_formats.znode_tree import Znode, parse_znode_path
+from zkboot.zookeeper.protocol import client_session
+from zkboot.zookeeper.protocol.client_session import IDENTITY_ZNODE, Session
+
+PROTECTED_PATHS = ("/zookeeper", IDENTITY_ZNODE)  # ZooKeeper's own znodes, and zkboot's
+MAX_LINES_PER_LIST = 20  # --json prints all lines
+MAX_TRANSACTION_BYTES = (1 << 20) - 1  # a longer transaction would make the clients wait, even if the servers accept it
+RETRY_ADVICE = "run the command again: it writes what is still missing"
+LOG_BYTES_PER_INCREMENT = 90  # for each step of a parent's sequence counter, besides twice the parent's path
+REQUEST_OVERHEAD_BYTES = 1024  # the room in a request for everything except its operations
+
+
+def validate_path(path: str) -> str:
+    """Return the path in ZooKeeper's spelling. Raises UsageError, also for a protected path."""
+    normalized = parse_znode_path(path)
+    top = "/".join(normalized.split("/")[:2])
+    if top in PROTECTED_PATHS:
+        owner = "zkboot's" if top == IDENTITY_ZNODE else "ZooKeeper's"
+        raise UsageError(f"--path {path}: {top} holds {owner} own data, which only a restore of the whole cluster brings back")
+    return normalized
+
+
+class LiveEnsemble(NamedTuple):
+    """The access to the serving ensemble: through this node's own server, as the super user."""
+
+    open_session: Callable[[], AbstractContextManager[Session]]
+    max_transaction_bytes: int
+    max_request_bytes: int = MAX_TRANSACTION_BYTES  # the servers' jute.maxbuffer
+
+    @classmethod
+    def from_settings(cls, world: World, settings: Settings) -> "LiveEnsemble":
+        password = world.store.secret(settings.aws.secret)
+        if password is None:
+            raise ZkbootError(
+                f"the parameter {settings.aws.secret} is missing in SSM; without it zkboot cannot write every znode"
+            )
+        address = world.metadata.me().address
+        zookeeper = settings.zookeeper
+        return cls(
+            lambda: client_session.open_session(
+                address, zookeeper.client_port, settings.timing.client_timeout, password, world.tls.to_connect()
+            ),
+            min(zookeeper.jute_maxbuffer, MAX_TRANSACTION_BYTES) - REQUEST_OVERHEAD_BYTES,
+            zookeeper.jute_maxbuffer,
+        )
+
+
+class PastSubtree(NamedTuple):
+    """The znodes of a subtree at a restore point, and the facts about that point."""
+
+    tree: ZnodesByPath
+    last_zxid: int  # the last transaction before the restore point
+    timestamp: float  # when that transaction was made, in seconds since 1970
+    backup_name: str  # the backup that ends with that transaction, if the stream does not have the transaction's time; else ""
+    gap_reason: str  # why the znodes are older than the requested restore point; "" if they are not
+
+
+def make_past_subtree_reader(
+    world: World, repository: BackupRepository, settings: Settings, before: str
+) -> Callable[[str], PastSubtree]:
+    """Return a function that reads a subtree as it was before the typed time or zxid. Raises UsageError, ZkbootError."""
+    restore_point = restore_point_parser.parse_restore_point(before)
+    recorded = records.read(world.store, settings.cluster)
+    if recorded is None:
+        raise UnknownFact(f"cluster {settings.cluster} has no record: zkboot writes it again as soon as the ensemble serves")
+    restore_chain = search.find_restore_chain(repository, restore_point, recorded[0].cluster_id)
+    timestamp = restore_chain.entry.started_at if restore_chain.last_timestamp is None else restore_chain.last_timestamp
+    backup_name = restore_chain.manifest.name if restore_chain.last_timestamp is None else ""
+
+    def read_past(top: str) -> PastSubtree:
+        tree = past_znodes.with_latest_child_counters(
+            restore_chain, past_znodes.read_znodes_at(repository, restore_chain, top), top
+        )
+        return PastSubtree(tree, restore_chain.last_zxid, timestamp, backup_name, restore_chain.gap_reason)
+
+    return read_past
+
+
+class SubtreeComparison(NamedTuple):
+    """The past subtree at `path`, and the plan by which `restore --path` would bring it back."""
+
+    path: str
+    past: PastSubtree
+    plan: SubtreePlan
+
+
+def compare_with_past(
+    ensemble: LiveEnsemble, read_past: Callable[[str], PastSubtree], path: str, delete_newer: bool, reuse_numbers: bool = False
+) -> SubtreeComparison:
+    """Compare the live subtree at `path` with its past, which `read_past` gives. Nothing is changed.
+
+    Raises Refused if the znode did not exist at the restore point, or cannot be restored.
+    """
+    with ensemble.open_session() as session:
+        session.await_result(session.client.sync_async("/"))  # this node's server may be behind
+        top = next(
+            (ancestor for ancestor in sorted(subtree_diff.list_ancestors([path])) if not znode_exists(session, ancestor)), path
+        )
+    past = read_past(top)
+    past_znodes_by_path = {
+        name: znode
+        for name, znode in past.tree.items()
+        if is_ancestor_or_in_subtree(name, path) and not is_in_any_subtree(name, PROTECTED_PATHS)
+    }
+    if path not in past_znodes_by_path:
+        later = f"It may have existed later, but {past.gap_reason}. " if past.gap_reason else ""
+        when = describe_restore_point(past._replace(gap_reason=""))
+        raise Refused(f"{path} did not exist {when}: nothing was done. {later}{format_history_command(path)} tells when it did")
+    with ensemble.open_session() as session:  # only now: reading the past can take minutes
+        session.await_result(session.client.sync_async("/"))
+        current = live_subtree.read_live_subtree(session, path, PROTECTED_PATHS)
+    plan = subtree_diff.plan_subtree_restore(past_znodes_by_path, current, delete_newer)
+    require_restorable(past_znodes_by_path, current, plan, ensemble.max_request_bytes)
+    return SubtreeComparison(path, past, plan._replace(counter_advances=()) if reuse_numbers else plan)
+
+
+def require_restorable(past: ZnodesByPath, current: ZnodesByPath, plan: SubtreePlan, max_request_bytes: int) -> None:
+    """Raise Refused if it is certain that a znode cannot be restored."""
+    for path, znode in current.items():
+        if znode.kind == "ephemeral" and path in past and past[path].kind != "ephemeral":
+            advice = f"stop the client with session 0x{znode.stat.ephemeral_owner % (1 << 64):x} first"
+            raise Refused(f"{readable(path)} is an ephemeral znode now: nothing was done", advice)
+    for change in plan.ordered_changes:
+        if change.max_bytes <= max_request_bytes:  # this upper bound is cheaper than the exact length
+            continue
+        length = live_subtree.measure_request_bytes(change)
+        if length > max_request_bytes:
+            size_advice = f"set zookeeper.jute_maxbuffer = {length} or more on every node"
+            raise Refused(f"{readable(change.path)} is larger than the servers accept: nothing was done", size_advice)
+
+
+def format_history_command(path: str) -> str:
+    """Return the `zkboot history` command for a path, quoted so that an operator can copy it."""
+    return f"zkboot history {for_shell(path)}"
+
+
+def znode_exists(session: Session, path: str) -> bool:
+    return session.await_result(session.client.exists_async(path)) is not None
+
+
+def is_ancestor_or_in_subtree(name: str, path: str) -> bool:
+    """Whether `name` is the znode `path`, one of its descendants, or one of its ancestors."""
+    return name == path or is_in_any_subtree(name, [path]) or is_in_any_subtree(path, [name])
+
+
+def is_in_any_subtree(name: str, roots: Iterable[str]) -> bool:
+    """Whether `name` is one of the `roots`, or a descendant of one of them."""
+    return any(name == root or name.startswith(f"{root.rstrip('/')}/") for root in roots)
+
+
+def apply_subtree_plan(ensemble: LiveEnsemble, plan: SubtreePlan, log: Callable[[str], None]) -> None:
+    """Write the plan's changes. If the ensemble refuses a change, or a signal arrives, the error says how much was written."""
+    plan, unblocking = subtree_diff.block_creates_while_counting(plan)
+    total = len(plan.ordered_changes)
+    written_count = 0
+    begun = False
+    changed_acls: list[AclChange] = []
+
+    def describe_progress() -> str:
+        blocked_clause = f", and clients may not create children of {readable(unblocking[0].path)} yet" if unblocking else ""
+        return f"{written_count} of {total} znodes are written{blocked_clause}"
+
+    try:
+        with (
+            ensemble.open_session() as session,
+            progress.show_progress_bar("writing", total + plan.counter_increment_count, "changes") as advance_progress,
+        ):
+            try:
+                for acls in plan.acl_changes:  # ACLs come first, so that no client reads past data that it could not read then
+                    live_subtree.set_acls(session, acls.path, acls.past, acls.version)
+                    changed_acls.append(acls)
+                for batch in commit_in_batches(session, plan, ensemble.max_transaction_bytes):
+                    written = sum(not isinstance(change, CounterIncrement) for change in batch)
+                    written_count += written
+                    begun = True
+                    advance_progress(len(batch))
+                    if written_count < total and progress.output_terminal is None:
+                        log(f"{written_count} of {total} znodes are written")
+                for acls in reversed(unblocking):
+                    live_subtree.set_acls(session, acls.path, acls.past, acls.version)
+            except UnknownFact:
+                raise
+            except ZkbootError as error:  # the ensemble has refused a change
+                if not begun:
+                    revert_acl_changes(session, changed_acls)
+                first_step = "" if isinstance(error, Stale) else f"{error.next_step or 'remove that cause'}, then "
+                raise type(error)(
+                    f"{error.problem}: {describe_progress() if begun else 'nothing was done'}", first_step + RETRY_ADVICE
+                ) from error
+    except Ended as ended:
+        raise Ended(ended.number, f"at least {describe_progress()}; {RETRY_ADVICE}") from None
+    except UnknownFact as error:
+        raise UnknownFact(f"{error}; at least {describe_progress()}", RETRY_ADVICE) from error
+
+
+def commit_in_batches(session: Session, plan: SubtreePlan, max_bytes: int) -> Iterator[list[ZnodeChange]]:
+    """Commit the plan's transactions, and yield the changes of each transaction once it is committed."""
+    increments = subtree_diff.generate_counter_increments(plan.counter_advances, f"zkboot-{secrets.token_hex(4)}")
+    for batch in subtree_diff.batch_into_transactions(chain(plan.ordered_changes, increments), max_bytes):
+        live_subtree.require_unchanged(session, batch)
+        try:
+            live_subtree.commit_transaction(session, batch)
+            yield batch
+        except live_subtree.OverQuota:  # a server does not count the room that the same transaction makes
+            freeing = sum(change.frees_quota for change in batch)
+            if not 0 < freeing < len(batch):
+                raise
+            for half in (batch[:freeing], batch[freeing:]):
+                live_subtree.commit_transaction(session, half)
+                yield half
+
+
+def revert_acl_changes(session: Session, changed_acls: Iterable[AclChange]) -> None:
+    """Give these znodes their previous ACLs back, except where a client has changed the ACLs since."""
+    for acls in changed_acls:
+        with suppress(Stale):
+            live_subtree.set_acls(session, acls.path, acls.current, acls.version + 1)
+
+
+# --- output
+
+
+def format_comparison(comparison: SubtreeComparison) -> str:
+    """Return the planned changes as lists for the operator. Long lists are shortened."""
+    plan = comparison.plan
+    lists = {
+        "create": [f"{change.path} ({format_data_size(change.past)})" for change in plan.creations],
+        "change": [
+            f"{change.path} ({format_data_size(change.current)} now, {format_data_size(change.past)} then)"
+            for change in plan.data_changes
+        ],
+        "change the ACLs of": [acls.path for acls in plan.acl_changes],
+        "delete": [change.path for change in plan.deletions],
+        "count on": [
+            f"{counter.path} from {counter.current} to {counter.past}, for new sequential znodes"
+            for counter in plan.counter_advances
+        ],
+        "keep": list(plan.kept_paths),
+    }
+    lines = [f"{comparison.path} {describe_restore_point(comparison.past)}, compared with now:"]
+    for action, paths in lists.items():
+        lines += [f"  {action} {readable(path)}" for path in paths[:MAX_LINES_PER_LIST]]
+        if len(paths) > MAX_LINES_PER_LIST:
+            lines.append(f"  {action} {len(paths) - MAX_LINES_PER_LIST} more (--json shows all)")
+    kept_clause = f"; {len(plan.kept_paths)} came later and stay (--delete-newer deletes them)" if plan.kept_paths else ""
+    counts = f"{len(plan.creations)} to create, {len(plan.data_changes) + len(plan.acl_changes)} to change, {len(plan.deletions)} to delete"
+    return "\n".join([*lines, *describe_side_effects(plan), f"{counts}{kept_clause}"])
+
+
+def describe_side_effects(plan: SubtreePlan) -> Iterator[str]:
+    """Yield a sentence about what will not be as it was, and a sentence about the cost of raising the counters."""
+    if any(change.past and change.past.stat.version for change in plan.creations):
+        yield "The versions of created znodes begin again at 0: restart clients that remember a version."
+    if plan.counter_advances:
+        log_bytes = sum(
+            (counter.past - counter.current) * (LOG_BYTES_PER_INCREMENT + 2 * len(counter.path))
+            for counter in plan.counter_advances
+        )
+        yield f"Counting on takes {2 * plan.counter_increment_count:,} more writes, about {mib(log_bytes)} of log (--reuse-numbers leaves it out)."
+
+
+def format_comparison_json(comparison: SubtreeComparison) -> str:
+    past = comparison.past
+    plan = comparison.plan
+    return json.dumps(
+        {
+            "path": comparison.path,
+            "transaction": f"0x{past.last_zxid:x}",
+            "time": instant(past.timestamp),
+            "gap": past.gap_reason or None,
+            "create": [change.path for change in plan.creations],
+            "change": [change.path for change in plan.data_changes],
+            "change_acls": [acls.path for acls in plan.acl_changes],
+            "delete": [change.path for change in plan.deletions],
+            "count_on": {counter.path: counter.past for counter in plan.counter_advances},
+            "keep": plan.kept_paths,
+        }
+    )
+
+
+def describe_restore_point(past: PastSubtree) -> str:
+    """Return words such as `as of 2026-11-22T07:16:02Z (transaction 0x500000a30)`."""
+    when = f"backup {past.backup_name}" if past.backup_name else instant(past.timestamp)
+    gap = f", because {past.gap_reason}" if past.gap_reason else ""
+    return f"as of {when} (transaction 0x{past.last_zxid:x}){gap}"
+
+
+def format_data_size(znode: Znode | None) -> str:
+    return "null" if znode is None or znode.data_is_null else f"{len(znode.data)} bytes"

@@ -1,0 +1,353 @@
+"""Uploads the committed transactions of this node's server to the bucket, every few seconds.
+
+Every voter uploads, because a single server misses transactions when it syncs from a snapshot, or when it dies. The leader
+uploads most often. Nothing is written without a leader, so its interval limits what the bucket lacks, whichever other voters are
+dead. The followers stagger their uploads by their order in the configuration. While the bucket cannot be reached, the server's
+transaction log is the buffer.
+"""
+
+import time
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
+from threading import Event, Lock
+from typing import NamedTuple, Protocol
+
+from zkboot import files
+from zkboot.backup.backup_location import stream_prefix_for
+from zkboot.backup.repository import BackupRepository
+from zkboot.errors import UnknownFact, ZkbootError
+from zkboot.model import SERVING_MODES, ClusterIdentity, Mode
+from zkboot.settings import sizing
+from zkboot.settings.keys import Settings
+from zkboot.stream import lineage_markers, segments, upload_progress
+from zkboot.stream.committed_log import CommittedLogReader, RecordBatch
+from zkboot.zookeeper.config import dynamic_config
+from zkboot.zookeeper.data.generation_file import GenerationFile
+from zkboot.zookeeper.file_formats import data_files
+from zkboot.zookeeper.protocol import four_letter_words
+
+LEADER_INTERVAL_SECONDS = 3.0  # with the time for the upload, the bucket lacks less than 4 s of writes
+FOLLOWER_INTERVAL_SECONDS = 3 * LEADER_INTERVAL_SECONDS
+HEARTBEAT_INTERVAL_SECONDS = 60.0  # after this long without an upload, an empty segment says that nothing was written
+SERVER_POLL_SECONDS = 1.0  # short, because what the server serves after an election may be on no other disk
+EARLIER_GENERATIONS_TO_CHECK = 3  # their segments are not uploaded again; a log hardly ever has transactions of older generations
+
+LogCallback = Callable[[str], None]
+
+
+class SegmentBucket(Protocol):
+    """A bucket for segments. Every method may raise UnknownFact."""
+
+    bucket: str
+
+    def put(self, key: str, body: bytes) -> None: ...
+
+    def list(self, prefix: str, after: str) -> Iterator[tuple[str, float]]:
+        """Yield the keys that begin with `prefix` and sort after `after`, in order, each with the time when it was written."""
+
+
+class VoterStatus(NamedTuple):
+    """The status of this node's serving voter: the identity of its data, its last zxid, and its position among the voters."""
+
+    identity: ClusterIdentity
+    server_id: int
+    zxid: int
+    voter_index: int
+    voter_count: int
+    is_leader: bool = False
+
+
+def query_voter_status(settings: Settings) -> VoterStatus | None:
+    """Ask this node's server for its status; None if it does not serve, or is no voter. Raises UnknownFact."""
+    node = settings.node
+    with files.unknown_on_error():
+        generation = GenerationFile.read(node.data_dir)
+        members = dynamic_config.read_committed(node.conf_dir)
+        if generation is None or members is None:
+            return None
+        voter_ids = [voter.id for voter in members.voters]
+        own_server = members.find_server(generation.server_id)
+        if own_server is None or own_server.id not in voter_ids:
+            return None
+        endpoint = own_server.address, own_server.client_port
+        answer = four_letter_words.send_word(b"srvr", [endpoint], settings.timing.ask_timeout)[endpoint]
+        peer = four_letter_words.parse_srvr(answer or "")
+        # If the data was replaced meanwhile, the server's answer may be about the old data or the new data.
+        if peer.mode not in SERVING_MODES or GenerationFile.read(node.data_dir) != generation:
+            return None
+    return VoterStatus(
+        generation.identity,
+        own_server.id,
+        peer.zxid,
+        voter_ids.index(own_server.id),
+        len(voter_ids),
+        peer.mode is not Mode.FOLLOWER,
+    )
+
+
+def seconds_until_next_upload(now: float, status: VoterStatus | None) -> float:
+    """Return the seconds until this node's next slot. Slots follow the wall clock, so the voters need no coordination."""
+    if status is None:
+        return SERVER_POLL_SECONDS
+    interval = LEADER_INTERVAL_SECONDS if status.is_leader else FOLLOWER_INTERVAL_SECONDS
+    offset = 0.0 if status.is_leader else FOLLOWER_INTERVAL_SECONDS * status.voter_index / status.voter_count
+    return (offset - now) % interval or interval
+
+
+def wait_for_next_upload(settings: Settings, status: VoterStatus | None, stop: Event) -> bool:
+    """Wait for this node's next slot, and return whether `stop` is set.
+
+    An election ends the wait, because a new leader must upload what the former leader has left. A new generation ends it too,
+    because only the seed's log connects that generation to the earlier stream.
+    """
+    began = time.time()
+    remaining_seconds = seconds_until_next_upload(time.time(), status)
+    due = began + remaining_seconds
+    while status and remaining_seconds > SERVER_POLL_SECONDS:
+        if stop.wait(SERVER_POLL_SECONDS):
+            return True
+        with suppress(UnknownFact):
+            current = query_voter_status(settings)
+            if current is None or (current.identity, current.is_leader) != (status.identity, status.is_leader):
+                return False
+        remaining_seconds = min(remaining_seconds - SERVER_POLL_SECONDS, due - time.time())  # the clock may be set back
+    return stop.wait(max(remaining_seconds, 0.0))
+
+
+class LogShipper:
+    """The uploader for one bucket. For the copy bucket, it also copies the lineage markers from the `primary` bucket."""
+
+    def __init__(self, bucket: SegmentBucket, settings: Settings, log: LogCallback, primary: SegmentBucket | None = None) -> None:
+        self._bucket = bucket
+        self._primary = primary
+        self._markers_copied_for: ClusterIdentity | None = (
+            None  # the generation whose marker, if any, this bucket is known to have
+        )
+        self._settings = settings
+        self._log = log
+        self._prefix = stream_prefix_for(settings.backup.prefix)
+        self._identity: ClusterIdentity | None = None
+        self._reader: CommittedLogReader | None = None
+        self._unsent_batch: RecordBatch | None = None
+        self._last_upload_at = 0.0
+        self._failed_since = 0.0
+        self._deferred_batch: RecordBatch | None = None
+        self._previous_served_zxid = 0  # the server's zxid at the previous upload
+        self.max_defer_seconds = 0.0  # how long transactions that change no znode may wait for the next segment
+
+    def ship_committed(self, status: VoterStatus) -> bool:
+        """Upload all committed transactions that the bucket lacks. Return False after a failure; the next call resumes there."""
+        try:
+            with files.unknown_on_error():
+                self._upload_new_batches(status)
+        except ZkbootError as error:
+            if not self._failed_since:
+                self._failed_since = time.monotonic()
+            kept = "and the server's log keeps the transactions"
+            self._log(f"the stream to {self._bucket.bucket} is interrupted, {kept}: {error}")
+            return False
+        if self._failed_since:
+            self._log(f"the stream to {self._bucket.bucket} goes on, after {time.monotonic() - self._failed_since:.0f} s")
+            self._failed_since = 0.0
+        return True
+
+    def _upload_new_batches(self, status: VoterStatus) -> None:
+        if self._primary is not None and self._markers_copied_for != status.identity:
+            with suppress(UnknownFact):  # the transactions must not wait for the other bucket
+                self._copy_lineage_markers(self._primary, status.identity)
+        if self._reader is None or status.identity != self._identity:
+            self._reader = self._open_reader_at_first_unsent(status.identity)
+            self._identity = status.identity
+            self._unsent_batch = self._deferred_batch = None
+            self._previous_served_zxid = 0
+        reader = self._reader
+        start_zxid = reached_zxid = reader.reached_zxid
+        while batch := self._unsent_batch or reader.read_batch(status.zxid):
+            self._unsent_batch = batch
+            if batch.after_zxid > reached_zxid:
+                missing_range = f"the transactions after 0x{reached_zxid:x}, up to 0x{batch.after_zxid:x}"
+                self._log(f"this server got {missing_range}, in a snapshot: other members send them, or the next backup has them")
+            reached_zxid = batch.last_zxid
+            self._upload_or_defer(status, batch)
+            self._unsent_batch = None
+        if self._deferred_batch and time.monotonic() - self._last_upload_at >= self.max_defer_seconds:
+            self._upload_batch(status, self._deferred_batch)
+        if reader.read_error and reader.reached_zxid == start_zxid < status.zxid:
+            raise UnknownFact(reader.read_error)
+        previous_zxid = self._previous_served_zxid
+        self._previous_served_zxid = status.zxid
+        is_epoch_start = status.zxid & 0xFFFFFFFF == 0  # a new leader names this zxid, which no transaction has
+        if reader.reached_zxid == start_zxid < previous_zxid < status.zxid and not is_epoch_start:
+            raise UnknownFact(f"the server commits writes, but its log does not lead on from 0x{start_zxid:x}")
+        if time.monotonic() - self._last_upload_at >= HEARTBEAT_INTERVAL_SECONDS and (
+            status.zxid <= reader.reached_zxid or is_epoch_start
+        ):
+            self._put_segment(status, reader.reached_zxid, reader.reached_zxid, ())
+
+    def _upload_or_defer(self, status: VoterStatus, batch: RecordBatch) -> None:
+        """Upload a batch, or hold it back if it has only sessions and refused writes.
+
+        Each member's health probe makes such transactions, and an idle cluster would pay for a request each time.
+        """
+        deferred = self._deferred_batch
+        if (
+            deferred
+            and deferred.last_zxid == batch.after_zxid
+            and len(deferred.payloads) + len(batch.payloads) <= segments.MAX_SEGMENT_TRANSACTIONS
+        ):
+            batch = RecordBatch(deferred.after_zxid, batch.last_zxid, deferred.payloads + batch.payloads)
+        elif deferred:
+            self._upload_batch(status, deferred)
+        if self.max_defer_seconds and batch.after_zxid >> 32 == batch.last_zxid >> 32 and not batch.may_change_znodes:
+            self._deferred_batch = batch
+        else:
+            self._upload_batch(status, batch)
+
+    def _upload_batch(self, status: VoterStatus, batch: RecordBatch) -> None:
+        self._put_segment(status, batch.after_zxid, batch.last_zxid, map(data_files.encode_record, batch.payloads))
+        self._deferred_batch = None
+
+    def _put_segment(self, status: VoterStatus, after_zxid: int, last_zxid: int, records: Iterable[bytes]) -> None:
+        key = segments.build_segment_key(self._prefix, status.identity, after_zxid, last_zxid, status.server_id)
+        self._bucket.put(key, segments.encode_segment(records, time.time()))
+        self._last_upload_at = time.monotonic()
+
+    def _open_log_reader(self) -> CommittedLogReader:
+        """Return a reader of the server's transaction logs. The simulation overrides this method."""
+        return open_log_reader(self._settings)
+
+    def _copy_lineage_markers(self, primary: SegmentBucket, identity: ClusterIdentity) -> None:
+        """Copy the missing lineage markers. The primary bucket is asked only if this generation's marker is missing here."""
+        present_keys = _list_lineage_marker_keys(self._bucket.list, self._prefix, identity)
+        if identity.generation not in lineage_markers.parse_marker_keys(present_keys, self._prefix, identity.cluster_id):
+            for key in _list_lineage_marker_keys(primary.list, self._prefix, identity) - present_keys:
+                self._bucket.put(key, b"")
+        self._markers_copied_for = identity
+
+    def _open_reader_at_first_unsent(self, identity: ClusterIdentity) -> CommittedLogReader:
+        return seek_to_first_unsent(self._open_log_reader(), self._bucket.list, self._prefix, identity)
+
+
+def open_log_reader(settings: Settings) -> CommittedLogReader:
+    log_folder = f"{settings.node.log_dir}/version-2"
+    snapshot_folder = f"{settings.node.data_dir}/version-2"
+    return CommittedLogReader(log_folder, snapshot_folder, 0, sizing.longest_record(settings.zookeeper.jute_maxbuffer))
+
+
+def seek_to_first_unsent(
+    reader: CommittedLogReader,
+    list_objects: Callable[[str, str], Iterable[tuple[str, float]]],
+    prefix: str,
+    identity: ClusterIdentity,
+) -> CommittedLogReader:
+    """Move the reader to the first logged transaction that the bucket lacks, whichever server uploaded the earlier ones.
+
+    A seed's logs begin in earlier generations of its lineage, whose streams may have transactions that the seed discarded.
+    """
+    reader.reached_zxid = reader.find_zxid_before_oldest_log()
+    markers = lineage_markers.parse_marker_keys(
+        _list_lineage_marker_keys(list_objects, prefix, identity), prefix, identity.cluster_id
+    )
+    lineage = lineage_markers.find_lineage(identity.generation, markers)
+    for generation in range(max(identity.generation - EARLIER_GENERATIONS_TO_CHECK, 1), identity.generation + 1):
+        if lineage_markers.find_lineage(generation, markers) != lineage:
+            continue
+        after_zxid = reader.reached_zxid
+        listing_start_zxid = max(after_zxid - segments.MAX_SEGMENT_TRANSACTIONS, after_zxid >> 32 << 32)
+        start_key = segments.build_segment_key(prefix, identity._replace(generation=generation), listing_start_zxid, 0, 0)
+        uploaded = segments.parse_segment_keys(
+            list_objects(f"{start_key.rpartition('/')[0]}/", start_key), prefix, identity.cluster_id
+        )
+        if generation == identity.generation:
+            reader.reached_zxid = find_contiguous_end_zxid(uploaded, after_zxid)
+        else:
+            reader.reached_zxid = (
+                reader.find_latest_logged_zxid(
+                    [segment.last_zxid for segment in segments.select_covering_segments(uploaded, after_zxid)]
+                )
+                or after_zxid
+            )
+    return reader
+
+
+def _list_lineage_marker_keys(
+    list_objects: Callable[[str, str], Iterable[tuple[str, float]]], prefix: str, identity: ClusterIdentity
+) -> set[str]:
+    """Return the keys of the cluster's lineage markers. The first generation has no parent, and needs no listing."""
+    folder = lineage_markers.build_folder_key(prefix, identity.cluster_id)
+    return {key for key, _ in list_objects(folder, "")} if identity.generation > 1 else set()
+
+
+def upload_log_tail(
+    repository: BackupRepository, reader: CommittedLogReader, identity: ClusterIdentity, server_id: int, last_zxid: int
+) -> None:
+    """Upload what the bucket lacks of a stopped server's logs, which end with `last_zxid`. Raises UnknownFact."""
+    store = repository.store
+    prefix = repository.stream_prefix
+    with files.unknown_on_error():
+        seek_to_first_unsent(reader, lambda folder, after: sorted(store.list(folder, after).objects.items()), prefix, identity)
+        while batch := reader.read_batch(last_zxid):
+            key = (
+                segments.build_segment_key(prefix, identity, batch.after_zxid, batch.last_zxid, server_id)
+                + segments.LOG_TAIL_SUFFIX
+            )
+            store.put(key, segments.encode_segment(map(data_files.encode_record, batch.payloads), time.time()))
+    if reader.read_error and reader.reached_zxid < last_zxid:
+        raise UnknownFact(reader.read_error)
+
+
+def find_contiguous_end_zxid(sorted_segments: Iterable[segments.Segment], after_zxid: int) -> int:
+    """Return the last zxid that the segments reach from `after_zxid` without a gap. They are sorted by their keys."""
+    reached_zxid = after_zxid
+    for segment in sorted_segments:
+        if segment.after_zxid > reached_zxid:
+            break
+        reached_zxid = max(reached_zxid, segment.last_zxid)
+    return reached_zxid
+
+
+def ship_until_stopped(settings: Settings, buckets: Sequence[SegmentBucket], log: LogCallback, stop: Event) -> None:
+    """Upload until `stop` is set, and then once more. Each bucket has a thread, so that a slow bucket delays no other."""
+    progress = upload_progress.UploadProgress(settings.node.run_dir, len(buckets))
+    log_lock = Lock()
+
+    def log_with_lock(message: str) -> None:
+        with log_lock:
+            log(message)
+
+    def ship_to_bucket(bucket_index: int) -> None:
+        shipper = LogShipper(buckets[bucket_index], settings, log_with_lock, buckets[0] if bucket_index else None)
+        try:
+            _run_shipping_loop(settings, shipper, partial(progress.record_upload, bucket_index), log_with_lock, stop)
+        except BaseException:
+            stop.set()
+            raise
+
+    with ThreadPoolExecutor(len(buckets)) as threads:
+        other_buckets = threads.map(ship_to_bucket, range(1, len(buckets)))
+        ship_to_bucket(0)
+        list(other_buckets)
+
+
+def _run_shipping_loop(
+    settings: Settings, shipper: LogShipper, record_progress: Callable[[int], None], log: LogCallback, stop: Event
+) -> None:
+    status: VoterStatus | None = None
+    query_failed = False
+    while True:
+        stopping = stop.wait(FOLLOWER_INTERVAL_SECONDS) if query_failed else wait_for_next_upload(settings, status, stop)
+        try:
+            status = query_voter_status(settings)
+            query_failed = False
+        except UnknownFact as error:
+            log(f"nothing is sent: {error}")
+            status = None
+            query_failed = True
+        shipper.max_defer_seconds = 0.0 if stopping else min(HEARTBEAT_INTERVAL_SECONDS, settings.timing.recover_interval)
+        if status and shipper.ship_committed(status):
+            with suppress(OSError):
+                record_progress(status.zxid)
+        if stopping:
+            return

@@ -1,0 +1,57 @@
+"""Records on disk when this node last uploaded all its transactions, so that the metrics and `zkboot status` need no AWS call."""
+
+import json
+import threading
+
+from zkboot import files
+from zkboot.host.clock import NodeClock
+
+SCHEMA_VERSION = 1
+
+
+def get_progress_folder(run_dir: str) -> str:
+    """Return the RuntimeDirectory of zkboot-stream.service, which may write nowhere else. It is removed when the unit stops."""
+    return f"{run_dir}-stream"
+
+
+def write_progress(run_dir: str, zxid: int = 0, uploaded_at: float | None = None) -> None:
+    """Record that all committed transactions up to `zxid` were in the bucket at `uploaded_at`, or now. Raises OSError."""
+    document = {"schema": SCHEMA_VERSION, "sent": NodeClock().monotonic() if uploaded_at is None else uploaded_at, "zxid": zxid}
+    files.make_folder(get_progress_folder(run_dir))
+    files.write(f"{get_progress_folder(run_dir)}/sent.json", json.dumps(document))
+
+
+class UploadProgress:
+    """The progress of several buckets, each with its own thread. The progress file shows the bucket that is furthest behind."""
+
+    def __init__(self, run_dir: str, bucket_count: int) -> None:
+        self._run_dir = run_dir
+        self._bucket_count = bucket_count
+        self._last_upload_by_bucket: dict[int, tuple[float, int]] = {}
+        self._lock = threading.Lock()
+
+    def record_upload(self, bucket_index: int, zxid: int) -> None:
+        """Record that one bucket has all transactions up to `zxid`. Raises OSError."""
+        with self._lock:
+            self._last_upload_by_bucket[bucket_index] = NodeClock().monotonic(), zxid
+            if len(self._last_upload_by_bucket) == self._bucket_count:
+                times, zxids = zip(*self._last_upload_by_bucket.values(), strict=True)
+                write_progress(self._run_dir, min(zxids), min(times))
+
+
+def read_seconds_since_upload(run_dir: str) -> float | None:
+    """Return the seconds since all buckets were last up to date; None if this node uploads nothing. Raises OSError."""
+    text = files.read_text(f"{get_progress_folder(run_dir)}/sent.json")
+    try:
+        document = json.loads(text or "")
+        return max(NodeClock().monotonic() - float(document["sent"]), 0.0) if document["schema"] == SCHEMA_VERSION else None
+    except (ValueError, LookupError, TypeError):
+        return None
+
+
+def read_last_uploaded_zxid(run_dir: str) -> int:
+    """Return the last transaction that is in every bucket; 0 if that is unknown. Raises OSError."""
+    try:
+        return int(json.loads(files.read_text(f"{get_progress_folder(run_dir)}/sent.json") or "")["zxid"])
+    except (ValueError, LookupError, TypeError):
+        return 0
